@@ -29,6 +29,13 @@ const PROGRAMS: &[&str] = &[
 /// The virtualenv's Python, into which `.ci/install` installs PyPI packages, including the runner of `tests/deploy`.
 const PYTHON: &str = "target/venv/bin/python";
 
+const NEXTEST: &str = "cargo-nextest";
+
+/// What every test run builds. Another selection would resolve different features and recompile everything.
+///
+/// The only default feature is jemalloc, which takes two CPU-minutes to build and is slow without optimisation.
+const TEST_BUILD: &[&str] = &["--workspace", "--no-default-features"];
+
 /// A subset of the tests, grouped by what they need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Suite {
@@ -100,17 +107,82 @@ impl Suite {
 /// Installs the test dependencies where possible, then runs all tests: `cargo xtask test`.
 pub fn everything(root: &Path) -> Result<()> {
     run::run(root, "bash", &[".ci/install", "--packages"])?;
-    let suites = [Suite::Units, Suite::Simulation, Suite::Clients, Suite::Faults];
-    let tested = run_suites(root, &suites);
-    // Each of these two keeps one core busy at most, so they run concurrently.
-    let outcomes = std::thread::scope(|scope| {
-        let documented = scope.spawn(|| docs(root));
-        let deployed = deploy(root);
-        let documented = documented
-            .join()
-            .unwrap_or_else(|_| bail!("the doc tests panicked"));
-        [tested, deployed, documented]
-    });
+    if !run::exists(NEXTEST) {
+        let suites = [Suite::Units, Suite::Simulation, Suite::Clients, Suite::Faults];
+        return combined([run_suites(root, &suites), deploy(root), docs(root)]);
+    }
+    // The cluster tests run one at a time and often wait, so two more lanes keep the CPUs busy. The last lane does
+    // not depend on real time and has a low priority.
+    let variables = program_variables(root)?;
+    let run = |filter, threads| nextest(root, filter, threads, &variables);
+    std::thread::scope(|scope| {
+        let lanes = [
+            scope.spawn(|| run("group(clusters)", 1)),
+            scope.spawn(|| {
+                let others = run("not (group(clusters) + package(simulation))", cpus() + 1);
+                combined([others, deploy(root)])
+            }),
+            scope.spawn(|| combined([run(Suite::Simulation.filter(), cpus()), docs(root)])),
+        ];
+        combined(lanes.map(|lane| lane.join().unwrap_or_else(|_| bail!("a test runner panicked"))))
+    })
+}
+
+/// Runs the tests of `crates/` and `xtask/`, which need only a Rust toolchain and a C compiler.
+pub fn crates_only(root: &Path) -> Result<()> {
+    run_suites(root, &[Suite::Units, Suite::Simulation])?;
+    docs(root)
+}
+
+/// Runs suites concurrently, so that tests waiting for a dead node leave the CPUs to others.
+pub fn run_suites(root: &Path, suites: &[Suite]) -> Result<()> {
+    let variables = match suites.iter().any(|suite| suite.drives_programs()) {
+        true => program_variables(root)?,
+        false => Vec::new(),
+    };
+    if !run::exists(NEXTEST) {
+        return suites.iter().try_for_each(|suite| {
+            let arguments = [&["test", "--no-fail-fast"], suite.options()].concat();
+            run::run_with(root, "cargo", &arguments, &borrowed(&variables))
+        });
+    }
+    let filters: Vec<String> = suites
+        .iter()
+        .map(|suite| format!("({})", suite.filter()))
+        .collect();
+    // Many tests wait more than they compute.
+    nextest(root, &filters.join(" + "), cpus() + 2, &variables)
+}
+
+/// Runs each test in its own process, kills those that hang and reports the slow ones; see `.config/nextest.toml`.
+fn nextest(root: &Path, filter: &str, threads: usize, variables: &[(&str, String)]) -> Result<()> {
+    let threads = format!("--test-threads={threads}");
+    let options = ["--status-level=slow", "--no-tests=fail", &threads, "-E", filter];
+    let arguments = [&["nextest", "run"], TEST_BUILD, &options].concat();
+    run::run_with(root, "cargo", &arguments, &borrowed(variables))
+}
+
+/// Builds the servers and returns the variables that name them. A missing external program is an error, so that nothing
+/// is skipped silently.
+fn program_variables(root: &Path) -> Result<Vec<(&'static str, String)>> {
+    require_programs()?;
+    let [program, next] = built_programs(root)?;
+    Ok(vec![("FACTEUR_BINARY", program), ("FACTEUR_NEXT_BINARY", next)])
+}
+
+fn borrowed<'a>(variables: &'a [(&str, String)]) -> Vec<(&'a str, &'a str)> {
+    variables
+        .iter()
+        .map(|(name, value)| (*name, value.as_str()))
+        .collect()
+}
+
+fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Returns one error that lists all failures.
+fn combined(outcomes: impl IntoIterator<Item = Result<()>>) -> Result<()> {
     let failures: Vec<String> = outcomes
         .into_iter()
         .filter_map(Result::err)
@@ -120,54 +192,6 @@ pub fn everything(root: &Path) -> Result<()> {
         true => Ok(()),
         false => bail!("{}", failures.join("\n")),
     }
-}
-
-/// Runs the tests of `crates/` and `xtask/`, which need only a Rust toolchain and a C compiler.
-pub fn crates_only(root: &Path) -> Result<()> {
-    run_suites(root, &[Suite::Units, Suite::Simulation])?;
-    docs(root)
-}
-
-/// Runs suites concurrently, so that tests waiting for a dead node leave the CPUs to others. A missing program is an
-/// error, so that nothing is skipped silently.
-pub fn run_suites(root: &Path, suites: &[Suite]) -> Result<()> {
-    let mut variables = Vec::new();
-    if suites.iter().any(|suite| suite.drives_programs()) {
-        require_programs()?;
-        let [program, next] = built_programs(root)?;
-        variables = vec![("FACTEUR_BINARY", program), ("FACTEUR_NEXT_BINARY", next)];
-    }
-    let variables: Vec<(&str, &str)> = variables
-        .iter()
-        .map(|(name, value)| (*name, value.as_str()))
-        .collect();
-    if !run::exists("cargo-nextest") {
-        return suites.iter().try_for_each(|suite| {
-            let arguments = [&["test", "--no-fail-fast"], suite.options()].concat();
-            run::run_with(root, "cargo", &arguments, &variables)
-        });
-    }
-    // nextest runs each test in its own process, kills those that hang and reports the slow ones
-    // (`.config/nextest.toml`). Always building the whole workspace keeps one feature set and thus one build.
-    let filters: Vec<String> = suites
-        .iter()
-        .map(|suite| format!("({})", suite.filter()))
-        .collect();
-    let filter = filters.join(" + ");
-    // Many tests wait more than they compute.
-    let threads = std::thread::available_parallelism().map_or(1, usize::from) + 2;
-    let threads = format!("--test-threads={threads}");
-    let arguments = [
-        "nextest",
-        "run",
-        "--workspace",
-        "--status-level=slow",
-        "--no-tests=fail",
-        &threads,
-        "-E",
-        &filter,
-    ];
-    run::run_with(root, "cargo", &arguments, &variables)
 }
 
 /// Runs the deployment tests: chart, packages, image, compose file, dashboards and alerts.
@@ -188,7 +212,7 @@ pub fn docs(root: &Path) -> Result<()> {
     run::run_with(
         root,
         "cargo",
-        &["test", "--workspace", "--doc", "--quiet", "--no-fail-fast"],
+        &[&["test", "--doc", "--quiet", "--no-fail-fast"], TEST_BUILD].concat(),
         &[
             ("RUSTDOC", &rustdoc.to_string_lossy()),
             ("RUSTDOC_OUTPUT", &target(root).join("doc").to_string_lossy()),
@@ -259,11 +283,9 @@ fn require_programs() -> Result<()> {
     }
 }
 
-/// Builds the server and its mock next version once for all tests, which would otherwise each invoke cargo. They are
-/// built together with the tests, since a different selection would resolve different features and recompile
-/// everything.
+/// Builds the server and its mock next version once for all tests, which would otherwise each invoke cargo.
 pub fn built_programs(root: &Path) -> Result<[String; 2]> {
-    run::run(root, "cargo", &["build", "--workspace", "--all-targets"])?;
+    run::run(root, "cargo", &[&["build", "--all-targets"], TEST_BUILD].concat())?;
     let built = target(root).join("debug");
     Ok(["facteur", "facteur-next"].map(|program| built.join(program).to_string_lossy().into_owned()))
 }
