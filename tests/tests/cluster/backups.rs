@@ -249,7 +249,7 @@ fn damage_is_reported_and_rest_is_restored() {
         .expect("a path in the destination");
     for expected in [
         format!("{}: 1 of", name.display()),
-        format!("{ALICE}: 1 messages are lost"),
+        format!("{ALICE}: 1 message is lost"),
     ] {
         assert!(
             !verified.status.success() && verified.text().contains(&expected),

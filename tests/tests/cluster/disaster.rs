@@ -265,5 +265,5 @@ fn node_stopped_right_after_start_is_salvaged() {
     // Usually it has none yet anyway.
     drop(std::fs::remove_dir_all(server.data().join("placement")));
     let salvaged = server.admin_ok(&["salvage", "--to", &scratch.join("mail").to_string_lossy()]);
-    assert!(salvaged.contains("alice@example.org: 1 messages"), "{salvaged}");
+    assert!(salvaged.contains("alice@example.org: 1 message in"), "{salvaged}");
 }

@@ -1,6 +1,7 @@
 //! `facteur backup`.
 
 use futures::StreamExt;
+use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMessage, BackupFault, BackupList, BackupProgress, Backups, ClusterBackups,
@@ -123,7 +124,10 @@ async fn save(
             return Ok(step);
         }
         let size = human(step.bytes);
-        line.show(format!("{} accounts, {size} of new mail", step.accounts), console)?;
+        line.show(
+            format!("{}, {size} of new mail", counted(step.accounts, "account")),
+            console,
+        )?;
     }
     Err(StoreError::OutcomeUnknown.into())
 }
@@ -135,7 +139,8 @@ fn print_saved(saved: &BackupProgress, format: Format, console: &mut Console<'_>
             let size = human(bytes);
             writeln!(
                 console.output,
-                "Backed up {accounts} accounts, with {size} of new mail."
+                "Backed up {}, with {size} of new mail.",
+                counted(accounts, "account")
             )?;
         }
         Format::Json => {
@@ -384,6 +389,7 @@ fn fault_line(fault: &BackupFault) -> String {
             let loss = match messages {
                 None => "everything is lost".to_owned(),
                 Some(0) => "changes may be lost".to_owned(),
+                Some(1) => "1 message is lost".to_owned(),
                 Some(messages) => format!("{messages} messages are lost"),
             };
             match at {

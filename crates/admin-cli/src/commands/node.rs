@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
+use mailstore::plural::counted;
 use topology::{Command, FeatureLevel, Group, NodeState, Rejection, Topology};
 
 use super::confirm;
@@ -326,9 +327,9 @@ async fn replace(
 ) -> Result<(), CliError> {
     let topology = known(service).await?;
     let id = named(&topology, name)?;
-    let count = topology.replicas_on(id).count();
+    let replicas = counted(topology.replicas_on(id).count(), "replica");
     let loss = format!(
-        "{name} and its {count} replicas will be declared permanently lost; its data directory can never \
+        "{name} and its {replicas} will be declared permanently lost; its data directory can never \
          be used again. Do this only if its disk is really gone."
     );
     // A mistyped name can cause permanent quorum loss.
@@ -352,7 +353,8 @@ fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) 
         }
     };
     format!(
-        "{name} is marked as lost, with {count} replicas. {next}, and the lost node is then removed \
-         (cluster status, cluster members)."
+        "{name} is marked as lost, with {}. {next}, and the lost node is then removed \
+         (cluster status, cluster members).",
+        counted(count, "replica")
     )
 }

@@ -2,6 +2,7 @@
 
 use futures::StreamExt;
 use mailstore::outgoing::{QueueRemoval, QueuedMail};
+use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::{Rejection, StoreError};
 use serde_json::json;
@@ -48,10 +49,10 @@ impl Change {
     }
 
     fn done(self, count: usize) -> String {
-        let messages = if count == 1 { "message" } else { "messages" };
+        let messages = counted(count, "message");
         match self {
-            Self::Retry => format!("Retrying {count} {messages} as soon as the smarthost accepts mail."),
-            Self::Remove(_) => format!("Removed {count} {messages}."),
+            Self::Retry => format!("Retrying {messages} as soon as the smarthost accepts mail."),
+            Self::Remove(_) => format!("Removed {messages}."),
         }
     }
 }

@@ -3,6 +3,7 @@
 use futures::StreamExt;
 use mailstore::StoreError;
 use mailstore::address::Address;
+use mailstore::plural::counted;
 use mailstore::ports::backup::{Backups, RestoreProgress};
 use serde_json::{Value, json};
 
@@ -91,11 +92,8 @@ async fn restore(
             error => error,
         })?;
         if let Some(address) = &step.address {
-            let (messages, waiting) = (step.messages, step.waiting);
-            line.show(
-                format!("{address}: {messages} messages, {waiting} pending"),
-                console,
-            )?;
+            let (messages, waiting) = (counted(step.messages, "message"), step.waiting);
+            line.show(format!("{address}: {messages}, {waiting} pending"), console)?;
         }
         if step.is_done {
             restored.push(step);

@@ -1,6 +1,7 @@
 //! `facteur session`.
 
 use mailstore::SessionId;
+use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration};
 use serde_json::json;
 use topology::NodeState;
@@ -12,7 +13,6 @@ use crate::cluster_service::Services;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
-use crate::size::counted;
 use crate::snapshot::known;
 use crate::table::{Align, Column};
 use crate::views::SessionView;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use mailstore::GroupId;
+use mailstore::plural::counted;
 use mailstore::ports::Administration;
 use serde_json::{Value, json};
 use topology::{Command, Epoch, MoveOutcome, SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
@@ -124,7 +125,7 @@ pub(super) async fn cancel(
     confirm(
         format,
         console,
-        &format!("Cancelled the move of {cancelled} slots."),
+        &format!("Cancelled the move of {}.", counted(cancelled, "slot")),
     )
 }
 
@@ -252,7 +253,7 @@ impl SlotMovePlan<'_> {
             arrived -= copied;
             if now.topology.moves.values().any(|moved| moved.slots == part.slots) {
                 remaining.push(Part {
-                    name: format!("{} slots of group {}", part.slots.len(), part.from.0),
+                    name: format!("{} of group {}", counted(part.slots.len(), "slot"), part.from.0),
                     bytes,
                     copied,
                     begun: remaining.is_empty(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration, TransferRequest};
 use mailstore::query::MailboxTree;
 use mailstore::transfer::{TransferKind, TransferNumber};
@@ -13,7 +14,6 @@ use crate::arguments::{Format, TransferArguments};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
-use crate::size::counted;
 
 /// Interval between polls for completion of a transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -54,7 +54,8 @@ pub(super) async fn transfer(
             if arrived > 0 {
                 writeln!(
                     console.errors,
-                    "{arrived} messages were transferred before the failure"
+                    "transferred {} before the failure",
+                    counted(arrived, "message")
                 )?;
             }
             return Err(account_error(to, error));

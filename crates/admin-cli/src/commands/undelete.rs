@@ -1,5 +1,6 @@
 //! `facteur undelete`.
 
+use mailstore::plural::counted;
 use mailstore::ports::Administration;
 use mailstore::reply::Restored;
 use mailstore::undelete::{DeletedMail, DeletedQuery};
@@ -11,7 +12,7 @@ use crate::consent::Answer;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
-use crate::size::{counted, human};
+use crate::size::human;
 use crate::table::{Align, Column, TableWriter};
 use crate::views::{DeletedMailView, DeletedMailboxView, DeletedMessageView};
 
@@ -87,7 +88,8 @@ fn list(found: &DeletedMail, format: Format, console: &mut Console<'_>) -> Resul
     if left_out > 0 {
         writeln!(
             console.errors,
-            "{left_out} messages deleted earlier are not shown; use --before to list them"
+            "not shown: {} deleted earlier; use --before to list more",
+            counted(left_out, "message")
         )?;
     }
     Ok(())

@@ -139,7 +139,7 @@ async fn deleted_mail() {
     let all = Case::typed("undelete list demo@example.org", &[]);
     let text = run_case(&all, services(&router, &cluster)).await;
     let shown = text.matches("@example.").count() - 1;
-    let note = format!("! {} messages deleted earlier are not shown", 1003 - shown);
+    let note = format!("! not shown: {} messages deleted earlier", 1003 - shown);
     assert!(text.contains(&note), "{text}");
     check(&node, "undelete").await;
 }
@@ -165,7 +165,7 @@ async fn transfers() {
         let changed = node.world.router().account_set_limits(&account, limits).await;
         changed.expect("limits");
     }
-    node.with_maintenance(check(&node, "transfer")).await;
+    node.world.with_maintenance(check(&node, "transfer")).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -190,8 +190,7 @@ async fn outgoing_queue() {
     let (node, _session) = Node::with_demo().await;
     node.activate("main", "redirect \"eve@example.com\";").await;
     node.deliver("Deferred").await;
-    node.with_maintenance(tokio::time::sleep(Duration::from_secs(10)))
-        .await;
+    node.world.with_maintenance(node.first_deferral()).await;
     node.activate("main", "redirect \"joe@example.net\";").await;
     node.deliver("Waiting").await;
     check(&node, "queue").await;

@@ -5,6 +5,7 @@ use consensus::Formats;
 use data_dir::DataDir;
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
+use mailstore::plural::counted;
 use replicas::Placement;
 use server::compose::{ProcessContext, last_node};
 
@@ -31,9 +32,10 @@ pub fn run(
     confirm(&placement, recover)?;
     let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement)))?;
     output::print(&format!(
-        "{} is now a single-node cluster with {renewed} accounts; start it as usual.\nNever restart the \
+        "{} is now a single-node cluster with {}; start it as usual.\nNever restart the \
          other nodes with their old data. New nodes must start with empty data directories.\n",
-        context.name.as_str()
+        context.name.as_str(),
+        counted(renewed, "account")
     ))
 }
 

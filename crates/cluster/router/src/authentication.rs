@@ -68,7 +68,7 @@ impl Router {
     }
 
     /// Returns the default backend of a user who has no address record here.
-    async fn stranger_home(
+    async fn default_backend_of(
         &self,
         attempts: &mut Attempts,
         user: &str,
@@ -190,15 +190,15 @@ impl RetryingExchange {
     async fn begin(router: &Router, request: LoginRequest) -> Result<Self, StoreError> {
         let mut attempts = router.attempts();
         let account = router.account_named(&mut attempts, &request.user).await?;
-        let stranger_home = match account {
+        let default_backend = match account {
             Some(_) => None,
-            None => router.stranger_home(&mut attempts, &request.user).await?,
+            None => router.default_backend_of(&mut attempts, &request.user).await?,
         };
         let params = ExchangeParams {
             router: router.clone(),
             account,
             request: LoginRequest {
-                default_backend: stranger_home,
+                default_backend,
                 ..request
             },
         };

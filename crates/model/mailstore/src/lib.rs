@@ -31,6 +31,7 @@ pub mod name;
 pub mod namespace;
 pub mod network;
 pub mod outgoing;
+pub mod plural;
 pub mod ports;
 pub mod query;
 pub mod reply;

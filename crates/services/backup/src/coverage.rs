@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use mailstore::plural::counted;
 use mailstore::slots::{MoveId, SlotState};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, Slot};
@@ -123,8 +124,10 @@ impl Repository {
             }
         }
         for (target, slots) in coverage.uncovered() {
-            let detail =
-                format!("{slots} slots had moved to this group, and its backup does not have their accounts");
+            let detail = format!(
+                "the backup of this group lacks the accounts of {} that had moved to it",
+                counted(slots, "slot")
+            );
             coverage.damage.insert(self.group(target).damage("lines", detail));
         }
         Ok(coverage)

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures::{StreamExt, stream};
 use mailstore::command::{AddressCommand, Command, Subject};
 use mailstore::ids::SLOT_COUNT;
+use mailstore::plural::counted;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, Slot};
 use prost::Message;
@@ -254,7 +255,8 @@ async fn find_unrecorded(reader: &GroupReader, records: &Records) -> Result<Vec<
         let bodies = bodies.count();
         if bodies > 0 && !is_full {
             let detail = format!(
-                "{bodies} messages cannot be restored: the run or log file that names them is missing or was never written"
+                "{} cannot be restored: a run or log file is missing or was never written",
+                counted(bodies, "message")
             );
             found.push(files.damage(&names::pack(pack.id), detail));
         }

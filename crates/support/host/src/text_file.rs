@@ -33,6 +33,9 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
 /// Converts CRLF and CR line endings to LF.
 #[must_use]
 pub fn with_line_feeds(text: &str) -> String {
+    if !text.contains('\r') {
+        return text.to_owned();
+    }
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 

@@ -399,6 +399,22 @@ impl World {
         Arc::clone(&self.clock)
     }
 
+    /// Runs the background jobs of every running node until `work` completes.
+    ///
+    /// # Panics
+    /// If the jobs end first.
+    pub async fn with_maintenance<T>(&self, work: impl Future<Output = T>) -> T {
+        let stop = CancellationToken::new();
+        let running = self.names().iter().filter_map(|name| self.running(name));
+        let maintenance = running.map(|running| running.node.clone().maintain(self.router(), stop.clone()));
+        let done = tokio::select! {
+            biased;
+            done = work => Some(done),
+            _ = futures::future::join_all(maintenance) => None,
+        };
+        done.expect("maintenance runs until it is cancelled")
+    }
+
     /// Creates an account with a password and the default mailboxes.
     ///
     /// # Errors

@@ -11,14 +11,14 @@ use mailstore::address::Address;
 use mailstore::command::{MailboxCommand, MessageCommand};
 use mailstore::flags::{FlagBits, NamedFlags, SystemFlag};
 use mailstore::name::MailboxName;
-use mailstore::ports::{AccountSelector, Delivery, DeliveryEnvelope, ScriptAdministration};
+use mailstore::outgoing::QueueFilter;
+use mailstore::ports::{AccountSelector, Delivery, DeliveryEnvelope, DeliveryOutcome, ScriptAdministration};
 use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptName};
 use replicas::Environment;
 use simulation::{Session, World, WorldOptions};
 use smarthost::{Connection, Message, RecipientResult, Refusal, Reply, Smarthost, SmarthostError};
 use storage_node::{DeliveryFilter, SieveFilter, SiteScripts};
-use tokio_util::sync::CancellationToken;
 
 pub(super) const DEMO: &str = "demo@example.org";
 const PASSWORD: &str = "correct horse";
@@ -84,7 +84,7 @@ impl Node {
             ..DeliveryEnvelope::default()
         };
         let results = upload.deliver(envelope).await.expect("a delivery");
-        assert_eq!(results.count().await, 1);
+        assert_eq!(results.collect::<Vec<_>>().await, [(0, DeliveryOutcome::Done)]);
     }
 
     /// Stores and activates a script of [`DEMO`].
@@ -99,13 +99,15 @@ impl Node {
         assert_eq!(router.script_activate(&account, Some(name)).await, Ok(()));
     }
 
-    /// Runs the node's background jobs until `work` completes.
-    pub(super) async fn with_maintenance<T>(&self, work: impl Future<Output = T>) -> T {
-        let node = self.world.first_running().node.clone();
-        tokio::select! {
-            biased;
-            done = work => done,
-            _ = node.maintain(self.world.router(), CancellationToken::new()) => panic!("maintenance ended"),
+    /// Waits until the smarthost has deferred the first queued message.
+    pub(super) async fn first_deferral(&self) {
+        loop {
+            let queue = self.world.router().queue_list(None, QueueFilter::default()).await;
+            let first = queue.expect("the queue").next().await;
+            if first.expect("queued mail").expect("an entry").attempts > 0 {
+                return;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
 }

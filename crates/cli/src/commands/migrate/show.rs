@@ -7,6 +7,7 @@ use admin_cli::{Gauge, human};
 use host::exit::{Exit, Failure};
 use host::output;
 use import::{Balance, Counts, Finding, ImportError, Mode, Report};
+use mailstore::plural::counted;
 use serde_json::{Value, json};
 
 use crate::arguments::Format;
@@ -153,8 +154,9 @@ impl Reporter {
 fn report_line(subject: &str, report: &Report) -> String {
     let Balance { found, stored, .. } = report.balance;
     format!(
-        "{subject}: {found} messages in {} mailboxes, {stored} of them new, {}; {}\n",
-        report.mailboxes,
+        "{subject}: {} in {}, {stored} of them new, {}; {}\n",
+        counted(found, "message"),
+        counted(report.mailboxes, "mailbox"),
         human(report.bytes),
         report.balance
     )

@@ -6,6 +6,7 @@ use host::exit::{Exit, Failure};
 use host::output;
 use import::{Finding, Report};
 use mailstore::address::Address;
+use mailstore::plural::counted;
 use mailstore::{GroupId, StoreError};
 use serde_json::Value;
 
@@ -50,8 +51,11 @@ impl Summary {
             for finding in &report.findings {
                 output::print_error(&format!("{address}: {}", finding_line(finding)));
             }
-            let messages = report.balance.stored + report.balance.present;
-            let mut line = format!("{address}: {messages} messages in {} mailboxes", report.mailboxes);
+            let messages = counted(report.balance.stored + report.balance.present, "message");
+            let mut line = format!(
+                "{address}: {messages} in {}",
+                counted(report.mailboxes, "mailbox")
+            );
             if directory.file_name() != Some(address.as_str().as_ref()) {
                 line += &format!(", in {}", directory.display());
             }
@@ -96,9 +100,12 @@ impl Summary {
             return Ok(());
         }
         let mut line = format!("{incomplete} of {accounts} accounts are incomplete");
-        line.extend(
-            (groups > 0).then(|| format!(", and the accounts of {groups} groups could not be listed")),
-        );
+        line.extend((groups > 0).then(|| {
+            format!(
+                ", and the accounts of {} could not be listed",
+                counted(groups, "group")
+            )
+        }));
         Err(Failure::new(Exit::Data, line)
             .advise("a salvage of another node to the same directory adds the messages that it has"))
     }

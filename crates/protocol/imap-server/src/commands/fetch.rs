@@ -21,6 +21,7 @@ use logins::StorageLevel;
 use mailstore::command::MessageCommand;
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
 use mailstore::message::MessageState;
+use mailstore::plural::counted;
 use mailstore::query::{MailboxRef, Vanished};
 use mailstore::reply::Stored;
 use mailstore::rights::Rights;
@@ -108,12 +109,8 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
 
 /// RFC 5530 §3: the readable messages were sent; the client may retry the others.
 fn incomplete(unreadable: u64) -> Completion {
-    let whose = if unreadable == 1 {
-        "1 message".to_owned()
-    } else {
-        format!("{unreadable} messages")
-    };
-    let text = format!("Content of {whose} is not available at present");
+    let messages = counted(unreadable, "message");
+    let text = format!("Content of {messages} is not available at present");
     Completion::no(ResponseCode::Unavailable, text)
 }
 

@@ -113,7 +113,7 @@ fn bodies_without_a_record_reveal_a_missing_last_log_file() {
         deleted.await.expect("deleted");
         let faults = repository.verify(None, &Progress::default()).await.expect("read");
         assert!(
-            matches!(faults.first(), Some(Fault::File(damage)) if damage.detail.starts_with("1 messages")),
+            matches!(faults.first(), Some(Fault::File(damage)) if damage.detail.starts_with("1 message cannot")),
             "{faults:?}"
         );
         assert_eq!(files.unrecorded_mail(Some(Timestamp(1))).await.expect("read"), []);

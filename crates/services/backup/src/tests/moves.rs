@@ -51,7 +51,7 @@ fn a_moved_account_is_restorable_before_and_after_the_move() {
         flush(&mut archives[0], &source).await;
         let faults = Vec::from_iter(repository.verify(None, &progress).await.expect("read"));
         let is_uncovered =
-            matches!(&faults[..], [Fault::File(damage)] if damage.detail.starts_with("1 slots"));
+            matches!(&faults[..], [Fault::File(damage)] if damage.detail.contains("of 1 slot that"));
         assert!(is_uncovered, "only the source has saved the move: {faults:?}");
         let (stale, _) = repository.account_at(id, None).await.expect("found");
         assert!(stale.is_truncated);

@@ -10,6 +10,7 @@ use mailstore::import::tracked::{
 use mailstore::import::{ImportReply, ImportedMailbox};
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
+use mailstore::plural::counted;
 use mailstore::ports::{AccountExtras, MessageWithContent};
 use mailstore::{MailboxId, Rejection, StoreError, Uid, UidSet};
 use parking_lot::Mutex;
@@ -199,8 +200,8 @@ impl Target for AccountTarget {
             }
         }
         let reason = format!(
-            "no longer at the source; removed its {} messages",
-            outcome.removed
+            "no longer at the source; removed its {}",
+            counted(outcome.removed, "message")
         );
         outcome.findings.push(Finding::notice(name, reason));
         Ok(outcome)

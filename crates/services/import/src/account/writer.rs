@@ -10,6 +10,7 @@ use mailstore::flags::{KEYWORDS_MAX, Keyword, NamedFlags};
 use mailstore::import::tracked::{ImportOrigin, ImportStatus, ImportStep, OriginRecord, UidMap};
 use mailstore::import::{ImportReply, ImportedMailbox};
 use mailstore::limits::IMPORT_MESSAGES_MAX;
+use mailstore::plural::counted;
 use mailstore::ports::{MessageWithContent, in_batches};
 use mailstore::{MailboxId, Rejection, StoreError, Uid, UidSet};
 
@@ -429,8 +430,8 @@ impl Writer for AccountWriter {
         outcome.findings.extend(self.verify(id).await?);
         if self.renumbered > 0 {
             let reason = format!(
-                "{} messages got new UIDs, so clients download them again",
-                self.renumbered
+                "new UIDs for {}, which clients download again",
+                counted(self.renumbered, "message")
             );
             outcome.findings.push(Finding::notice(&self.mailbox.name, reason));
         }

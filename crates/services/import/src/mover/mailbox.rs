@@ -1,6 +1,7 @@
 //! One attempt to synchronize a target mailbox with the source.
 
 use mailstore::import::ImportedMailbox;
+use mailstore::plural::counted;
 use mailstore::{ModSeq, UidSet};
 
 use crate::error::ImportError;
@@ -184,8 +185,8 @@ impl Mover<'_> {
         };
         if let Some(doubt) = doubt.filter(|_| !gone.is_empty()) {
             let reason = format!(
-                "kept {} messages that the source no longer lists: {doubt}",
-                gone.len()
+                "kept {} that the source no longer lists: {doubt}",
+                counted(gone.len(), "message")
             );
             stats.record(Outcome::deferred(Finding::notice(&found.name, reason)));
             gone = UidSet::new();

@@ -21,7 +21,7 @@ use sasl::{
 };
 use simulation::{World, WorldOptions, log_in, login_request};
 
-use crate::support::{DEMO, PASSWORD, address, by_address, with_maintenance};
+use crate::support::{DEMO, PASSWORD, address, by_address};
 
 const JOHN: &str = "john.doe@example.org";
 
@@ -130,7 +130,7 @@ async fn concurrent_first_logins_create_one_account() {
             let shown = router.account_show(&by_address(JOHN)).await.expect("the account");
             assert_eq!(shown.account.limits.storage_bytes, None);
         };
-        with_maintenance(&world, work).await;
+        world.with_maintenance(work).await;
     }
 }
 
@@ -164,7 +164,7 @@ async fn first_delivery_creates_account_which_outlives_user_removal() {
             source.add_john(0);
             assert_eq!(resolve(JOHN).await, Ok(john));
         };
-        with_maintenance(&world, work).await;
+        world.with_maintenance(work).await;
     }
 }
 
@@ -192,7 +192,7 @@ async fn unreachable_source_is_a_temporary_failure() {
         *source.is_unreachable.lock() = false;
         assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -213,7 +213,7 @@ async fn app_password_works_only_while_source_knows_user() {
         let refused = login(&router, JOHN, &password).await;
         assert_eq!(refused, Err(LoginFailure::Credentials));
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 /// A fake issuer whose tokens are user names.
@@ -261,6 +261,6 @@ async fn oauth_login_creates_account() {
             assert!(refused.is_err());
             assert!(router.resolve(&address("new@example.org"), 0).await.is_ok());
         };
-        with_maintenance(&world, work).await;
+        world.with_maintenance(work).await;
     }
 }

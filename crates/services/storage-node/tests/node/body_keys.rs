@@ -12,7 +12,7 @@ use replicas::Content;
 use simulation::{Session, World, WorldOptions};
 
 use crate::slots_fixture::until;
-use crate::support::{DEMO, PASSWORD, by_address, inbox, mail, mailbox_id, no_flags, uid, with_maintenance};
+use crate::support::{DEMO, PASSWORD, by_address, inbox, mail, mailbox_id, no_flags, uid};
 
 const OTHER: &str = "other@example.org";
 const LIFETIME: Duration = Duration::from_mins(10);
@@ -200,7 +200,9 @@ async fn transferred_messages_are_reencrypted_with_target_key() {
             .number;
         let has_arrived =
             async || (router.transfer_arrived(&account, number).await == Ok(true)).then_some(());
-        with_maintenance(&world, until("the messages arrive", has_arrived)).await;
+        world
+            .with_maintenance(until("the messages arrive", has_arrived))
+            .await;
         let theirs = check(&session(&world, OTHER).await, &expected).await;
         check_encrypted(&world, other, &theirs);
         assert!(theirs.iter().all(|blob| !own.contains(blob)));

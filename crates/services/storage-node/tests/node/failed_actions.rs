@@ -18,9 +18,7 @@ use crate::outgoing::{FakeSmarthost, Site, short};
 use crate::queue::queue;
 use crate::sharing_fixture::{ImapClient, PROXY};
 use crate::slots_fixture::until;
-use crate::support::{
-    DEMO, PASSWORD, address, by_address, mail, messages_at_most, uids_in, with_maintenance,
-};
+use crate::support::{DEMO, PASSWORD, address, by_address, mail, messages_at_most, uids_in};
 
 const LIFETIME: Duration = Duration::from_mins(10);
 /// The level at which redirects are queued without a fallback, and the newest.
@@ -102,7 +100,7 @@ async fn failed_redirect_keeps_the_message_once() {
             .account_set_limits(&by_address(DEMO), messages_at_most(1))
             .await;
         limited.expect("limits");
-        with_maintenance(&site.world, site.all_sent()).await;
+        site.world.with_maintenance(site.all_sent()).await;
         for (message, count, actions) in &expected {
             assert_eq!(copies(&site, message).await, *count, "{actions} at {level:?}");
         }
@@ -116,7 +114,7 @@ async fn unreachable_smarthost_keeps_the_message() {
         let (site, mut session) = site(1, level).await;
         site.smarthost.set_down(true);
         let message = accept(&site, &mut session, 1, "redirect \"eve@example.net\";").await;
-        with_maintenance(&site.world, site.all_sent()).await;
+        site.world.with_maintenance(site.all_sent()).await;
         assert_eq!(copies(&site, &message).await, 1, "{level:?}");
     }
 }
@@ -128,7 +126,7 @@ async fn failed_redirect_of_an_edited_message_keeps_the_original() {
         let (site, mut session) = site(1, level).await;
         let actions = format!("addheader \"X-Edited\" \"yes\"; {REFUSED} {DEFERRED}");
         let message = accept(&site, &mut session, 1, &actions).await;
-        with_maintenance(&site.world, site.all_sent()).await;
+        site.world.with_maintenance(site.all_sent()).await;
         assert_eq!(site.inbox().await, [format!("{added}{message}")]);
     }
 }
@@ -142,7 +140,7 @@ async fn deleted_copy_does_not_come_back_and_the_failure_is_recorded() {
     for command in ["SELECT INBOX", "STORE 1 +FLAGS (\\Deleted)", "EXPUNGE"] {
         client.ok(command).await;
     }
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     assert!(site.inbox().await.is_empty());
     let failure = last_failure(&site.world).await.expect("a failure");
     let cause = "The message was not sent to nobody@example.net: 550 5.1.1 no";
@@ -155,7 +153,7 @@ async fn undeliverable_rejection_notice_keeps_the_message() {
     let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
     site.smarthost.set_down(true);
     let message = accept(&site, &mut session, 1, "reject \"Désolé\";").await;
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     assert_eq!(site.inbox().await, [message]);
 }
 
@@ -213,7 +211,7 @@ async fn removed_account_gets_the_message_when_it_is_restored() {
         router.account_restore(&account).await.expect("restored");
         site.all_sent().await;
     };
-    with_maintenance(&site.world, restored).await;
+    site.world.with_maintenance(restored).await;
     assert_eq!(site.inbox().await, [message]);
 }
 
@@ -222,7 +220,7 @@ async fn next_leader_does_not_keep_the_message_again() {
     let (mut site, mut session) = site(3, FeatureLevel::NEWEST).await;
     let message = accept(&site, &mut session, 1, &format!("{REFUSED} {DEFERRED}")).await;
     let kept = until("the fallback", async || uids_in(&session, "INBOX").await.pop());
-    with_maintenance(&site.world, kept).await;
+    site.world.with_maintenance(kept).await;
     let leader = site.leader().expect("a leader").0.clone();
     site.world.cut_power(&leader).await;
     let queued = queue(&site, None, Some("example.net")).await;
@@ -255,7 +253,7 @@ async fn failed_redirect_of_a_stored_message_brings_it_back() {
                 client.ok(command).await;
             }
             assert!(site.inbox().await.is_empty());
-            with_maintenance(&site.world, site.all_sent()).await;
+            site.world.with_maintenance(site.all_sent()).await;
             client = ImapClient::log_in(&site.world, DEMO).await;
             client.ok("SELECT INBOX").await;
             assert_eq!(client.flags("1:*").await, [flags], "{level:?}");
@@ -281,7 +279,7 @@ async fn failed_imapsieve_redirect_brings_the_message_back_once() {
         site.all_sent().await;
         tokio::time::sleep(LIFETIME * 3).await;
     };
-    with_maintenance(&site.world, work).await;
+    site.world.with_maintenance(work).await;
     assert_eq!(site.inbox().await, [crate::sharing_fixture::MESSAGE]);
     assert_eq!(site.smarthost.recipients(), [DEMO], "one report");
 }
@@ -327,7 +325,7 @@ async fn recipients_of_one_account_each_run_the_script_and_share_one_copy() {
         10,
         "a notification is not a redirect, and addresses are compared case-insensitively"
     );
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     assert_eq!(site.inbox().await.len(), 10);
 }
 
@@ -339,7 +337,7 @@ async fn fileinto_a_missing_mailbox_is_recorded_without_a_notice() {
         tokio::time::sleep(LIFETIME).await;
         assert_eq!(site.inbox().await, [message]);
     };
-    with_maintenance(&site.world, work).await;
+    site.world.with_maintenance(work).await;
     let failure = last_failure(&site.world).await.expect("a failure");
     let cause = "fileinto \"Lists.rust\" failed: it does not exist.";
     assert_eq!((failure.line, failure.cause.as_str()), (3, cause));
@@ -349,7 +347,9 @@ async fn fileinto_a_missing_mailbox_is_recorded_without_a_notice() {
 async fn failed_fileinto_does_not_mark_the_kept_message_deleted() {
     let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
     let script = r#"require "imap4flags"; fileinto :flags "\\Deleted \\Seen" "Missing";"#;
-    with_maintenance(&site.world, accept(&site, &mut session, 1, script)).await;
+    site.world
+        .with_maintenance(accept(&site, &mut session, 1, script))
+        .await;
     site.world.start_proxy(PROXY);
     let mut client = ImapClient::log_in(&site.world, DEMO).await;
     client.ok("SELECT INBOX").await;

@@ -16,9 +16,7 @@ use crate::filtering::{filter, put, world_of};
 use crate::outgoing::FakeSmarthost;
 use crate::sharing_fixture::{ImapClient, PROXY};
 use crate::slots_fixture::until;
-use crate::support::{
-    DEMO, PASSWORD, everything, inbox, leader_of, mail, no_flags, uids_in, with_maintenance,
-};
+use crate::support::{DEMO, PASSWORD, everything, inbox, leader_of, mail, no_flags, uids_in};
 
 /// A user with whom a mailbox is shared.
 const EVE: &str = "eve@example.org";
@@ -74,7 +72,7 @@ async fn scripts_see_the_event_cause() {
         client.ok("SELECT INBOX").await;
         assert_eq!(client.flags("1").await, ["\\Seen"], "no script runs there");
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 /// RFC 6785 §4.1, §4.5.
@@ -100,7 +98,7 @@ async fn scripts_see_changed_flags_and_user() {
         let second = format!("\\Answered \\Flagged {DEMO}");
         flags_become(&mut client, &[&format!("\\Flagged {EVE}"), &second]).await;
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 /// RFC 6785 §2.2.4, §3.3: what is filed elsewhere gets `\Deleted`, and its copy does not.
@@ -116,7 +114,7 @@ async fn fileinto_copies_and_marks_original_deleted() {
         client.ok("SELECT Sent").await;
         assert_eq!(client.flags("1:*").await, ["\\Seen"]);
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 /// RFC 6785 §5, the first example.
@@ -145,7 +143,7 @@ async fn new_messages_are_redirected() {
         client.ok("SELECT ActionItems").await;
         flags_become(&mut client, &["", ""]).await;
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
     assert_eq!(smarthost.recipients(), ["actionitems@example.com"; 2]);
 }
 
@@ -165,7 +163,7 @@ async fn mailbox_script_overrides_server_script() {
             flags_become(&mut client, &[flag]).await;
         }
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -188,7 +186,7 @@ async fn site_scripts_apply_to_every_account() {
             flags_become(&mut client, &[flags]).await;
         }
     };
-    with_maintenance(&world, work).await;
+    world.with_maintenance(work).await;
 }
 
 /// Whenever the leader crashes, the next one completes the event exactly once.
@@ -220,7 +218,7 @@ async fn leader_crash_leaves_one_copy() {
         let (inbox, news) = (inbox(), mail("news", "text"));
         let appended = session.append(&inbox, &news, no_flags());
         appended.await.expect("appended");
-        let at_work = with_maintenance(&world, std::future::pending::<()>());
+        let at_work = world.with_maintenance(std::future::pending::<()>());
         let _ = tokio::time::timeout(Duration::from_millis(delay), at_work).await;
         let group = world.layout().slots().group_of(account.slot());
         let leader = until("a leader", async || leader_of(&world, group)).await;
@@ -233,7 +231,7 @@ async fn leader_crash_leaves_one_copy() {
             tokio::time::sleep(LONG).await;
             uids_in(&session, "Sent").await
         };
-        assert_eq!(with_maintenance(&world, filed).await, [1], "after {delay} ms");
+        assert_eq!(world.with_maintenance(filed).await, [1], "after {delay} ms");
         let left = everything(&session, "INBOX").await;
         let flags: Vec<FlagBits> = left.changed.iter().map(|state| state.flags).collect();
         assert_eq!(flags, [FlagBits::system(SystemFlag::Deleted)], "after {delay} ms");

@@ -19,7 +19,7 @@ use simulation::{RunningNode, World, WorldOptions};
 use smarthost::{Connection, Message, RecipientResult, Refusal, Reply, Smarthost, SmarthostError};
 
 use crate::slots_fixture::until;
-use crate::support::{DEMO, PASSWORD, by_address, mailbox_id, uid, uids_in, with_maintenance};
+use crate::support::{DEMO, PASSWORD, by_address, mailbox_id, uid, uids_in};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -260,7 +260,7 @@ async fn large_message_is_sent_unchanged() {
         .expect("stored");
     site.enqueue_one(mail(&["eve"], DeliveryContent::Stored(stored)))
         .await;
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     let expected = format!("Delivered-To: demo@example.org\r\n{text}");
     assert_eq!(
         site.smarthost.taken(),
@@ -278,7 +278,7 @@ async fn sender_gets_dsn_for_failed_recipients() {
         ..short(&["nobody"])
     })
     .await;
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     let recipients = site.smarthost.recipients();
     assert_eq!(
         recipients,
@@ -308,7 +308,7 @@ async fn owner_is_notified_when_dsn_is_rejected() {
         ..short(&["nobody"])
     })
     .await;
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     assert!(site.smarthost.taken().is_empty());
     let inbox = site.inbox().await;
     let [report] = inbox.as_slice() else {
@@ -340,7 +340,7 @@ async fn mail_expires_if_smarthost_stays_unreachable() {
         assert!(site.inbox().await.is_empty(), "the smarthost may still recover");
         site.all_sent().await;
     };
-    with_maintenance(&site.world, waiting).await;
+    site.world.with_maintenance(waiting).await;
     let inbox = site.inbox().await;
     let [report] = inbox.as_slice() else {
         panic!("{inbox:?}")
@@ -372,7 +372,7 @@ async fn mail_stays_queued_during_smarthost_outage() {
         tokio::time::sleep(Duration::from_secs(120)).await;
         site.smarthost.recipients()
     };
-    let mut recipients = with_maintenance(&site.world, away).await;
+    let mut recipients = site.world.with_maintenance(away).await;
     recipients.sort_unstable();
     assert_eq!(
         recipients,
@@ -388,13 +388,13 @@ async fn leader_dies_during(behaviour: Behaviour) -> usize {
     let received = until("the smarthost receives the message", async || {
         site.smarthost.0.lock().behaviour.is_empty().then_some(())
     });
-    with_maintenance(&site.world, received).await;
+    site.world.with_maintenance(received).await;
     let (name, _) = site.leader().expect("a leader");
     let name = name.clone();
     site.world.cut_power(&name).await;
-    with_maintenance(&site.world, site.all_sent()).await;
+    site.world.with_maintenance(site.all_sent()).await;
     site.world.boot(&name).await.expect("the node restarts");
-    with_maintenance(&site.world, tokio::time::sleep(ATTEMPT)).await;
+    site.world.with_maintenance(tokio::time::sleep(ATTEMPT)).await;
     site.smarthost.taken().len()
 }
 
@@ -426,6 +426,6 @@ async fn former_leader_reports_sent_mail_to_next_leader() {
         tokio::time::sleep(ATTEMPT).await;
         site.all_sent().await;
     };
-    with_maintenance(&site.world, handed_over).await;
+    site.world.with_maintenance(handed_over).await;
     assert_eq!(site.smarthost.recipients(), ["eve@example.net"]);
 }

@@ -6,7 +6,7 @@ use mailstore::ports::{AccountSelector, ScriptAdministration};
 
 use crate::outgoing::{Site, short};
 use crate::slots_fixture::until;
-use crate::support::{DEMO, by_address, with_maintenance};
+use crate::support::{DEMO, by_address};
 
 pub(crate) async fn queue(
     site: &Site,
@@ -67,6 +67,6 @@ async fn queued_mail_is_listed_retried_and_removed() {
         }
         site.all_sent().await;
     };
-    with_maintenance(&site.world, changing).await;
+    site.world.with_maintenance(changing).await;
     assert_eq!(site.smarthost.recipients(), ["ada@example.org"], "one report");
 }

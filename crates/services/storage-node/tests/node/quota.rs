@@ -10,8 +10,7 @@ use topology::FeatureLevel;
 
 use crate::slots_fixture::until;
 use crate::support::{
-    DEMO, PASSWORD, by_address, inbox, mail, mailbox_id, messages_at_most, name, no_flags, uid, uids,
-    uids_in, with_maintenance,
+    DEMO, PASSWORD, by_address, inbox, mail, mailbox_id, messages_at_most, name, no_flags, uid, uids, uids_in,
 };
 
 #[tokio::test(start_paused = true)]
@@ -43,7 +42,7 @@ async fn an_owner_is_warned_once_at_each_level() {
             .await;
         }
     };
-    with_maintenance(&world, filling).await;
+    world.with_maintenance(filling).await;
     let mailbox = mailbox_id(&session, "INBOX").await;
     let warning = session.content(mailbox, uid(6)).await.expect("content");
     let warning = String::from_utf8(warning.expect("a message")).expect("ASCII");

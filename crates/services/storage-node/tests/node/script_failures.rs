@@ -5,7 +5,7 @@ use mailstore::script::ScriptName;
 
 use crate::filtering::{activate_as, deliver_to, world_of};
 use crate::slots_fixture::until;
-use crate::support::{DEMO, by_address, mail, mailbox_id, uid, uids_in, with_maintenance};
+use crate::support::{DEMO, by_address, mail, mailbox_id, uid, uids_in};
 
 #[tokio::test(start_paused = true)]
 async fn user_is_notified_once_a_day_per_failing_script() {
@@ -21,7 +21,7 @@ async fn user_is_notified_once_a_day_per_failing_script() {
             .await;
         }
     };
-    with_maintenance(&world, failing).await;
+    world.with_maintenance(failing).await;
     let mailbox = mailbox_id(&session, "INBOX").await;
     let read = async |number| {
         let notice = session.content(mailbox, uid(number)).await.expect("content");

@@ -18,7 +18,6 @@ use crate::filtering::{activate, deliver_to, filter_with};
 use crate::sharing_fixture::{ADA, ImapClient, PROXY};
 use crate::support::{
     DEMO, PASSWORD, address, by_address, mail, mailbox_id, messages_at_most, name, uid, uids_in,
-    with_maintenance,
 };
 
 const TEAM: &str = "Other Users/ada@example.org/Team";
@@ -91,7 +90,7 @@ impl Fixture {
             assert_eq!(delivered, DeliveryOutcome::Done, "{actions}");
             tokio::time::sleep(SETTLED).await;
         };
-        with_maintenance(&self.world, work).await;
+        self.world.with_maintenance(work).await;
         let after = self.counts().await;
         (after.0 - before.0, after.1 - before.1)
     }
@@ -272,7 +271,7 @@ async fn burst_of_filed_mail_arrives_and_triggers_no_script() {
         assert_eq!(delivered, vec![DeliveryOutcome::Done; 40]);
         tokio::time::sleep(SETTLED).await;
     };
-    with_maintenance(&fixture.world, work).await;
+    fixture.world.with_maintenance(work).await;
     assert_eq!(fixture.counts().await, (0, 40));
     assert!(uids_in(&fixture.owner().await, "Drafts").await.is_empty());
 }

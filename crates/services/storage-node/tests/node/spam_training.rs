@@ -11,7 +11,7 @@ use simulation::{Session, World, WorldOptions};
 use storage_node::{SpamClass, SpamFilter};
 
 use crate::slots_fixture::until;
-use crate::support::{DEMO, PASSWORD, inbox, mail, mailbox_id, name, no_flags, uids, with_maintenance};
+use crate::support::{DEMO, PASSWORD, inbox, mail, mailbox_id, name, no_flags, uids};
 
 /// A fake spam filter that records its training samples.
 #[derive(Default)]
@@ -61,7 +61,7 @@ async fn moves_into_and_out_of_junk_train_the_filter() {
         })
         .await;
     };
-    with_maintenance(&world, sorting).await;
+    world.with_maintenance(sorting).await;
     let new = Bytes::from(mail("new", "text"));
     assert_eq!(
         *filter.0.lock(),

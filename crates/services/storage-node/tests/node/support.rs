@@ -9,7 +9,6 @@ use mailstore::query::{MailboxChanges, MailboxRef};
 use mailstore::{GroupId, MailboxId, ModSeq, Uid, UidSet};
 use replicas::Replication;
 use simulation::{Session, World};
-use tokio_util::sync::CancellationToken;
 
 pub(crate) const DEMO: &str = "demo@example.org";
 pub(crate) const PASSWORD: &str = "correct horse";
@@ -99,17 +98,4 @@ pub(crate) fn leader_of(world: &World, group: GroupId) -> Option<String> {
         running.is_some_and(|running| running.replicas.leads(group))
     };
     world.names().iter().find(leads).cloned()
-}
-
-/// Runs maintenance on every running node until `work` completes.
-pub(crate) async fn with_maintenance<T>(world: &World, work: impl Future<Output = T>) -> T {
-    let stop = CancellationToken::new();
-    let running = world.names().iter().filter_map(|name| world.running(name));
-    let maintenance = running.map(|running| running.node.clone().maintain(world.router(), stop.clone()));
-    let maintenance = futures::future::join_all(maintenance);
-    tokio::select! {
-        biased;
-        done = work => done,
-        _ = maintenance => panic!("maintenance ended unexpectedly"),
-    }
 }

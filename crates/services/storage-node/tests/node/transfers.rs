@@ -17,7 +17,7 @@ use simulation::{Session, World, WorldOptions};
 use crate::slots_fixture::{ACCOUNT, PAUSE, SlotFixture, account, until};
 use crate::support::{
     PASSWORD, address, by_address, everything, flagged, inbox, leader_of, mail, mailbox_id, messages_at_most,
-    name, uid, uids, with_maintenance,
+    name, uid, uids,
 };
 
 const ADA: &str = "ada@example.org";
@@ -150,7 +150,7 @@ async fn transfer_works_within_and_across_groups() {
         let two = TwoAccounts::new(1, apart).await;
         for (kind, left) in [(TransferKind::Copy, MESSAGES), (TransferKind::Move, 0)] {
             let number = two.begin(kind).await;
-            assert_eq!(with_maintenance(&two.world, two.end(number)).await, Ok(()));
+            assert_eq!(two.world.with_maintenance(two.end(number)).await, Ok(()));
             two.check(left).await;
             let router = two.world.router();
             let deleted = router
@@ -168,7 +168,7 @@ async fn rejected_transfer_changes_nothing() {
     let limited = router.account_set_limits(&other, messages_at_most(3)).await;
     limited.expect("limits");
     let number = two.begin(TransferKind::Move).await;
-    let ended = with_maintenance(&two.world, two.end(number)).await;
+    let ended = two.world.with_maintenance(two.end(number)).await;
     assert_eq!(ended, Err(Rejection::OverQuota.into()));
     assert!(!two.has_arrived().await);
     let ada = two.session(ADA).await;
@@ -182,7 +182,7 @@ async fn leader_dies(of_target: bool, step: usize) -> BTreeSet<(bool, bool)> {
     for delay in (0..44).step_by(step) {
         let mut two = TwoAccounts::new(3, true).await;
         let number = two.begin(TransferKind::Move).await;
-        let cut_off = with_maintenance(&two.world, std::future::pending::<()>());
+        let cut_off = two.world.with_maintenance(std::future::pending::<()>());
         let _ = tokio::time::timeout(Duration::from_millis(delay), cut_off).await;
         let known = two
             .world
@@ -197,11 +197,13 @@ async fn leader_dies(of_target: bool, step: usize) -> BTreeSet<(bool, bool)> {
         };
         let victim = until("a leader", async || two.leader_of(group)).await;
         two.world.cut_power(&victim).await;
-        assert_eq!(with_maintenance(&two.world, two.end(number)).await, Ok(()));
+        assert_eq!(two.world.with_maintenance(two.end(number)).await, Ok(()));
         two.check(0).await;
         two.world.boot(&victim).await.expect("the node restarts");
         // Its earlier requests may still arrive, and it finds the transfer finished.
-        with_maintenance(&two.world, tokio::time::sleep(Duration::from_secs(5))).await;
+        two.world
+            .with_maintenance(tokio::time::sleep(Duration::from_secs(5)))
+            .await;
         two.check(0).await;
         if reached.len() == 3 {
             break;
@@ -271,7 +273,7 @@ async fn a_transfer_queue_moves_with_its_account() {
         .await;
         tokio::time::sleep(PAUSE).await;
     };
-    with_maintenance(&stage.world, settled).await;
+    stage.world.with_maintenance(settled).await;
     let messages = stage.ask(to, |rows| {
         read::quota(rows).map(|quota| quota.map(|quota| quota.usage.messages))
     });

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use mailstore::flags::NamedFlags;
 use mailstore::import::tracked::ImportStep;
 use mailstore::limits::IMPORT_MESSAGES_MAX;
+use mailstore::plural::counted;
 use mailstore::{MailboxId, StoreError, Uid, UidSet};
 
 use super::{AccountWriter, Protocol};
@@ -78,8 +79,8 @@ impl AccountWriter {
             Some(why) => outcome.defer(
                 name,
                 format!(
-                    "kept the flags of {} messages that differ from the source: {why}",
-                    changed.len()
+                    "kept the flags of {}, although they differ from the source: {why}",
+                    counted(changed.len(), "message")
                 ),
             ),
             None => self.expected.append(&mut expected),
@@ -118,7 +119,10 @@ impl AccountWriter {
         match obstacle {
             Some(why) => outcome.defer(
                 &self.mailbox.name,
-                format!("kept {count} messages from before the source changed its UIDVALIDITY: {why}"),
+                format!(
+                    "kept {} from before the source changed its UIDVALIDITY: {why}",
+                    counted(count, "message")
+                ),
             ),
             None => outcome.removed += count,
         }
@@ -143,7 +147,10 @@ impl AccountWriter {
         match obstacle.filter(|_| count > 0) {
             Some(why) => outcome.defer(
                 &self.mailbox.name,
-                format!("kept {count} messages that the source no longer has: {why}"),
+                format!(
+                    "kept {} that the source no longer has: {why}",
+                    counted(count, "message")
+                ),
             ),
             None => outcome.removed += count,
         }
