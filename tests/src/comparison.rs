@@ -32,7 +32,7 @@ use variant::ServerVariant;
 pub struct Options {
     /// Path of the load generator of `benches/`.
     pub load: PathBuf,
-    /// Name prefixes of the rows to measure; if empty, the default rows.
+    /// Names or name prefixes of the rows to measure; if empty, the default rows.
     pub chosen: Vec<String>,
     /// Number of runs per server and row.
     pub runs: usize,

@@ -17,7 +17,7 @@ use tokio::signal::unix::{SignalKind, signal};
 #[derive(Debug, Parser)]
 #[command(name = "compare", about = "Benchmark Facteur against Debian's Dovecot")]
 struct Arguments {
-    /// Name prefixes of the rows to measure; by default, all except those that take minutes each.
+    /// Names or name prefixes of the rows to measure; by default, all except those that take minutes each.
     rows: Vec<String>,
     /// List the rows.
     #[arg(long)]

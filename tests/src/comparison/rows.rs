@@ -36,6 +36,8 @@ pub struct Row {
     pub writes: bool,
     /// Whether the server is restarted before each run.
     pub restarts: bool,
+    /// Whether it needs a server that no other row has used.
+    pub needs_new_server: bool,
     /// Whether the previous row filled its mailbox, so that the server need not touch it before the measurement.
     pub prepared: bool,
     /// The setup before the first run.
@@ -71,6 +73,7 @@ const fn row(text: &'static str, load: &'static str, number: usize, check: Equiv
         tls: false,
         writes: false,
         restarts: false,
+        needs_new_server: false,
         prepared: false,
         preparation: Preparation::None,
         message_bytes: None,
@@ -138,6 +141,12 @@ impl Row {
     const fn memory(mut self) -> Self {
         self.optimized = false;
         self.restarts().once()
+    }
+
+    /// A row that measures a few megabytes. A server with the mail of earlier rows frees more than that after its start.
+    const fn session_memory(mut self) -> Self {
+        self.needs_new_server = true;
+        self.memory()
     }
 
     const fn between(mut self, dovecot: ServerVariant, facteur: ServerVariant) -> Self {
@@ -269,11 +278,17 @@ impl Row {
     }
 }
 
-/// Returns the groups that have a row whose name starts with one of these words; without words, all except the slow
-/// ones.
+/// Returns the groups that have a row named by one of these words; without words, all except the slow ones. A word that
+/// is no row's full name is a prefix.
 #[must_use]
 pub fn chosen(words: &[String]) -> Vec<&'static [Row]> {
-    let is_chosen = |row: &Row| words.iter().any(|word| row.name().starts_with(word.as_str()));
+    let is_full_name = |word: &String| GROUPS.iter().copied().flatten().any(|row| row.name() == *word);
+    let is_chosen = |row: &Row| {
+        words.iter().any(|word| match is_full_name(word) {
+            true => row.name() == *word,
+            false => row.name().starts_with(word.as_str()),
+        })
+    };
     let groups = GROUPS.iter().copied();
     groups
         .filter(|group| match words.is_empty() {
@@ -312,6 +327,7 @@ mod tests {
         };
         assert!(!names(&[]).contains(&"pass-memory:150".to_owned()));
         assert_eq!(names(&["pass-memory"]), ["pass-memory:150"]);
+        assert_eq!(names(&["search-text:10000"]), ["search-text:10000"]);
     }
 
     #[test]

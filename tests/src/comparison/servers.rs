@@ -40,7 +40,7 @@ impl Servers {
         self.running.get(variant)
     }
 
-    /// Prepares a server for a row's first run and logs it, since this may take half an hour.
+    /// Prepares a server for a row's first run, and logs steps that may take half an hour.
     ///
     /// # Errors
     /// Fails if the server rejects a command or responds incorrectly.
@@ -48,6 +48,11 @@ impl Servers {
     /// # Panics
     /// If it does not come up, or does not finish indexing.
     pub fn prepare(&mut self, variant: ServerVariant, call: &RunSpec<'_>) -> Result<(), String> {
+        if call.row.needs_new_server {
+            self.running.servers.remove(&variant);
+            // The first run creates the row's messages.
+            self.measure(variant, call)?;
+        }
         let preparation = call.row.preparation;
         let what = match preparation {
             Preparation::None => return Ok(()),

@@ -267,7 +267,7 @@ pub const GROUPS: &[&[Row]] = &[
     .writes()
     .repeats(3)
     .limit(100.0)],
-    &[row("memory of an idle session", "idle", 1_000, EquivalenceCheck::Idle).memory()],
+    &[row("memory of an idle session", "idle", 1_000, EquivalenceCheck::Idle).session_memory()],
     &[row(
         "memory of an idle session, TLS",
         "idle",
@@ -275,7 +275,7 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::Idle,
     )
     .tls()
-    .memory()
+    .session_memory()
     .aim(36.0)],
     &[row(
         "memory of an idle session, Dovecot hibernating",
@@ -284,7 +284,7 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::Idle,
     )
     .between(ServerVariant::DovecotHibernating, ServerVariant::Facteur)
-    .memory()],
+    .session_memory()],
     &[row(
         "memory of an idle session, TLS, Dovecot hibernating",
         "idle",
@@ -293,7 +293,7 @@ pub const GROUPS: &[&[Row]] = &[
     )
     .between(ServerVariant::DovecotHibernating, ServerVariant::Facteur)
     .tls()
-    .memory()
+    .session_memory()
     .aim(5.0)],
     // An account with this many mailboxes is at its limit, so all rows that create one come first.
     &[
