@@ -33,4 +33,5 @@ mod shared_address;
 mod sieve;
 mod sieve_connect;
 mod swaks;
+mod terminal;
 mod thunderbird;
