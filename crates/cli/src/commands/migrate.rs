@@ -205,7 +205,7 @@ impl Job {
             import::make_private(&self.state).or_exit(Exit::CannotCreate, self.state.display())?;
         }
         let (job, progress, permits) = (&self, &Progress::default(), &Semaphore::new(parallel));
-        let mut show = Reporter::begin(list.accounts.len(), list.findings, arguments.output, mode);
+        let mut show = Reporter::begin(&list, arguments.output, mode);
         let moves = list.accounts.iter().map(|account| async move {
             let moved = job.account(account, progress, permits).await;
             (account, moved)

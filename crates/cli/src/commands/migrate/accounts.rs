@@ -18,6 +18,8 @@ const CONCURRENT_LOOKUPS: usize = 16;
 pub struct AccountList {
     pub accounts: Vec<AccountEntry>,
     pub findings: Vec<Finding>,
+    /// How many of the findings are due to an outage of this cluster.
+    pub unavailable: usize,
 }
 
 impl AccountList {
@@ -39,7 +41,11 @@ impl AccountList {
             }
             let finding = |line| Finding::skipped(format!("{}:{line}", file.display()), "not an account");
             let findings = invalid.into_iter().map(finding).collect();
-            return Ok(Self { accounts, findings });
+            return Ok(Self {
+                accounts,
+                findings,
+                unavailable: 0,
+            });
         }
         let address = arguments.account.clone();
         let address =
@@ -54,7 +60,7 @@ impl AccountList {
                 address,
                 doubtful_line: None,
             }],
-            findings: Vec::new(),
+            ..Self::default()
         })
     }
 
@@ -76,7 +82,7 @@ impl AccountList {
                     Err(error) => {
                         let mut finding = Finding::failed(format!("{file}:{line}"), &error);
                         finding.reason += " (the last word of a line must be the address here)";
-                        Err(finding)
+                        Err((finding, error.is_retryable()))
                     }
                 }
             });
@@ -84,7 +90,10 @@ impl AccountList {
         while let Some(lookup) = lookups.next().await {
             match lookup {
                 Ok(account) => self.accounts.push(account),
-                Err(finding) => self.findings.push(finding),
+                Err((finding, is_outage)) => {
+                    self.findings.push(finding);
+                    self.unavailable += usize::from(is_outage);
+                }
             }
         }
         self
@@ -109,9 +118,11 @@ impl AccountList {
                     list.findings
                         .push(Finding::notice(address, "a removed account; not exported"));
                 }
-                Err(error) => list
-                    .findings
-                    .push(Finding::failed("listing the accounts of a group", &error)),
+                Err(error) => {
+                    list.findings
+                        .push(Finding::failed("listing the accounts of a group", &error));
+                    list.unavailable += usize::from(error.is_retryable());
+                }
             }
         }
         list.accounts

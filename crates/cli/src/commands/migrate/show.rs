@@ -6,10 +6,11 @@ use std::process::ExitCode;
 use admin_cli::{Gauge, human};
 use host::exit::{Exit, Failure};
 use host::output;
-use import::{Balance, Counts, Finding, ImportError, Mode, Report};
+use import::{Balance, Counts, Finding, FindingKind, ImportError, Mode, Report};
 use mailstore::plural::counted;
 use serde_json::{Value, json};
 
+use super::accounts::AccountList;
 use crate::arguments::Format;
 
 /// Prints the results of accounts as they finish.
@@ -22,7 +23,7 @@ pub struct Reporter {
     results: Vec<Value>,
     done: usize,
     incomplete: usize,
-    /// The number of incomplete accounts that were not started because this cluster was unavailable.
+    /// The number of accounts that were not started, and of gaps in their list, because this cluster was unavailable.
     unavailable: usize,
     /// The sum of all accounts, with the findings that belong to none.
     total: Report,
@@ -30,21 +31,21 @@ pub struct Reporter {
 
 impl Reporter {
     /// Starts with the findings about the list of accounts itself.
-    pub fn begin(accounts: usize, findings: Vec<Finding>, format: Format, mode: Mode) -> Self {
-        for finding in findings.iter().filter(|_| format == Format::Table) {
+    pub fn begin(list: &AccountList, format: Format, mode: Mode) -> Self {
+        for finding in list.findings.iter().filter(|_| format == Format::Table) {
             output::print_error(&finding_line(finding));
         }
         Self {
             gauge: Gauge::begin(io::stderr().is_terminal()),
             format,
             mode,
-            accounts,
+            accounts: list.accounts.len(),
             results: Vec::new(),
             done: 0,
             incomplete: 0,
-            unavailable: 0,
+            unavailable: list.unavailable,
             total: Report {
-                findings,
+                findings: list.findings.clone(),
                 ..Report::default()
             },
         }
@@ -114,6 +115,8 @@ impl Reporter {
         self.gauge.end();
         let is_complete = self.incomplete == 0 && self.total.is_complete();
         let is_dry_run = self.mode == Mode::DryRun;
+        let is_gap = |finding: &&Finding| finding.kind != FindingKind::Notice;
+        let gaps = self.total.findings.iter().filter(is_gap).count();
         match self.format {
             Format::Json => {
                 let mut all = report_json(&self.total);
@@ -137,16 +140,16 @@ impl Reporter {
             (true, _) => return Ok(ExitCode::SUCCESS),
             (false, 0) => "the list of accounts is incomplete".to_owned(),
             (false, count) => format!(
-                "{count} of {} accounts have failed, skipped or changed items",
-                self.accounts
+                "items failed, were skipped or were changed in {}",
+                counted(count, "account")
             ),
         };
-        let is_outage = self.unavailable > 0 && self.unavailable == self.incomplete;
+        let is_outage = self.unavailable > 0 && self.unavailable == self.incomplete + gaps;
         let failure = Failure::new(if is_outage { Exit::Unavailable } else { Exit::Data }, line);
         Err(match is_dry_run {
             true => failure,
             false => failure
-                .advise("the findings above name each item; the same command retries those that failed"),
+                .advise("each item is listed above; run the same command again to retry those that failed"),
         })
     }
 }
@@ -223,12 +226,33 @@ mod tests {
     use super::*;
 
     fn exit(errors: Vec<StoreError>) -> Option<Exit> {
-        let mut reporter = Reporter::begin(errors.len(), Vec::new(), Format::Table, Mode::Write);
+        exit_after(&AccountList::default(), errors)
+    }
+
+    fn exit_after(list: &AccountList, errors: Vec<StoreError>) -> Option<Exit> {
+        let mut reporter = Reporter::begin(list, Format::Table, Mode::Write);
         for error in errors {
             let reported = reporter.account("ada@example.org", Err(error.into()));
             reported.expect("standard output");
         }
         reporter.end().err().map(|failure| failure.exit())
+    }
+
+    #[test]
+    fn outage_while_listing_accounts_is_not_a_data_error() {
+        let outage = StoreError::unavailable("group 1 has no leader yet");
+        let mut list = AccountList {
+            findings: vec![
+                Finding::failed("listing", &outage),
+                Finding::notice("ada", "removed"),
+            ],
+            unavailable: 1,
+            ..AccountList::default()
+        };
+        assert_eq!(exit_after(&list, Vec::new()), Some(Exit::Unavailable));
+        list.findings
+            .push(Finding::skipped("accounts.txt:3", "not an account"));
+        assert_eq!(exit_after(&list, vec![outage]), Some(Exit::Data));
     }
 
     #[test]
