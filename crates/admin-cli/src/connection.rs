@@ -9,24 +9,26 @@ use crate::cluster_service::{RemoteCluster, Services};
 
 use crate::error::CliError;
 
+/// Set on each option, because `next_help_heading` would also apply to the options that follow these.
+const HEADING: &str = "Connection";
+
 /// Options for connecting to the administration service. `--server` takes precedence over the socket.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Connection")]
 pub struct ConnectionArguments {
     /// Unix socket of the administration service
-    #[arg(long, value_name = "PATH", env = "FACTEUR_ADMIN_SOCKET", global = true)]
+    #[arg(long, help_heading = HEADING, value_name = "PATH", env = "FACTEUR_ADMIN_SOCKET", global = true)]
     pub socket: Option<PathBuf>,
     /// Connect to this storage node over mutual TLS instead of the socket
-    #[arg(long, value_name = "HOST:PORT", global = true)]
+    #[arg(long, help_heading = HEADING, value_name = "HOST:PORT", global = true)]
     pub server: Option<String>,
     /// CA certificates of the cluster (PEM)
-    #[arg(long, value_name = "FILE", requires = "server", global = true)]
+    #[arg(long, help_heading = HEADING, value_name = "FILE", requires = "server", global = true)]
     pub ca: Option<PathBuf>,
     /// Administrator's client certificate (PEM)
-    #[arg(long, value_name = "FILE", requires = "server", global = true)]
+    #[arg(long, help_heading = HEADING, value_name = "FILE", requires = "server", global = true)]
     pub cert: Option<PathBuf>,
     /// Private key of the client certificate (PEM)
-    #[arg(long, value_name = "FILE", requires = "server", global = true)]
+    #[arg(long, help_heading = HEADING, value_name = "FILE", requires = "server", global = true)]
     pub key: Option<PathBuf>,
 }
 

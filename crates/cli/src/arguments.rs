@@ -298,7 +298,7 @@ pub struct SalvageArguments {
     /// Destination: a new or empty directory, or that of an earlier salvage to continue
     #[arg(long, value_name = "DIR")]
     pub to: PathBuf,
-    /// Read every message and print the balance, but write no mail
+    /// Read every message and print the summary, but write no mail
     #[arg(long)]
     pub dry_run: bool,
     /// Output format

@@ -102,7 +102,7 @@ pub struct AccountsArguments {
     /// Leave out these parts without failing; for keywords, only those that the target cannot hold
     #[arg(long, value_name = "PART", value_delimiter = ',', value_parser = part())]
     pub skip: Vec<Part>,
-    /// Read everything and print the balance, but change nothing
+    /// Read everything and print the summary, but change nothing
     #[arg(long)]
     pub dry_run: bool,
     /// Output format
@@ -110,34 +110,36 @@ pub struct AccountsArguments {
     pub output: Format,
 }
 
+/// Set on each option, because `next_help_heading` would also apply to the options that follow these.
+const HEADING: &str = "Remote server";
+
 /// Credentials for the remote server.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Remote server")]
 pub struct AccessArguments {
     /// Remote user name [default: the address of the account]
-    #[arg(long, value_name = "NAME", conflicts_with = "accounts")]
+    #[arg(long, help_heading = HEADING, value_name = "NAME", conflicts_with = "accounts")]
     pub user: Option<String>,
     /// File with the password (the master user's, with --master); prompted for if omitted
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, help_heading = HEADING, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
     /// Log in as this master user on behalf of each user; %u expands to the user name, e.g. %u*master
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, help_heading = HEADING, value_name = "NAME")]
     pub master: Option<String>,
     /// Switch from the master user to each user with PROXYAUTH (Oracle and Sun servers)
-    #[arg(long, requires = "master")]
+    #[arg(long, help_heading = HEADING, requires = "master")]
     pub proxyauth: bool,
     /// Treat passwords as OAuth access tokens
-    #[arg(long, conflicts_with = "master")]
+    #[arg(long, help_heading = HEADING, conflicts_with = "master")]
     pub token: bool,
     /// PEM file with trusted CA certificates, or with the server's own certificate
     #[arg(
-        long,
+        long, help_heading = HEADING,
         value_name = "FILE",
         default_value = "/etc/ssl/certs/ca-certificates.crt"
     )]
     pub trust: PathBuf,
     /// Do not use TLS; passwords are sent in plaintext
-    #[arg(long)]
+    #[arg(long, help_heading = HEADING)]
     pub clear_text: bool,
 }
 

@@ -47,6 +47,34 @@ fn command_line_is_consistent() {
 }
 
 #[test]
+fn help_headings_cover_only_their_own_options() {
+    let mut program = Arguments::command();
+    program.build();
+    let under = |command: &str, heading: &str| {
+        let options = program
+            .find_subcommand(command)
+            .expect("a command")
+            .get_arguments();
+        let options = options.filter(|option| option.get_help_heading() == Some(heading));
+        options
+            .map(|option| option.get_id().as_str())
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    for command in ["backup", "restore", "import"] {
+        assert_eq!(
+            under(command, "Connection"),
+            "socket server ca cert key",
+            "{command}"
+        );
+    }
+    for command in ["import", "export"] {
+        let expected = "user password_file master proxyauth token trust clear_text";
+        assert_eq!(under(command, "Remote server"), expected, "{command}");
+    }
+}
+
+#[test]
 fn destructive_commands_ask_for_confirmation() {
     let marked = |command: &clap::Command| {
         let asks = command.get_arguments().any(|argument| argument.get_id() == "yes");
