@@ -126,6 +126,10 @@ fn demo_survives_node_loss_and_restart() {
     let data = scratch.join("data");
     let mut demo = Demo::start(&scratch, &data, "first.log");
     let lines = demo.lines();
+    let status = Program::new("sh")
+        .arguments(["-c", &demo.output_after("status: ")])
+        .run();
+    assert!(status.text().contains("target voters 3"), "{status}");
     let mut watcher = demo.log_in("proxy-1");
     let mut writer = demo.log_in("proxy-2");
     let mut expected = bodies(&mut writer);

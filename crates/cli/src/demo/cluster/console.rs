@@ -85,6 +85,10 @@ impl ClusterBanner {
             "logs: tail -f {}/*/facteur.log",
             banner::word(self.directory.as_os_str())
         );
+        if let (Ok(program), Some(socket)) = (std::env::current_exe(), &self.admin_socket) {
+            let [program, socket] = [&program, socket].map(|path| banner::word(path.as_os_str()));
+            let _ = writeln!(text, "status: {program} cluster status --socket {socket}");
+        }
         if self.nodes >= FAULT_TOLERANT_NODES_MIN {
             text.push_str("try: kill -9 one storage node; mutt keeps working\n");
         }
