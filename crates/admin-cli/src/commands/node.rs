@@ -327,7 +327,8 @@ async fn replace(
 ) -> Result<(), CliError> {
     let topology = known(service).await?;
     let id = named(&topology, name)?;
-    let replicas = counted(topology.replicas_on(id).count(), "replica");
+    let count = topology.replicas_on(id).count();
+    let replicas = counted(count, "replica");
     let loss = format!(
         "{name} and its {replicas} will be declared permanently lost; its data directory can never \
          be used again. Do this only if its disk is really gone."
