@@ -111,8 +111,8 @@ pub fn everything(root: &Path) -> Result<()> {
         let suites = [Suite::Units, Suite::Simulation, Suite::Clients, Suite::Faults];
         return combined([run_suites(root, &suites), deploy(root), docs(root)]);
     }
-    // The cluster tests run one at a time and often wait, so two more lanes keep the CPUs busy. The last lane does
-    // not depend on real time and has a low priority.
+    // The cluster tests run one at a time and often wait, so other lanes keep the CPUs busy. The last two do not depend
+    // on real time and have a low priority.
     let variables = program_variables(root)?;
     let run = |filter, threads| nextest(root, filter, threads, &variables);
     std::thread::scope(|scope| {
@@ -122,7 +122,8 @@ pub fn everything(root: &Path) -> Result<()> {
                 let others = run("not (group(clusters) + package(simulation))", cpus() + 1);
                 combined([others, deploy(root)])
             }),
-            scope.spawn(|| combined([run(Suite::Simulation.filter(), cpus()), docs(root)])),
+            scope.spawn(|| run(Suite::Simulation.filter(), cpus())),
+            scope.spawn(|| docs(root)),
         ];
         combined(lanes.map(|lane| lane.join().unwrap_or_else(|_| bail!("a test runner panicked"))))
     })
