@@ -1,5 +1,6 @@
 """A minimal Debian system copied from the host's packages, which takes seconds instead of minutes of downloads."""
 
+import os
 import re
 import subprocess
 from collections.abc import Iterable
@@ -31,6 +32,7 @@ def make_root(root: Path, wanted: Iterable[str]) -> None:
     packages = sorted(closure(wanted))
     root.mkdir(parents=True)
     copy(root, files(packages))
+    link_alternatives(root)
     for name, text in MADE.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
@@ -78,8 +80,7 @@ def files(packages: Iterable[str]) -> set[Path]:
     for package in packages:
         paths += [*knowledge.glob(f"{package}.*"), *knowledge.glob(f"{package}:*")]
     # Symlinks that no package lists.
-    paths += [Path("/usr/bin/sh"), Path("/usr/bin/awk"), Path("/etc/alternatives/awk")]
-    paths += [Path("/bin"), Path("/lib"), Path("/lib64"), Path("/sbin")]
+    paths += [Path("/usr/bin/sh"), Path("/bin"), Path("/lib"), Path("/lib64"), Path("/sbin")]
     real = {path.parent.resolve() / path.name for path in paths}
     return {path for path in real if path.is_symlink() or path.exists()}
 
@@ -92,6 +93,45 @@ def copy(root: Path, paths: Iterable[Path]) -> None:
     with subprocess.Popen(unpack, stdin=subprocess.PIPE) as unpacking:
         subprocess.run(pack, input=listed.encode(), stdout=unpacking.stdin, check=True)
     assert unpacking.returncode == 0
+
+
+def link_alternatives(root: Path, host: Path = Path("/")) -> None:
+    """Links each of the host's alternatives, such as `awk`, to the copied provider with the highest priority.
+
+    The host's own links cannot be copied: they may select a package that was left out.
+    """
+
+    def copied(path: str) -> Path:
+        """Resolves directories on the host, because an absolute symlink in the copy would lead out of it."""
+        original = host / path.lstrip("/")
+        return root / original.parent.resolve().relative_to(host) / original.name
+
+    def is_copied(path: str) -> bool:
+        return os.path.lexists(copied(path))
+
+    for group in (host / "var/lib/dpkg/alternatives").iterdir():
+        links, providers = alternatives(host, group.name)
+        targets = next((each for each in providers if is_copied(each[group.name])), {})
+        for name, target in targets.items():
+            if is_copied(target) and not is_copied(links[name]):
+                selection = f"/etc/alternatives/{name}"
+                for link, destination in [(copied(links[name]), selection), (copied(selection), target)]:
+                    link.parent.mkdir(parents=True, exist_ok=True)
+                    link.symlink_to(destination)
+
+
+def alternatives(host: Path, group: str) -> tuple[dict[str, str], list[dict[str, str]]]:
+    """Returns a link group's links and each provider's targets, by name. The highest priority comes first."""
+
+    def field(stanza: str, name: str) -> str:
+        return re.findall(rf"^{name}: (.+)$", stanza, re.M)[0]
+
+    def paths(stanza: str, master: str) -> dict[str, str]:
+        return {group: field(stanza, master), **dict(re.findall(r"^ (\S+) (.+)$", stanza, re.M))}
+
+    head, *providers = output("update-alternatives", "--root", str(host), "--query", group).strip().split("\n\n")
+    providers.sort(key=lambda stanza: int(field(stanza, "Priority")), reverse=True)
+    return paths(head, "Link"), [paths(stanza, "Alternative") for stanza in providers]
 
 
 def output(*command: str) -> str:
