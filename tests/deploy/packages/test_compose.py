@@ -12,6 +12,9 @@ import pytest
 from . import mail
 from .images import import_program
 from .podman import Podman, eventually
+from .retry import MAIL_DIFFERS, third_party
+
+pytestmark = third_party
 
 PROCESSES = {"storage-1", "storage-2", "storage-3", "proxy-1", "proxy-2"}
 
@@ -42,9 +45,19 @@ def cluster(
     for variable, program in programs.items():
         import_program(podman, names[variable], program, tmp_path_factory.mktemp("images"))
     cluster = Cluster(podman, repository)
-    cluster.compose("up", "--detach")
-    yield cluster
-    cluster.compose("down", "--volumes", "--timeout=1")
+    try:
+        cluster.compose("up", "--detach")
+        yield cluster
+    finally:
+        cluster.compose("down", "--volumes", "--timeout=1")
+
+
+@pytest.fixture(autouse=True)
+def fresh_on_retry(request: pytest.FixtureRequest, cluster: Cluster) -> None:
+    """Recreates the cluster for a retry: the first attempt may have left an account, mail or a killed node."""
+    if request.node.execution_count > 1:
+        cluster.compose("down", "--volumes", "--timeout=1")
+        cluster.compose("up", "--detach")
 
 
 @pytest.fixture(autouse=True)
@@ -73,9 +86,9 @@ def test_mail_is_served_after_storage_node_failure(podman: Podman, cluster: Clus
         mail.append(client)
     mail.deliver(podman, 24)
     with mail.session(podman, 993) as client:
-        *appended, delivered = mail.messages(client)
-        assert appended == [mail.MESSAGE] * 2
-        assert delivered.endswith(mail.MESSAGE)
+        stored = mail.messages(client)
+        assert stored[:-1] == [mail.MESSAGE] * 2, MAIL_DIFFERS
+        assert stored[-1].endswith(mail.MESSAGE), MAIL_DIFFERS
     cluster.compose("start", "storage-1")
 
 

@@ -9,6 +9,7 @@ import pytest
 from . import mail
 from .images import build_image
 from .podman import Podman, eventually
+from .retry import MAIL_DIFFERS, third_party
 
 USER = "65532:65532"
 COMPONENTS = "usr/share/doc/facteur/components.cdx.json"
@@ -33,6 +34,7 @@ def test_binary_is_the_only_executable(files: Path) -> None:
     assert [name for name in names if not name.startswith(libraries)] == ["/usr/bin/facteur"]
 
 
+@third_party
 def test_runs_unprivileged(podman: Podman, image: str, files: Path) -> None:
     assert podman.inspect("image", image)["Config"]["User"] == USER
     data = (files / "var/lib/facteur").stat()
@@ -56,8 +58,16 @@ def test_sbom_lists_every_crate(podman: Podman, repository: Path, files: Path) -
     assert [component["name"] for component in components if not component["licenses"]] == []
 
 
-def test_mail_survives_container_replacement(podman: Podman, image: str) -> None:
-    serve = ["--detach", "--name=server", "--network=host", "--volume=mail:/var/lib/facteur", image]
+@pytest.fixture
+def serve(podman: Podman, image: str) -> Iterator[list[str]]:
+    """The `podman run` arguments of a server, whose container and volume are removed after the test."""
+    yield ["--detach", "--name=server", "--network=host", "--volume=mail:/var/lib/facteur", image]
+    podman("rm", "--force", "server", check=False)
+    podman("volume", "rm", "--force", "mail", check=False)
+
+
+@third_party
+def test_mail_survives_container_replacement(podman: Podman, serve: list[str]) -> None:
     podman("run", *serve)
     eventually(lambda: mail.add_account(podman, "podman", "exec", "--interactive", "server", "facteur"))
     with mail.session(podman, 1993) as client:
@@ -69,7 +79,6 @@ def test_mail_survives_container_replacement(podman: Podman, image: str) -> None
 
     def mail_is_there() -> None:
         with mail.session(podman, 1993) as client:
-            assert mail.messages(client) == [mail.MESSAGE]
+            assert mail.messages(client) == [mail.MESSAGE], MAIL_DIFFERS
 
     eventually(mail_is_there)
-    podman("rm", "--force", "server")
