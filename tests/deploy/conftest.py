@@ -16,5 +16,6 @@ def repository() -> Path:
 
 @pytest.fixture(scope="session")
 def facteur() -> Path:
-    """The binary under test."""
-    return Path(os.environ.get("FACTEUR_BINARY", REPOSITORY / "target/debug/facteur"))
+    """The binary under test: FACTEUR_BINARY, or the debug build. Relative paths start at the repository."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR", "target"))
+    return REPOSITORY / os.environ.get("FACTEUR_BINARY", target / "debug/facteur")
