@@ -13,7 +13,8 @@ section! {
     Storage = "storage" {
         /// Engine for the tables. They are rebuilt from the log and snapshots, so changing it loses no data.
         engine: TableEngine = "sled";
-        /// Number of Raft groups of a new cluster. It cannot change after bootstrap.
+        /// Initial number of Raft groups for mail. Must match on the nodes that bootstrap a cluster. Leave it unchanged
+        /// afterwards: `facteur group add` adds groups to a running cluster.
         groups: u32 = "16" in "1" to "1024";
         /// Number of shards of the key-value store, each a separate engine instance.
         kv_shards: u32 = "8" in "1" to "64";
