@@ -24,7 +24,7 @@ HURRY_SECONDS = 2
 
 def pytest_configure(config: pytest.Config) -> None:
     """Registers the marker for long tests."""
-    config.addinivalue_line("markers", "long: takes minutes; run by `pytest -m long`")
+    config.addinivalue_line("markers", "long: takes minutes; run by `cargo xtask alerts`")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -1,7 +1,7 @@
 """Injects one fault after another into a storage node. The dashboard must identify only that node, and alerts must
 fire.
 
-Requires root and 15 minutes: `pytest -m long tests/deploy/monitoring`.
+Requires root and 15 minutes: `cargo xtask alerts`.
 """
 
 import signal
