@@ -13,6 +13,7 @@ mod stable_rows;
 mod start;
 mod status;
 mod supervise;
+mod while_leader;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -137,7 +138,7 @@ impl<M: Machine> Group<M> {
             return Err(Error::NoQuorum);
         }
         let written = self
-            .unless_isolated(self.raft.client_write(Command::proposed(entry)))
+            .while_leader(self.raft.client_write(Command::proposed(entry)))
             .await?
             .map_err(|error| self.write_error(error))?;
         let reply = match written.data {
@@ -149,24 +150,6 @@ impl<M: Machine> Group<M> {
             at: wire::position(&written.log_id),
             reply: *reply,
         })
-    }
-
-    /// Waits for the outcome of an entry, giving up when this replica loses contact with a quorum. In openraft a
-    /// partitioned leader does not step down and does not report entries that it cannot commit. The next leader can
-    /// determine the entry's outcome.
-    async fn unless_isolated<T>(&self, outcome: impl Future<Output = T>) -> Result<T> {
-        let mut outcome = std::pin::pin!(outcome);
-        // A newly elected leader has no acknowledgements yet.
-        let mut timeout = self.options.election_timeout_max * 2;
-        loop {
-            if let Ok(outcome) = tokio::time::timeout(timeout, &mut outcome).await {
-                return Ok(outcome);
-            }
-            if !self.has_quorum_contact() {
-                return Err(Error::OutcomeUnknown);
-            }
-            timeout = self.options.heartbeat_interval;
-        }
     }
 
     /// Confirms that this replica is the leader and has applied everything committed before the call. Subsequent table
@@ -266,7 +249,9 @@ impl<M: Machine> Group<M> {
             return Ok(());
         }
         self.wake().await?;
-        let added = self.raft.add_learner(replica, Host { node }).await;
+        let added = self
+            .while_leader(self.raft.add_learner(replica, Host { node }))
+            .await?;
         added.map(|_| ()).map_err(|error| self.write_error(error))
     }
 
@@ -276,7 +261,9 @@ impl<M: Machine> Group<M> {
     /// [`Error::NotLeader`] if this replica is not the leader or loses leadership, and [`Error::Membership`].
     pub async fn add_learner(&self, replica: ReplicaId, node: NodeId) -> Result<()> {
         self.wake().await?;
-        let added = self.raft.add_learner(replica, Host { node }).await;
+        let added = self
+            .while_leader(self.raft.add_learner(replica, Host { node }))
+            .await?;
         let added = added.map_err(|error| self.write_error(error))?.log_id;
         self.watch().replicated(replica, added).await
     }
@@ -288,7 +275,7 @@ impl<M: Machine> Group<M> {
     pub async fn remove_learner(&self, learner: ReplicaId) -> Result<()> {
         self.wake().await?;
         let leaving = ChangeMembers::RemoveNodes([learner].into());
-        let changed = self.raft.change_membership(leaving).await;
+        let changed = self.while_leader(self.raft.change_membership(leaving)).await?;
         changed.map(|_| ()).map_err(|error| self.write_error(error))
     }
 
@@ -302,7 +289,9 @@ impl<M: Machine> Group<M> {
         if !voters.iter().eq([&self.replica]) {
             self.yield_sole_vote();
         }
-        let changed = self.raft.change_membership(voters.into()).await;
+        let changed = self
+            .while_leader(self.raft.change_membership(voters.into()))
+            .await?;
         changed.map(|_| ()).map_err(|error| self.write_error(error))
     }
 

@@ -74,7 +74,8 @@ impl<M: Machine> Group<M> {
         if self.is_isolated() {
             return Err(Error::NoQuorum);
         }
-        let asked = self.raft.ensure_linearizable(option).await;
+        let asked = self.while_leader(self.raft.ensure_linearizable(option)).await;
+        let asked = asked.map_err(|_| Error::NoQuorum)?;
         asked.map_err(|error| self.read_error(error))
     }
 }

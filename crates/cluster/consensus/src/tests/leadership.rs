@@ -122,3 +122,31 @@ async fn isolated_leader_gives_up_transfer() {
     let handed_over = timeout(Duration::from_secs(10), cut_off.transfer_leader(ReplicaId(other)));
     assert!(handed_over.await.expect("the transfer returns").is_err());
 }
+
+/// A node that shuts down closes its listener after the transfer, and so never learns what its successor has committed.
+#[tokio::test(start_paused = true)]
+async fn proposal_ends_promptly_on_a_former_leader() {
+    let options = GroupOptions {
+        election_timeout_min: Duration::from_secs(9),
+        election_timeout_max: Duration::from_secs(12),
+        ..GroupOptions::default()
+    };
+    let cluster = Cluster::started(3, options).await;
+    let leader = cluster.leader().await;
+    let group = cluster.group(leader);
+    cluster.network.cut(leader, true);
+    let mut proposal = std::pin::pin!(cluster.node(leader).set("a", "k", "v"));
+    assert!(timeout(Duration::from_secs(1), &mut proposal).await.is_err());
+    let heartbeat = openraft::raft::AppendEntriesRequest {
+        vote: crate::types::Vote::new_committed(group.status().term + 1, ReplicaId(leader % 3 + 1)),
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    group.raft.append_entries(heartbeat).await.expect("accepted");
+    let outcome = timeout(Duration::from_secs(1), proposal).await;
+    assert!(
+        matches!(outcome, Ok(Err(crate::Error::OutcomeUnknown))),
+        "{outcome:?}"
+    );
+}
