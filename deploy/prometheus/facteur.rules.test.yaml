@@ -644,11 +644,11 @@ tests:
     input_series:
       - series: facteur_build_info{job="facteur", instance="s1", version="0.1.0"}
         values: 1x30 _x300
-      - series: facteur_build_info{job="facteur", instance="s1", version="0.2.0"}
+      - series: facteur_build_info{job="facteur", instance="s1", version="0.1.0+5d1e07ab"}
         values: _x30 1x300
       - series: facteur_build_info{job="facteur", instance="s2", version="0.1.0"}
         values: 1x200 _x130
-      - series: facteur_build_info{job="facteur", instance="s2", version="0.2.0"}
+      - series: facteur_build_info{job="facteur", instance="s2", version="0.1.0+5d1e07ab"}
         values: _x200 1x130
     promql_expr_test:
       - expr: ALERTS{alertname="VersionSkew", alertstate="firing"}

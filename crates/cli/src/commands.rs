@@ -46,8 +46,8 @@ pub fn run(arguments: Arguments, build: Build) -> Result<ExitCode, Failure> {
         Command::Autoconfig(command) => autoconfig::run(&settings, &command)?,
         Command::Encryption(command) => encryption::run(&settings, &command)?,
         Command::Repair(repair) => repair::run(&settings, &repair)?,
-        Command::Salvage(salvage) => salvage::run(&settings, &salvage, build.formats)?,
-        Command::Recover(recover) => recover::run(&settings, &recover, build.formats)?,
+        Command::Salvage(salvage) => salvage::run(&settings, &salvage, &build)?,
+        Command::Recover(recover) => recover::run(&settings, &recover, &build)?,
         Command::Completions(shell) => completions::run(&shell)?,
     }
     Ok(ExitCode::SUCCESS)

@@ -11,7 +11,7 @@ mod demo;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use host::core_dumps;
 use host::exit::Exit;
 pub use server::Build;
@@ -23,7 +23,8 @@ use arguments::Arguments;
 pub fn run(build: Build) -> ExitCode {
     core_dumps::forbid();
     tls::init();
-    let arguments = match Arguments::try_parse() {
+    let matches = Arguments::command().version(build.version).try_get_matches();
+    let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) => return report_parse_error(&without_credentials(error)),
     };
@@ -61,6 +62,8 @@ fn report_parse_error(error: &clap::Error) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
 
     #[test]

@@ -11,6 +11,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     cli::run(cli::Build {
+        version: env!("BUILD_VERSION"),
         formats: Default::default(),
         is_optimised: env!("OPT_LEVEL") != "0",
     })

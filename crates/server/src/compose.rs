@@ -36,6 +36,7 @@ use rpc::AddressBook;
 use settings::{Role, Settings};
 use tls::NodeName;
 
+use crate::Build;
 use static_topology::StaticTopology;
 
 /// The context that all components of the process share.
@@ -52,6 +53,8 @@ pub struct ProcessContext {
     pub name: NodeName,
     /// The host name, for greetings and certificates.
     pub host: String,
+    /// The version of the binary.
+    pub version: &'static str,
     /// The format versions in which logs and snapshots are written.
     pub formats: Formats,
     /// Storage node addresses learned outside the settings and the topology.
@@ -64,9 +67,9 @@ impl ProcessContext {
     /// # Errors
     ///
     /// Fails if the directory is in use or the settings conflict.
-    pub fn open(settings: Settings, formats: Formats) -> Result<Self, Failure> {
+    pub fn open(settings: Settings, build: &Build) -> Result<Self, Failure> {
         let data = DataDir::open(&settings)?;
-        Self::of(settings, data, formats)
+        Self::of(settings, data, build)
     }
 
     /// Opens the certificates for a data directory that is already open.
@@ -74,7 +77,7 @@ impl ProcessContext {
     /// # Errors
     ///
     /// Fails if the settings conflict.
-    pub fn of(settings: Settings, data: DataDir, formats: Formats) -> Result<Self, Failure> {
+    pub fn of(settings: Settings, data: DataDir, build: &Build) -> Result<Self, Failure> {
         let host = host_name(&settings);
         let name = name_in_cluster(&settings, &host)?;
         let topology = StaticTopology::of(&settings)?;
@@ -86,7 +89,8 @@ impl ProcessContext {
             certificates,
             name,
             host,
-            formats,
+            version: build.version,
+            formats: build.formats.clone(),
             address_book: AddressBook::default(),
         })
     }

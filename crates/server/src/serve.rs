@@ -32,6 +32,8 @@ pub const UNOPTIMISED_WARNING: &str = "this build is not optimised and runs seve
 /// The properties of the running binary.
 #[derive(Clone)]
 pub struct Build {
+    /// Its version, followed by `+` and its commit if that is known.
+    pub version: &'static str,
     /// The format versions in which it writes logs and snapshots.
     pub formats: Formats,
     /// Whether it was compiled with optimisation.
@@ -88,9 +90,10 @@ pub fn runtime(settings: &Settings) -> Result<Runtime, Failure> {
 
 async fn serve_with(inputs: &ServeOptions<'_>, settings: Settings) -> Result<(), Failure> {
     let instance = compose::name_in_cluster(&settings, &compose::host_name(&settings))?;
-    let telemetry = options::telemetry::telemetry(&settings, instance.as_str());
+    let telemetry = options::telemetry::telemetry(&settings, instance.as_str(), inputs.build.version);
     let telemetry = Observability::start(&telemetry).map_err(|error| telemetry_failure(&settings, &error))?;
     telemetry.install().or_exit(Exit::TemporaryFailure, "telemetry")?;
+    tracing::info!(version = inputs.build.version, "starting");
     let metrics = settings.telemetry.metrics.then(Metrics::new).transpose();
     let metrics = metrics.or_exit(Exit::TemporaryFailure, "metrics")?;
     if let Some(metrics) = &metrics {
@@ -141,7 +144,7 @@ async fn start(
     if let Some(marker) = &marker {
         marker.check()?;
     }
-    let context = ProcessContext::open(settings, inputs.build.formats.clone())?;
+    let context = ProcessContext::open(settings, inputs.build)?;
     let socket = compose::listeners::admin_socket(&context);
     socket_discovery::publish(inputs.settings_file, socket.as_deref());
     let mut server = Server::start(context, metrics).await?;
@@ -300,7 +303,7 @@ mod tests {
     fn unwritable_log_file_is_reported_with_its_setting() {
         let mut settings = Settings::default();
         settings.log.auth_log_file = Some("/nonexistent/auth.log".into());
-        let telemetry = options::telemetry::telemetry(&settings, "node-1");
+        let telemetry = options::telemetry::telemetry(&settings, "node-1", "1.0.0");
         let error = Observability::start(&telemetry).err().expect("refused");
         let failure = telemetry_failure(&settings, &error);
         let line = &failure.lines()[0];

@@ -15,6 +15,7 @@ use topology::FeatureLevel;
 
 fn main() -> ExitCode {
     cli::run(cli::Build {
+        version: env!("CARGO_PKG_VERSION"),
         formats: Formats::new(Arc::new(NextFormatVersion)),
         is_optimised: !cfg!(debug_assertions),
     })

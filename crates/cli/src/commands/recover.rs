@@ -1,12 +1,12 @@
 //! `facteur recover`: bootstraps a new cluster from the last surviving storage node.
 
 use admin_cli::{Answer, TerminalPrompt};
-use consensus::Formats;
 use data_dir::DataDir;
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use mailstore::plural::counted;
 use replicas::Placement;
+use server::Build;
 use server::compose::{ProcessContext, last_node};
 
 use crate::arguments::{RecoverArguments, SettingsArguments};
@@ -17,16 +17,12 @@ use crate::commands;
 /// # Errors
 ///
 /// Fails if it is not confirmed, or if some group has no replica on this node.
-pub fn run(
-    arguments: &SettingsArguments,
-    recover: &RecoverArguments,
-    formats: Formats,
-) -> Result<(), Failure> {
+pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Build) -> Result<(), Failure> {
     let configured = commands::load(arguments, None)?;
     let settings = last_node::alone(configured.clone());
     let runtime = server::runtime(&settings)?;
     let data = DataDir::existing(&settings)?;
-    let context = ProcessContext::of(settings, data, formats)?;
+    let context = ProcessContext::of(settings, data, build)?;
     let placement = last_node::placement(&context.data, &configured)?;
     check_complete(&placement)?;
     confirm(&placement, recover)?;

@@ -7,7 +7,6 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use consensus::Formats;
 use data_dir::DataDir;
 use futures::TryStreamExt;
 use host::exit::{Exit, Failure, OrExit};
@@ -15,6 +14,7 @@ use import::{FileTarget, Layout, Mode};
 use mailstore::ports::NodeAdmin;
 use mailstore::{GroupId, StoreError};
 use replicas::Placement;
+use server::Build;
 use server::compose::{ProcessContext, last_node};
 use settings::{ByteSize, Settings};
 use storage_node::Node;
@@ -30,11 +30,7 @@ const SCRATCH: &str = ".salvage";
 ///
 /// # Errors
 /// Fails if the node cannot start or an item could not be written. All other items are still written.
-pub fn run(
-    arguments: &SettingsArguments,
-    salvage: &SalvageArguments,
-    formats: Formats,
-) -> Result<(), Failure> {
+pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Build) -> Result<(), Failure> {
     let configured = commands::load(arguments, None)?;
     let settings = without_snapshots_or_reserve(last_node::alone(configured.clone()));
     let data = DataDir::existing(&settings)?;
@@ -43,7 +39,7 @@ pub fn run(
     check_destination(&salvage.to)?;
     let scratch = create_scratch(salvage).or_exit(Exit::CannotCreate, salvage.to.display())?;
     let summary =
-        ProcessContext::of(settings, data.read_only_view(scratch.clone()), formats).and_then(|context| {
+        ProcessContext::of(settings, data.read_only_view(scratch.clone()), build).and_then(|context| {
             let summary = runtime.block_on(Box::pin(write_all(&context, placement, salvage)));
             drop(runtime);
             summary

@@ -134,7 +134,7 @@ fn announcement(context: &ProcessContext, disk: DiskId) -> Result<Announcement, 
         zone: context.settings.cluster.zone.clone().unwrap_or_default(),
         disk,
         feature_level_max: context.formats.level_max(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: context.version.to_owned(),
         returning: None,
     })
 }

@@ -258,8 +258,12 @@ mod tests {
         settings.listen.metrics.clear();
         settings.storage.engine = TableEngine::Memory;
         settings.storage.groups = 1;
-        let context =
-            ProcessContext::open(settings, Formats::new(Arc::new(CurrentFormatVersion))).expect("opened");
+        let build = crate::Build {
+            version: "1.0.0",
+            formats: Formats::new(Arc::new(CurrentFormatVersion)),
+            is_optimised: false,
+        };
+        let context = ProcessContext::open(settings, &build).expect("opened");
         let mut server = Server::start(context, None).await.expect("started");
         server.started().cancelled().await;
         std::fs::rename(&data, directory.path().join("aside")).expect("moved");

@@ -87,7 +87,12 @@ impl Storage {
         let content = stored_content(context, &blobs, &placement);
         let outgoing = outgoing::outgoing(&context.settings, &context.host)?;
         let backups = backup::backups(&context.settings)?;
-        let node_options = options::node(&context.settings, context.name.as_str(), outgoing);
+        let node_options = options::node(
+            &context.settings,
+            context.name.as_str(),
+            context.version,
+            outgoing,
+        );
         let events = NodeEvents::new(node_options.sessions);
         let groups = consensus::GroupsContext {
             node: assigned.this,

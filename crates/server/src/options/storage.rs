@@ -134,12 +134,12 @@ pub fn controller(settings: &Settings, founding: Option<Box<Topology>>) -> Contr
 }
 
 /// Returns the options of the storage node with this name.
-pub fn node(settings: &Settings, name: &str, outgoing: OutgoingOptions) -> NodeOptions {
+pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOptions) -> NodeOptions {
     let (limits, auth) = (&settings.limits, &settings.auth);
     let readers = blocking_threads(settings);
     NodeOptions {
         name: name.to_owned(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: version.to_owned(),
         message_bytes_max: message_bytes_max(settings),
         inline_blob_bytes_max: settings.storage.inline_blob_bytes_max.as_usize(),
         search_budget: limits.command_cpu_max,
@@ -343,7 +343,7 @@ mod tests {
     fn disabled_login_cache_is_none() {
         let mut settings = Settings::default();
         let outgoing = crate::options::outgoing::outgoing(&settings, "mail").expect("valid");
-        let cache = |settings: &Settings| node(settings, "node-1", outgoing.clone()).login_cache;
+        let cache = |settings: &Settings| node(settings, "node-1", "1.0.0", outgoing.clone()).login_cache;
         assert!(cache(&settings).is_some());
         settings.auth.login_cache = false;
         assert!(cache(&settings).is_none());

@@ -5,7 +5,7 @@ use settings::{LogLevel, Settings};
 use tracing::Level;
 
 /// Returns the log and trace options for this instance.
-pub fn telemetry(settings: &Settings, instance: &str) -> Options {
+pub fn telemetry(settings: &Settings, instance: &str, version: &str) -> Options {
     let (log, telemetry) = (&settings.log, &settings.telemetry);
     Options {
         log: LogOptions {
@@ -29,7 +29,7 @@ pub fn telemetry(settings: &Settings, instance: &str) -> Options {
             export_timeout: telemetry.export_timeout,
             service_name: telemetry.service_name.clone(),
             instance: instance.to_owned(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: version.to_owned(),
         },
     }
 }
@@ -95,7 +95,7 @@ mod tests {
         settings.log.level = LogLevel::Debug;
         settings.log.auth_log = false;
         settings.telemetry.otlp_endpoint = Some("http://collector:4317".to_owned());
-        let options = telemetry(&settings, "node-3");
+        let options = telemetry(&settings, "node-3", "1.0.0");
         assert_eq!(options.log.level, Level::DEBUG);
         assert!(!options.auth_log.enabled);
         assert_eq!(options.traces.endpoint.as_deref(), Some("http://collector:4317"));

@@ -39,6 +39,7 @@ pub fn context(layout: &DemoLayout, of_proxy: Settings) -> Result<ProcessContext
     settings.server.host_name = Some(NAME.to_owned());
     let topology = StaticTopology::of(&settings)?;
     Ok(ProcessContext {
+        version: env!("CARGO_PKG_VERSION"),
         certificates: Certificates::open(&settings, &layout.data, topology.is_networked())?,
         topology,
         data: layout.data.clone(),

@@ -13,10 +13,11 @@ use super::super::ProcessContext;
 
 /// Registers the metrics that every process exports.
 pub fn observe_process(meter: &Meter, context: &ProcessContext, known: &TopologyCache) {
+    let version = context.version;
     meter
         .u64_observable_gauge("facteur_build_info")
-        .with_callback(|observer| {
-            observer.observe(1, &[KeyValue::new("version", env!("CARGO_PKG_VERSION"))]);
+        .with_callback(move |observer| {
+            observer.observe(1, &[KeyValue::new("version", version)]);
         })
         .build();
     let (known, newest) = (known.clone(), context.formats.level_max());

@@ -86,7 +86,10 @@ fn broken_label(series: &Series, metric: &Metric, nodes: &mut BTreeSet<u64>) -> 
 fn allows(values: Values, value: &str, nodes: &mut BTreeSet<u64>) -> bool {
     match values {
         Values::Listed(values) => values.contains(&value),
-        Values::Version => value == env!("CARGO_PKG_VERSION"),
+        Values::Version => {
+            let (version, commit) = value.split_once('+').unwrap_or((value, ""));
+            version == env!("CARGO_PKG_VERSION") && commit.bytes().all(|digit| digit.is_ascii_hexdigit())
+        }
         Values::StorageNodes => storage_node(value).is_some_and(|node| {
             let has_capacity = nodes.len() < NODES_MAX || nodes.contains(&node);
             has_capacity && {
@@ -154,6 +157,8 @@ mod tests {
     fn only_the_running_version_is_allowed() {
         let allowed = |version| allows(Values::Version, version, &mut BTreeSet::new());
         assert!(allowed(env!("CARGO_PKG_VERSION")));
+        assert!(allowed(concat!(env!("CARGO_PKG_VERSION"), "+f63cc049")));
+        assert!(!allowed(concat!(env!("CARGO_PKG_VERSION"), "+alice")));
         assert!(!allowed("alice") && !allowed("") && !allowed("999.0.0"));
     }
 }
