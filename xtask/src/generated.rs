@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::{catalog, chart, codegen};
+use crate::repo::Repo;
+use crate::{catalog, chart, codegen, workspace_hack};
 
 /// A committed file and its expected contents.
 pub struct Generated {
@@ -51,6 +52,7 @@ fn files(root: &Path) -> Result<Vec<Generated>> {
         Generated::new("docs/reference/configuration.md", settings::reference()),
         Generated::new("docs/reference/metrics.md", catalog::reference()),
         Generated::new("deploy/facteur.toml", settings::sample()),
+        workspace_hack::manifest(&Repo::read(root)?)?,
     ];
     files.extend(chart::files(root)?);
     files.extend(codegen::files(root)?);

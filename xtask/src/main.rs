@@ -1,5 +1,4 @@
-//! Repository tasks: `cargo xtask lint`, `verify`, `fix`, `test`, `chaos`, `simulate`, `outage`, `figures`,
-//! `bench compare`, `upgrade`, `package`, `tidy` and `proto`.
+//! Repository tasks; [`USAGE`] lists them.
 //!
 //! `verify` changes nothing and is exactly what CI runs; `fix` is the task that modifies files. The project-specific
 //! rules that no standard tool checks (layers, sizes, RFC citations) are in [`tidy`], each with its own tests. Start
@@ -15,12 +14,16 @@ mod fix;
 mod generated;
 mod package;
 mod proto;
+mod release_build;
 mod repo;
 mod run;
+mod selection;
 mod suites;
+mod test_build;
 mod tidy;
 mod upgrade;
 mod verify;
+mod workspace_hack;
 
 use std::process::ExitCode;
 
@@ -31,7 +34,12 @@ const USAGE: &str = "usage: cargo xtask <task>
   lint              run all static checks; change nothing
   verify [step..]   lint, then test; what CI runs (steps: see `verify --list`)
   fix [--generated] format, apply clippy's suggestions and regenerate files; --generated: only regenerate
-  test [--crates]   install test dependencies (as root), then run all tests; --crates: unit tests only
+  test [--crates]   install test dependencies (as root), then run the tests of CI; --crates: those that need no packages
+  test FILTER..     build and run only these crates, test binaries or tests
+  check [COMMIT]    lint, then test the crates that have changed since COMMIT (default: HEAD)
+  run [arguments..] run the `facteur` of the test build
+  alerts [options..]
+                    trigger the alerts by real faults (as root; 15 minutes); options go to pytest
   chaos [options..] run a cluster under load and faults and check every command: --minutes N, --operations N,
                     --seed N, --sessions N, --round SECONDS, --patient; as root also with network partitions;
                     --deliveries N: deliver N messages through Postfix while leaders are killed and redirects fail,
@@ -47,10 +55,10 @@ const USAGE: &str = "usage: cargo xtask <task>
   figures growth [events..]
                     measure the cost of routine node events with 1, 10 and 100 times as much data: start, segments,
                     tokens, reads
-  bench compare [--release] [options..]
+  bench compare [--dist] [options..]
                     benchmark Facteur against Debian's Dovecot and print one table: --quick, --runs N, --cluster,
                     --json FILE, row names; --list lists the rows; --baseline BINARY: against another build instead;
-                    --release: build with that profile, which takes less time than `dist`
+                    --dist: build the server as for a package, instead of with profile `release`
   upgrade --from R  run a rolling upgrade from revision R (the last tag, for example) to this version and back,
                     under load
   package WHAT [options..]
@@ -83,12 +91,17 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         ["fix", "--generated"] => generated::write(&root),
         ["test"] => suites::everything(&root),
         ["test", "--crates"] => suites::crates_only(&root),
-        ["bench", "compare", options @ ..] => suites::tool(&root, "compare", options),
-        ["figures", "growth", events @ ..] => suites::tool(&root, "growth", events),
-        [tool @ ("chaos" | "outage" | "figures"), options @ ..] => suites::tool(&root, tool, options),
+        ["test", filter @ ..] => suites::named(&root, filter),
+        ["check"] => verify::check(&root, "HEAD"),
+        ["check", commit] => verify::check(&root, commit),
+        ["run", arguments @ ..] => test_build::run_server(&root, arguments),
+        ["alerts", options @ ..] => suites::alerts(&root, options),
+        ["bench", "compare", options @ ..] => release_build::tool(&root, "compare", options),
+        ["figures", "growth", events @ ..] => release_build::tool(&root, "growth", events),
+        [tool @ ("chaos" | "outage" | "figures"), options @ ..] => release_build::tool(&root, tool, options),
         ["upgrade", "--from", revision] => upgrade::from(&root, revision),
         ["package", what, options @ ..] => package::package(&root, what, options),
-        ["simulate", options @ ..] => suites::simulate(&root, options),
+        ["simulate", options @ ..] => release_build::simulate(&root, options),
         ["tidy"] => tidy::check(&root),
         ["proto"] => proto::check(&root),
         ["proto", "--bless"] => proto::bless(&root),

@@ -15,7 +15,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::suites;
+use crate::run;
+pub use program::build_server;
 
 /// The command-line options other than the kind of package.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub fn package(root: &Path, what: &str, options: &[&str]) -> Result<()> {
     let options = Options::parse(what, options)?;
     let out = match &options.out {
         Some(directory) => std::path::absolute(directory)?,
-        None => suites::target(root).join("package"),
+        None => run::target(root).join("package"),
     };
     std::fs::create_dir_all(&out).with_context(|| format!("creating {}", out.display()))?;
     let program = program::Program::find(root, options.binary.as_deref())?;

@@ -59,6 +59,7 @@ pub const TEST_PACKAGES: &[&str] = &[
     "growth",
     "load",
     "xtask",
+    "workspace-hack",
     "fuzz",
 ];
 
@@ -100,6 +101,11 @@ impl Repo {
         Ok(Self { files, packages })
     }
 
+    /// Returns the packages of the workspace that contain code.
+    pub fn members(&self) -> impl Iterator<Item = &Package> {
+        self.packages.iter().filter(|package| package.is_member())
+    }
+
     /// Returns the package that a file belongs to.
     pub fn owner(&self, path: &str) -> Option<&Package> {
         owner(&self.packages, path)
@@ -118,6 +124,13 @@ impl Repo {
 
     pub fn file(&self, path: &str) -> Option<&File> {
         self.files.iter().find(|file| file.path == path)
+    }
+}
+
+impl Package {
+    /// Returns whether it is part of the workspace and contains code.
+    pub fn is_member(&self) -> bool {
+        self.folder != "fuzz" && self.name != crate::workspace_hack::NAME
     }
 }
 
@@ -164,10 +177,11 @@ fn test_module_roots(files: &[File]) -> Vec<String> {
 }
 
 fn owner<'a>(packages: &'a [Package], path: &str) -> Option<&'a Package> {
-    packages.iter().find(|package| {
+    let containing = packages.iter().filter(|package| {
         path.strip_prefix(&package.folder)
             .is_some_and(|rest| rest.starts_with('/'))
-    })
+    });
+    containing.max_by_key(|package| package.folder.len())
 }
 
 /// Parses one manifest; returns `None` for one without a package, such as the workspace's.

@@ -1,9 +1,9 @@
 //! Runs other programs and finds the pinned tools.
 
 use std::ffi::OsString;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command};
 
 use anyhow::{Context, Result, bail};
 
@@ -20,26 +20,70 @@ pub fn run(root: &Path, program: &str, arguments: &[&str]) -> Result<()> {
 
 /// Runs `program` in `root` with extra environment variables and fails unless it exits with zero.
 pub fn run_with(root: &Path, program: &str, arguments: &[&str], variables: &[(&str, &str)]) -> Result<()> {
-    say(&format!("$ {program} {}", arguments.join(" ")));
-    let status = Command::new(program)
+    let mut command = command(root, program, arguments)?;
+    command.envs(variables.iter().copied());
+    finish(command)
+}
+
+/// Returns a command that runs in `root` and finds the pinned tools.
+pub fn command(root: &Path, program: &str, arguments: &[&str]) -> Result<Command> {
+    let mut command = Command::new(program);
+    command
         .args(arguments)
-        .envs(variables.iter().copied())
         .env("PATH", search_path()?)
-        .current_dir(root)
-        .status()
-        .with_context(|| format!("failed to start `{program}`"))?;
-    if !status.success() {
-        bail!("`{program} {}` failed: {status}", arguments.join(" "));
+        .current_dir(root);
+    Ok(command)
+}
+
+/// Runs a command and fails unless it exits with zero.
+pub fn finish(command: Command) -> Result<()> {
+    wait(start(command)?)
+}
+
+/// Like [`finish`], and also passes each line that the command prints to `observer`.
+pub fn observe(mut command: Command, mut observer: impl FnMut(&str)) -> Result<()> {
+    let (reader, writer) = std::io::pipe()?;
+    command
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .env("CARGO_TERM_COLOR", "never");
+    let started = start(command)?;
+    for line in BufReader::new(reader).split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        say(&line);
+        observer(&line);
     }
-    Ok(())
+    wait(started)
+}
+
+fn start(mut command: Command) -> Result<(String, Child)> {
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let line = words
+        .map(|word| word.to_string_lossy())
+        .collect::<Vec<_>>()
+        .join(" ");
+    say(&format!("$ {line}"));
+    let child = command
+        .spawn()
+        .with_context(|| format!("failed to start `{line}`"))?;
+    Ok((line, child))
+}
+
+fn wait((line, mut child): (String, Child)) -> Result<()> {
+    match child.wait()? {
+        status if status.success() => Ok(()),
+        status => bail!("`{line}` failed: {status}"),
+    }
+}
+
+/// Returns cargo's target directory.
+pub fn target(root: &Path) -> PathBuf {
+    root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// Returns the standard output of `program`, which must exit with zero.
 pub fn output(root: &Path, program: &str, arguments: &[&str]) -> Result<String> {
-    let output = Command::new(program)
-        .args(arguments)
-        .env("PATH", search_path()?)
-        .current_dir(root)
+    let output = command(root, program, arguments)?
         .output()
         .with_context(|| format!("failed to start `{program}`"))?;
     if !output.status.success() {

@@ -1,10 +1,14 @@
 //! Runs the tests.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Result, bail};
 
+use crate::repo::Repo;
 use crate::run;
+use crate::selection::Selection;
+use crate::test_build::{self, WORKSPACE};
 
 /// External programs that the tests in `tests/` run; `.ci/install` installs their packages.
 const PROGRAMS: &[&str] = &[
@@ -29,244 +33,147 @@ const PROGRAMS: &[&str] = &[
 /// The virtualenv's Python, into which `.ci/install` installs PyPI packages, including the runner of `tests/deploy`.
 const PYTHON: &str = "target/venv/bin/python";
 
-const NEXTEST: &str = "cargo-nextest";
+/// The package whose tests start the server and external programs.
+const SYSTEM_TESTS: &str = "cluster-tests";
 
-/// What every test run builds. Another selection would resolve different features and recompile everything.
-///
-/// The only default feature is jemalloc, which takes two CPU-minutes to build and is slow without optimisation.
-const TEST_BUILD: &[&str] = &["--workspace", "--no-default-features"];
+/// The tests of `crates/` and `xtask/` except the simulation, as a nextest filter.
+pub const UNITS: &str = "not (package(cluster-tests) + package(simulation))";
+/// Seeded simulations of whole nodes, with simulated disks and time.
+pub const SIMULATION: &str = "package(simulation)";
+/// Mail clients, Postfix, Dovecot and the transcripts, against the real binary.
+pub const CLIENTS: &str = "package(cluster-tests) - binary(=cluster) - binary(=faults)";
+/// Killed processes; disks that lose power, are corrupted or fill up; and network partitions.
+pub const FAULTS: &str = "package(cluster-tests) & (binary(=cluster) + binary(=faults))";
 
-/// A subset of the tests, grouped by what they need.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Suite {
-    /// The tests of `crates/` and `xtask/` except the simulation; they need only a Rust toolchain and a C compiler.
-    Units,
-    /// Seeded simulations of whole nodes, with simulated disks and time.
-    Simulation,
-    /// Mail clients, Postfix, Dovecot and the transcripts, against the real binary.
-    Clients,
-    /// Killed processes; disks that lose power, are corrupted or fill up; and network partitions.
-    Faults,
-}
-
-impl Suite {
-    /// Returns the suite as a nextest filter.
-    fn filter(self) -> &'static str {
-        match self {
-            Self::Units => "not (package(cluster-tests) + package(simulation))",
-            Self::Simulation => "package(simulation)",
-            Self::Clients => {
-                "package(cluster-tests) & (kind(lib) + binary(=clients) + binary(=dovecot) + binary(=telemetry) \
-                 + binary(=transcripts_live))"
-            }
-            Self::Faults => "package(cluster-tests) & (binary(=cluster) + binary(=faults))",
-        }
-    }
-
-    /// Returns the suite as `cargo test` options.
-    fn options(self) -> &'static [&'static str] {
-        match self {
-            Self::Units => &[
-                "--workspace",
-                "--exclude",
-                "cluster-tests",
-                "--exclude",
-                "simulation",
-            ],
-            Self::Simulation => &["--package", "simulation"],
-            Self::Clients => &[
-                "--package",
-                "cluster-tests",
-                "--lib",
-                "--test",
-                "clients",
-                "--test",
-                "dovecot",
-                "--test",
-                "telemetry",
-                "--test",
-                "transcripts_live",
-            ],
-            Self::Faults => &[
-                "--package",
-                "cluster-tests",
-                "--test",
-                "cluster",
-                "--test",
-                "faults",
-            ],
-        }
-    }
-
-    /// Returns whether the tests start the server binary and external programs.
-    fn drives_programs(self) -> bool {
-        matches!(self, Self::Clients | Self::Faults)
-    }
-}
-
-/// Installs the test dependencies where possible, then runs all tests: `cargo xtask test`.
+/// Installs the test dependencies where possible, then runs the tests of CI: `cargo xtask test`.
 pub fn everything(root: &Path) -> Result<()> {
-    run::run(root, "bash", &[".ci/install", "--packages"])?;
-    if !run::exists(NEXTEST) {
-        let suites = [Suite::Units, Suite::Simulation, Suite::Clients, Suite::Faults];
-        return combined([run_suites(root, &suites), deploy(root), docs(root)]);
-    }
-    // The cluster tests run one at a time and often wait, so other lanes keep the CPUs busy. The last two do not depend
-    // on real time and have a low priority.
-    let variables = program_variables(root)?;
-    let run = |filter, threads| nextest(root, filter, threads, &variables);
+    run::run(root, "bash", &[".ci/install"])?;
+    run::finish(test_build::cargo(root, &["build", "--all-targets"], WORKSPACE)?)?;
+    let servers = system_test_servers(root)?;
+    let suite = |filter, threads| {
+        let mut command = nextest(root, WORKSPACE, threads)?;
+        command.args(["-E", filter]).envs(servers.clone());
+        Ok::<_, anyhow::Error>(command)
+    };
+    let real_time = [
+        suite("not (group(clusters) + package(simulation))", cpus() + 1)?,
+        suite("group(clusters)", 1)?,
+        pytest(root, &["tests/deploy"])?,
+    ];
+    // Suites that depend on real time take turns. The others run beside them, at a low priority.
+    let background = [suite(SIMULATION, cpus().div_ceil(2))?, rustdoc(root)?];
     std::thread::scope(|scope| {
-        let lanes = [
-            scope.spawn(|| run("group(clusters)", 1)),
-            scope.spawn(|| {
-                let others = run("not (group(clusters) + package(simulation))", cpus() + 1);
-                combined([others, deploy(root)])
-            }),
-            scope.spawn(|| run(Suite::Simulation.filter(), cpus())),
-            scope.spawn(|| docs(root)),
-        ];
-        combined(lanes.map(|lane| lane.join().unwrap_or_else(|_| bail!("a test runner panicked"))))
+        let background = scope.spawn(|| background.map(Outcome::of));
+        let real_time = real_time.map(Outcome::of);
+        let Ok(background) = background.join() else {
+            bail!("a test runner panicked");
+        };
+        summarise(real_time.into_iter().chain(background))
     })
 }
 
-/// Runs the tests of `crates/` and `xtask/`, which need only a Rust toolchain and a C compiler.
+/// Runs the tests of `crates/` and `xtask/`, which need no Debian packages.
 pub fn crates_only(root: &Path) -> Result<()> {
-    run_suites(root, &[Suite::Units, Suite::Simulation])?;
+    suite(root, "not package(cluster-tests)")?;
     docs(root)
 }
 
-/// Runs suites concurrently, so that tests waiting for a dead node leave the CPUs to others.
-pub fn run_suites(root: &Path, suites: &[Suite]) -> Result<()> {
-    let variables = match suites.iter().any(|suite| suite.drives_programs()) {
-        true => program_variables(root)?,
-        false => Vec::new(),
-    };
-    if !run::exists(NEXTEST) {
-        return suites.iter().try_for_each(|suite| {
-            let arguments = [&["test", "--no-fail-fast"], suite.options()].concat();
-            run::run_with(root, "cargo", &arguments, &borrowed(&variables))
-        });
+/// Builds and runs only the named crates, test binaries or tests.
+pub fn named(root: &Path, words: &[&str]) -> Result<()> {
+    selected(root, &Selection::named(&Repo::read(root)?, words)?)
+}
+
+/// Runs the tests of the crates that differ from `commit`, including uncommitted changes.
+pub fn changed_since(root: &Path, commit: &str) -> Result<()> {
+    let paths = run::output(
+        root,
+        "git",
+        &["diff", "--name-only", "--no-renames", "-z", commit, "--"],
+    )? + &run::output(root, "git", &["ls-files", "-z", "--others", "--exclude-standard"])?;
+    let repo = Repo::read(root)?;
+    let selection = Selection::changed(&repo, &paths.split('\0').collect::<Vec<_>>());
+    if selection.packages.is_empty() {
+        run::say(&format!(
+            "no crate has changed since {commit}, so no test was run"
+        ));
+        return Ok(());
     }
-    let filters: Vec<String> = suites
-        .iter()
-        .map(|suite| format!("({})", suite.filter()))
-        .collect();
-    // Many tests wait more than they compute.
-    nextest(root, &filters.join(" + "), cpus() + 2, &variables)
+    selected(root, &selection)
 }
 
-/// Runs each test in its own process, kills those that hang and reports the slow ones; see `.config/nextest.toml`.
-fn nextest(root: &Path, filter: &str, threads: usize, variables: &[(&str, String)]) -> Result<()> {
-    let threads = format!("--test-threads={threads}");
-    let options = ["--status-level=slow", "--no-tests=fail", &threads, "-E", filter];
-    let arguments = [&["nextest", "run"], TEST_BUILD, &options].concat();
-    run::run_with(root, "cargo", &arguments, &borrowed(variables))
-}
-
-/// Builds the servers and returns the variables that name them. A missing external program is an error, so that nothing
-/// is skipped silently.
-fn program_variables(root: &Path) -> Result<Vec<(&'static str, String)>> {
-    require_programs()?;
-    let [program, next] = built_programs(root)?;
-    Ok(vec![("FACTEUR_BINARY", program), ("FACTEUR_NEXT_BINARY", next)])
-}
-
-fn borrowed<'a>(variables: &'a [(&str, String)]) -> Vec<(&'a str, &'a str)> {
-    variables
-        .iter()
-        .map(|(name, value)| (*name, value.as_str()))
-        .collect()
-}
-
-fn cpus() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
-}
-
-/// Returns one error that lists all failures.
-fn combined(outcomes: impl IntoIterator<Item = Result<()>>) -> Result<()> {
-    let failures: Vec<String> = outcomes
-        .into_iter()
-        .filter_map(Result::err)
-        .map(|error| format!("{error:#}"))
-        .collect();
-    match failures.is_empty() {
-        true => Ok(()),
-        false => bail!("{}", failures.join("\n")),
+fn selected(root: &Path, selection: &Selection<'_>) -> Result<()> {
+    let mut command = nextest(root, &selection.targets(), cpus() + 1)?;
+    command.args(&selection.tests);
+    if selection.tests.is_empty() {
+        // Some crates have no tests of their own.
+        command.arg("--no-tests=warn");
     }
+    if selection.packages.contains(SYSTEM_TESTS) {
+        command.envs(system_test_servers(root)?);
+    }
+    run::finish(command)
+}
+
+/// Runs the tests that match a nextest filter.
+pub fn suite(root: &Path, filter: &str) -> Result<()> {
+    let mut command = nextest(root, WORKSPACE, cpus() + 1)?;
+    command.args(["-E", filter]);
+    if [CLIENTS, FAULTS].contains(&filter) {
+        command.envs(system_test_servers(root)?);
+    }
+    run::finish(command)
 }
 
 /// Runs the deployment tests: chart, packages, image, compose file, dashboards and alerts.
 pub fn deploy(root: &Path) -> Result<()> {
-    let [program, _] = built_programs(root)?;
-    run::run_with(
-        root,
-        PYTHON,
-        &["-m", "pytest", "tests/deploy"],
-        &[("FACTEUR_BINARY", &program)],
-    )
+    run::finish(pytest(root, &["tests/deploy"])?)
 }
 
-/// Builds the docs of all libraries with warnings denied, and runs their examples. `.ci/rustdoc` builds the docs from
-/// the artifacts that doctests need anyway; `cargo doc` would check every dependency again.
+/// Runs the tests that trigger alerts by real faults, which take too long for CI.
+pub fn alerts(root: &Path, options: &[&str]) -> Result<()> {
+    run::finish(pytest(
+        root,
+        &[&["-m", "long", "tests/deploy/monitoring"], options].concat(),
+    )?)
+}
+
+/// Builds the docs of all libraries with warnings denied, and runs their examples.
 pub fn docs(root: &Path) -> Result<()> {
-    let rustdoc = root.join(".ci/rustdoc");
-    run::run_with(
-        root,
-        "cargo",
-        &[&["test", "--doc", "--quiet", "--no-fail-fast"], TEST_BUILD].concat(),
-        &[
-            ("RUSTDOC", &rustdoc.to_string_lossy()),
-            ("RUSTDOC_OUTPUT", &target(root).join("doc").to_string_lossy()),
-        ],
-    )
+    run::finish(rustdoc(root)?)
 }
 
-/// Runs the requested simulation seeds in a release build.
-pub fn simulate(root: &Path, options: &[&str]) -> Result<()> {
-    let program = ["run", "--release", "--package", "simulation", "--"];
-    run::run(root, "cargo", &[program.as_slice(), options].concat())
+/// Returns a command that runs each test in its own process and kills those that hang; see `.config/nextest.toml`.
+pub fn nextest(root: &Path, selection: &[&str], threads: usize) -> Result<Command> {
+    if run::require_tool(root, "cargo-nextest").is_err() {
+        run::run(root, "bash", &[".ci/install", "--tools"])?;
+    }
+    let mut command = test_build::cargo(root, &["nextest", "run"], selection)?;
+    command.arg(format!("--test-threads={threads}"));
+    Ok(command)
 }
 
-/// Runs one of the tools in `tests/` against optimised binaries: `chaos` (a cluster under load and faults, up to a time
-/// or operation limit), `outage` (recovery time after a power loss), `figures` (resource use and client latency) or
-/// `growth` (how the cost of node events scales with stored data).
-pub fn tool(root: &Path, name: &str, options: &[&str]) -> Result<()> {
-    let package = if name == "growth" { name } else { "cluster-tests" };
-    let programs = [
-        "--package",
-        "facteur",
-        "--bin",
-        "facteur",
-        "--package",
-        package,
-        "--bin",
-        name,
-        "--package",
-        "load",
-        "--bin",
-        "load",
-    ];
-    // Benchmarks use the profile that ships; any optimised build is enough for finding faults and measuring scaling.
-    let (profile, options) = match options {
-        ["--release", options @ ..] => ("release", options),
-        _ if matches!(name, "chaos" | "growth") => ("release", options),
-        _ => ("dist", options),
-    };
-    run::run(
-        root,
-        "cargo",
-        &[&["build", "--profile", profile], programs.as_slice()].concat(),
-    )?;
-    let built = target(root).join(profile);
-    let facteur = built.join("facteur");
-    let facteur = facteur.to_string_lossy();
-    let tool = built.join(name);
-    run::run_with(
-        root,
-        &tool.to_string_lossy(),
-        options,
-        &[("FACTEUR_BINARY", &facteur)],
-    )
+fn pytest(root: &Path, selection: &[&str]) -> Result<Command> {
+    let [server, _] = test_build::servers(root)?;
+    let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfER"])?;
+    command.args(selection).env("FACTEUR_BINARY", server);
+    Ok(command)
+}
+
+/// `.ci/rustdoc` builds the docs from the artifacts that doctests need anyway; `cargo doc` would check every dependency
+/// again.
+fn rustdoc(root: &Path) -> Result<Command> {
+    let mut command = test_build::cargo(root, &["test", "--doc", "--quiet", "--no-fail-fast"], WORKSPACE)?;
+    command.env("RUSTDOC", root.join(".ci/rustdoc"));
+    command.env("RUSTDOC_OUTPUT", run::target(root).join("doc"));
+    Ok(command)
+}
+
+/// Builds the servers and returns the variables that name them. A missing external program is an error, so that nothing
+/// is skipped silently.
+fn system_test_servers(root: &Path) -> Result<[(&'static str, PathBuf); 2]> {
+    require_programs()?;
+    let [server, next] = test_build::servers(root)?;
+    Ok([("FACTEUR_BINARY", server), ("FACTEUR_NEXT_BINARY", next)])
 }
 
 fn require_programs() -> Result<()> {
@@ -284,15 +191,53 @@ fn require_programs() -> Result<()> {
     }
 }
 
-/// Builds the server and its mock next version once for all tests, which would otherwise each invoke cargo.
-pub fn built_programs(root: &Path) -> Result<[String; 2]> {
-    run::run(root, "cargo", &[&["build", "--all-targets"], TEST_BUILD].concat())?;
-    let built = target(root).join("debug");
-    Ok(["facteur", "facteur-next"].map(|program| built.join(program).to_string_lossy().into_owned()))
+fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Returns cargo's target directory.
-pub fn target(root: &Path) -> PathBuf {
-    let named = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-    root.join(named)
+/// The result of a test runner.
+struct Outcome {
+    /// Its closing lines, which name the failed and flaky tests.
+    summary: Vec<String>,
+    result: Result<()>,
+}
+
+impl Outcome {
+    fn of(runner: Command) -> Self {
+        let mut summary = Vec::new();
+        let result = run::observe(runner, |line| {
+            let begins = line.trim_start().starts_with("Summary [") || line.contains(" test summary info =");
+            if begins || !summary.is_empty() {
+                summary.push(line.to_owned());
+            }
+        });
+        Self { summary, result }
+    }
+}
+
+/// Repeats the summaries of all runners, and fails if one did.
+fn summarise(outcomes: impl Iterator<Item = Outcome>) -> Result<()> {
+    run::say("\n== summary");
+    let mut failures = Vec::new();
+    for outcome in outcomes {
+        outcome.summary.iter().for_each(|line| run::say(line));
+        failures.extend(outcome.result.err().map(|error| format!("{error:#}")));
+    }
+    match failures.is_empty() {
+        true => Ok(()),
+        false => bail!("{}", failures.join("\n")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outcome_keeps_the_closing_lines_and_the_failure() {
+        let script = "echo noise; echo ' Summary [1s]' >&2; echo ' FAIL a'; exit 1";
+        let outcome = Outcome::of(run::command(Path::new("."), "sh", &["-c", script]).expect("a command"));
+        assert_eq!(outcome.summary, [" Summary [1s]", " FAIL a"]);
+        assert!(summarise([outcome].into_iter()).is_err());
+    }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::{run, suites};
+use crate::{run, suites, test_build};
 
 /// The test that replaces one binary with the other.
 const TEST: &str = "upgrade::the_next_version_comes_and_goes_without_a_failed_command";
@@ -17,7 +17,7 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
         "git",
         &["rev-parse", "--verify", &format!("{revision}^{{commit}}")],
     )?;
-    let directory = suites::target(root).join("upgrade").join(commit.trim());
+    let directory = run::target(root).join("upgrade").join(commit.trim());
     let source = directory.join("source");
     let folder = source.to_string_lossy();
     if !source.exists() {
@@ -32,18 +32,10 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
         &build,
         &[("CARGO_TARGET_DIR", &built.to_string_lossy())],
     )?;
-    let old = built.join("debug").join("facteur").to_string_lossy().into_owned();
-    let [this, _] = suites::built_programs(root)?;
-    let programs = [("FACTEUR_BINARY", &*old), ("FACTEUR_NEXT_BINARY", &*this)];
-    let test = [
-        "test",
-        "--package",
-        "cluster-tests",
-        "--test",
-        "cluster",
-        "--",
-        "--exact",
-        TEST,
-    ];
-    run::run_with(root, "cargo", &test, &programs)
+    let [this, _] = test_build::servers(root)?;
+    let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
+    test.args(["--test", "cluster", "--", "--exact", TEST]);
+    test.env("FACTEUR_BINARY", built.join("debug/facteur"));
+    test.env("FACTEUR_NEXT_BINARY", this);
+    run::finish(test)
 }

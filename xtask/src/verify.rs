@@ -6,8 +6,7 @@ use std::time::Instant;
 use anyhow::{Result, bail};
 
 use crate::run::{self, say};
-use crate::suites::{self, Suite};
-use crate::{proto, tidy};
+use crate::{proto, suites, test_build, tidy};
 
 /// One check.
 pub struct Step {
@@ -20,7 +19,7 @@ const fn step(name: &'static str, about: &'static str, check: fn(&Path) -> Resul
     Step { name, about, check }
 }
 
-/// The static checks, cheapest first.
+/// The static checks that need no build.
 pub const LINTS: &[Step] = &[
     step(
         "tidy",
@@ -40,8 +39,24 @@ pub const LINTS: &[Step] = &[
             tool(root, "ruff", &["check", "tests", "deploy"])
         },
     ),
+    step(
+        "mypy",
+        "types of the Python outside tests/; see mypy.ini",
+        |root| {
+            let files = run::output(
+                root,
+                "git",
+                &["ls-files", "-co", "--exclude-standard", "*.py", ":!tests/"],
+            )?;
+            tool(root, "mypy", &files.lines().collect::<Vec<_>>())
+        },
+    ),
     step("shear", "unused dependencies", |root| {
-        tool(root, "cargo-shear", &["--locked"])
+        tool(
+            root,
+            "cargo-shear",
+            &["--locked", "--exclude", crate::workspace_hack::NAME],
+        )
     }),
     step("deny", "licences, sources and banned dependencies", |root| {
         tool(
@@ -57,28 +72,33 @@ pub const LINTS: &[Step] = &[
             ],
         )
     }),
-    step("clippy", "lints, warnings denied", clippy),
 ];
+
+const CLIPPY: &[Step] = &[step(
+    "clippy",
+    "the test build, which has no warnings",
+    test_build::lint,
+)];
 
 /// The steps that run tests.
 pub const TESTS: &[Step] = &[
     step(
         "units",
         "tests of crates/ and xtask/, except the simulation",
-        |root| suites::run_suites(root, &[Suite::Units]),
+        |root| suites::suite(root, suites::UNITS),
     ),
     step("simulation", "seeded simulations of whole nodes", |root| {
-        suites::run_suites(root, &[Suite::Simulation])
+        suites::suite(root, suites::SIMULATION)
     }),
     step(
         "clients",
         "mail clients, Postfix, Dovecot and the transcripts against the server",
-        |root| suites::run_suites(root, &[Suite::Clients]),
+        |root| suites::suite(root, suites::CLIENTS),
     ),
     step(
         "faults",
         "crashes, power loss, corruption, full disks and lost nodes",
-        |root| suites::run_suites(root, &[Suite::Faults]),
+        |root| suites::suite(root, suites::FAULTS),
     ),
     step(
         "deploy",
@@ -94,14 +114,14 @@ pub const TESTS: &[Step] = &[
 
 /// Prints the names of the steps.
 pub fn list() {
-    for step in LINTS.iter().chain(TESTS) {
+    for step in LINTS.iter().chain(CLIPPY).chain(TESTS) {
         say(&format!("{:<10} {}", step.name, step.about));
     }
 }
 
-/// Runs the chosen steps; without any, all lints and then all tests, as CI does.
+/// Runs the chosen steps; without any, all lints and then the tests, as CI does.
 pub fn verify(root: &Path, chosen: &[&str]) -> Result<()> {
-    let steps = || LINTS.iter().chain(TESTS);
+    let steps = || LINTS.iter().chain(CLIPPY).chain(TESTS);
     if let Some(unknown) = chosen.iter().find(|name| steps().all(|step| step.name != **name)) {
         bail!("unknown step `{unknown}`; see `cargo xtask verify --list`");
     }
@@ -112,9 +132,21 @@ pub fn verify(root: &Path, chosen: &[&str]) -> Result<()> {
     suites::everything(root)
 }
 
-/// Runs all lints.
+/// Runs all lints. The build starts only if the others pass.
 pub fn lint(root: &Path) -> Result<()> {
-    run_steps(root, LINTS.iter())
+    run_steps(root, LINTS.iter())?;
+    run_steps(root, CLIPPY.iter())
+}
+
+/// Runs the lints, then the tests of the crates that have changed since `commit`.
+pub fn check(root: &Path, commit: &str) -> Result<()> {
+    run::output(
+        root,
+        "git",
+        &["rev-parse", "--verify", &format!("{commit}^{{commit}}")],
+    )?;
+    lint(root)?;
+    suites::changed_since(root, commit)
 }
 
 /// Runs steps and reports every failure at the end.
@@ -132,37 +164,19 @@ fn run_steps<'a>(root: &Path, steps: impl Iterator<Item = &'a Step>) -> Result<(
             start.elapsed().as_secs_f64()
         ));
         if let Err(error) = outcome {
-            say(&format!("{}: {error:#}", step.name));
-            failed.push(step.name);
+            failed.push(format!("{}: {error:#}", step.name));
         }
     }
     say(&format!("\n{}", report.join("\n")));
     match failed.is_empty() {
         true => Ok(()),
-        false => bail!("failed: {}", failed.join(", ")),
+        false => bail!("failed:\n{}", failed.join("\n")),
     }
 }
 
 fn tool(root: &Path, program: &str, arguments: &[&str]) -> Result<()> {
     run::require_tool(root, program)?;
     run::run(root, program, arguments)
-}
-
-/// If clippy is the compiler wrapper (`.ci/run`), building the tests also runs the lints.
-fn clippy(root: &Path) -> Result<()> {
-    if std::env::var_os("RUSTC_WORKSPACE_WRAPPER").is_some() {
-        return suites::built_programs(root).map(drop);
-    }
-    let arguments = [
-        "clippy",
-        "--workspace",
-        "--all-targets",
-        "--locked",
-        "--",
-        "-D",
-        "warnings",
-    ];
-    run::run(root, "cargo", &arguments)
 }
 
 #[cfg(test)]
@@ -176,7 +190,7 @@ mod tests {
 
     #[test]
     fn step_names_are_unique() {
-        let steps: Vec<&Step> = LINTS.iter().chain(TESTS).collect();
+        let steps: Vec<&Step> = LINTS.iter().chain(CLIPPY).chain(TESTS).collect();
         for (at, step) in steps.iter().enumerate() {
             assert!(
                 steps.iter().skip(at + 1).all(|other| other.name != step.name),

@@ -10,12 +10,12 @@ use cluster_tests::chaos::{Chaos, Options};
 const OPERATIONS_MIN: u64 = 300;
 const FAULTS_MIN: u64 = 3;
 
-/// `FACTEUR_SEED` reproduces the mix of an earlier run.
+/// The mix is fixed, so that a failure points to the change under test. `FACTEUR_SEED` selects another.
 fn seed() -> u64 {
     let seed = std::env::var("FACTEUR_SEED")
         .ok()
         .and_then(|seed| seed.parse().ok());
-    seed.unwrap_or_else(|| rand::random_range(0..1_000_000))
+    seed.unwrap_or(574_077)
 }
 
 #[test]

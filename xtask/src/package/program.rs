@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::{run, suites};
+use crate::run;
 
 /// The binary and its provenance.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ impl Program {
     pub fn find(root: &Path, given: Option<&Path>) -> Result<Self> {
         let file = match given {
             Some(file) => std::path::absolute(file)?,
-            None => build(root)?,
+            None => build_server(root)?,
         };
         if !file.is_file() {
             bail!("{}: no such binary", file.display());
@@ -44,10 +44,11 @@ impl Program {
     }
 }
 
-fn build(root: &Path) -> Result<PathBuf> {
+/// Builds the server with profile `dist`, and returns its path.
+pub fn build_server(root: &Path) -> Result<PathBuf> {
     let build = ["build", "--locked", "--profile", "dist", "--bin", "facteur"];
     run::run(root, "cargo", &build)?;
-    Ok(suites::target(root).join("dist").join("facteur"))
+    Ok(run::target(root).join("dist").join("facteur"))
 }
 
 fn workspace_version(root: &Path) -> Result<String> {

@@ -11,7 +11,7 @@
 //! Start reading at `record.rs`, then `check.rs` for how a round is checked, `replay.rs` for the facts derived from
 //! each record, and `invariants/` for the rules by family.
 //!
-//! Not checked: invariant 34 (other users' rights), because there are no access control lists yet.
+//! Not checked: invariant 34 (other users' rights), because the workload shares no mailbox.
 #![deny(missing_docs)]
 
 mod carry;
