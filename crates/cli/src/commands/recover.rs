@@ -80,7 +80,7 @@ fn loss(placement: &Placement, name: &str) -> String {
 }
 
 async fn force_single_node(context: &ProcessContext, placement: Placement) -> Result<u64, Failure> {
-    let storage = last_node::start(context, placement).await?;
+    let (storage, _) = last_node::start(context, placement, consensus::GapPolicy::Refuse).await?;
     let recovered = storage.replicas.force_single_voter().await;
     recovered.or_exit(Exit::Software, "topology")?;
     let renewed = storage.node.renew_uid_validity().await;

@@ -26,6 +26,10 @@ use summary::Summary;
 /// Directory for the tables that are rebuilt from the log. No account's directory starts with a dot.
 const SCRATCH: &str = ".salvage";
 
+/// Followed by the node's name, the directory for groups that have lost entries. Their later messages may have other UIDs
+/// than on other nodes, and a salvage into the same Maildirs would mistake them for different ones.
+const INCOMPLETE: &str = "incomplete-";
+
 /// Writes all accounts to a directory. Does not modify the data directory.
 ///
 /// # Errors
@@ -66,7 +70,14 @@ fn check_destination(destination: &Path) -> Result<(), Failure> {
         let path = entry.or_exit(Exit::Io, destination.display())?.path();
         let is_account = FileTarget::layout_of(&path) == Some(Layout::NestedMaildir);
         let is_empty = || fs::read_dir(&path).is_ok_and(|mut entries| entries.next().is_none());
-        let is_known = is_account || path.ends_with(SCRATCH) || path.ends_with("lost+found") || is_empty();
+        let is_incomplete = path
+            .file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with(INCOMPLETE));
+        let is_known = is_account
+            || is_incomplete
+            || path.ends_with(SCRATCH)
+            || path.ends_with("lost+found")
+            || is_empty();
         if path.is_symlink() || !is_known {
             let (destination, path) = (destination.display(), path.display());
             let line = format!("{destination}: the directory is not empty, and salvage did not write {path}");
@@ -98,10 +109,20 @@ async fn write_all(
     placement: Placement,
     salvage: &SalvageArguments,
 ) -> Result<Summary, Failure> {
-    let storage = last_node::start(context, placement).await?;
+    let (storage, gaps) = last_node::start(context, placement, consensus::GapPolicy::Skip).await?;
     let mut summary = Summary::new(salvage.output, salvage.dry_run);
     for group in storage.node.groups() {
-        if let Err(error) = write_group(&storage.node, group, salvage, &mut summary).await {
+        let mut to = salvage.to.clone();
+        if let Some(gap) = gaps.get(&group) {
+            to.push(format!("{INCOMPLETE}{}", context.name.as_str()));
+            let cause = format!(
+                "{gap}; the rest is in {}. If the machine has not lost power since the node last ran, start the \
+                 node once to recover them",
+                to.display()
+            );
+            summary.add_failed_group(group, &io::Error::other(cause));
+        }
+        if let Err(error) = write_group(&storage.node, group, &to, salvage, &mut summary).await {
             summary.add_failed_group(group, &error);
         }
     }
@@ -112,6 +133,7 @@ async fn write_all(
 async fn write_group(
     node: &Node,
     group: GroupId,
+    to: &Path,
     salvage: &SalvageArguments,
     summary: &mut Summary,
 ) -> Result<(), StoreError> {
@@ -123,7 +145,7 @@ async fn write_group(
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
         let address = &info.account.address;
-        let directory = salvage.to.join(import::file_name(address.as_str()));
+        let directory = to.join(import::file_name(address.as_str()));
         let target = FileTarget::new(directory.clone(), Layout::NestedMaildir, address.clone());
         let report = Box::pin(account::write(node, &info, &target, mode)).await;
         summary.add_account(address, &directory, &report);

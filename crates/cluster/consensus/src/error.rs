@@ -99,6 +99,9 @@ pub enum Error {
     /// The write-ahead log failed.
     #[error("write-ahead log error")]
     Log(#[from] wal::Error),
+    /// The replica lacks committed entries that precede its log, and must be replaced.
+    #[error("{0}")]
+    LogGap(LogGap),
     /// An entry could not be applied.
     #[error("failed to apply an entry: {detail}")]
     Machine {
@@ -117,6 +120,26 @@ pub enum Error {
     /// A snapshot operation failed.
     #[error("snapshot error")]
     Snapshot(#[from] crate::snapshot::SnapshotError),
+}
+
+/// Committed entries that a replica has lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("entries {first} to {last} are in neither the snapshot nor the log")]
+pub struct LogGap {
+    /// The index of the first.
+    pub first: u64,
+    /// The index of the last.
+    pub last: u64,
+}
+
+impl LogGap {
+    /// Returns the entries that are missing if the index `found` comes in the place of `expected`.
+    pub(crate) fn between(expected: u64, found: u64) -> Option<Self> {
+        (found > expected).then(|| Self {
+            first: expected,
+            last: found - 1,
+        })
+    }
 }
 
 /// A group's leader, as far as the responding replica knows.
@@ -157,6 +180,7 @@ impl Error {
             Self::EntryTooLarge { .. } | Self::Membership { .. } | Self::Options { .. } => ErrorKind::Caller,
             Self::Malformed { .. }
             | Self::Failed { .. }
+            | Self::LogGap(_)
             | Self::Machine { .. }
             | Self::DamagedTables { .. } => ErrorKind::Fault,
             Self::Tables(error) => match error.kind() {

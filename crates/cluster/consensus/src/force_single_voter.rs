@@ -7,15 +7,8 @@ use wal::{Log, LogPosition};
 use crate::types::{EntryPayload, Host, Membership};
 use crate::{Error, NodeId, ReplicaId, Result, wire};
 
-/// Makes a stopped replica the only voter of its group by appending a membership entry to its log. The next start
-/// commits the whole log. Returns `false` if the log is empty, that is, the group was never initialized.
-///
-/// Committed entries that this replica had not received are lost, and uncommitted entries may take effect. The other
-/// replicas must never run again with their old state: together they would still form a quorum.
-///
-/// # Errors
-/// Returns the log's errors.
-pub async fn force_single_voter(log: &Log, node: NodeId, replica: ReplicaId) -> Result<bool> {
+/// See [`crate::Groups::force_single_voter`].
+pub(crate) async fn force_single_voter(log: &Log, node: NodeId, replica: ReplicaId) -> Result<bool> {
     let log = log.group(wal::GroupId(replica.0));
     let state = log.state()?;
     let Some(last) = state.last.or(state.purged) else {

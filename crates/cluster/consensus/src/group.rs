@@ -9,6 +9,7 @@ mod lease_read;
 mod observation;
 mod raft_handle;
 mod read_rows;
+mod recovery;
 mod stable_rows;
 mod start;
 mod status;
@@ -48,6 +49,7 @@ pub use leader_view::LeaderView;
 pub(crate) use observation::Observation;
 use raft_handle::RaftHandle;
 pub use read_rows::SubjectChunk;
+pub use recovery::GapPolicy;
 pub use stable_rows::StableRows;
 pub(crate) use start::SharedContext;
 pub use status::{GroupStatus, GroupWatch, Role};
@@ -359,6 +361,7 @@ impl<M: Machine> Group<M> {
         self.request_stop();
         let stopped = self.raft.shutdown().await;
         self.task_guards.released().await;
+        self.machine.snapshots.close();
         stopped.map_err(|error| Error::Failed {
             detail: error.to_string(),
         })

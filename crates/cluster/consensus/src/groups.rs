@@ -16,13 +16,14 @@ use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
 use wal::Log;
 
+use crate::force_single_voter::force_single_voter;
 use crate::format_version::Formats;
 use crate::group::{Group, SharedContext};
 use crate::machine::Machine;
 use crate::network::{PeerCall, PeerCallKind, PeerTransport, SnapshotThrottle};
 use crate::options::GroupOptions;
 use crate::peers::Peers;
-use crate::{Blocking, Error, NodeId, ReplicaId, Result, Uptime};
+use crate::{Blocking, Error, GapPolicy, LogGap, NodeId, ReplicaId, Result, Uptime};
 use locks::LifecycleLocks;
 
 /// Capacity of the failure queue. A replica that fails while it is full waits to report.
@@ -164,6 +165,41 @@ impl<M: Machine> Groups<M> {
             }
             RecoveryAction::RebuildShard(_) | RecoveryAction::StopProcess => Err(failure.error),
         }
+    }
+
+    /// Makes a stopped replica's log continue its snapshot, as a start does. Returns the entries that were skipped.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn recover(
+        &self,
+        replica: (GroupId, ReplicaId),
+        machine: Arc<M>,
+        policy: GapPolicy,
+    ) -> Result<Option<LogGap>> {
+        match self
+            .parts
+            .recover(replica, Arc::clone(&machine) as _, policy)
+            .await
+        {
+            Err(Error::DamagedTables { .. }) => self.parts.reset_tables(replica.1).await?,
+            recovered => return recovered,
+        }
+        self.parts.recover(replica, machine, policy).await
+    }
+
+    /// Makes a stopped replica the only voter of its group by appending a membership entry to its log. The next start
+    /// commits the whole log. Returns `false` if the log is empty, that is, the group was never initialized.
+    ///
+    /// Committed entries that this replica had not received are lost, and uncommitted entries may take effect. The other
+    /// replicas must never run again with their old state: together they would still form a quorum.
+    ///
+    /// Call [`recover`](Self::recover) first: an entry that the tables or the snapshot already cover has no effect.
+    ///
+    /// # Errors
+    /// Returns the log's errors.
+    pub async fn force_single_voter(&self, replica: ReplicaId) -> Result<bool> {
+        force_single_voter(&self.parts.log, self.parts.node, replica).await
     }
 
     /// Returns the number of log entries of a replica, which dominates its startup time.

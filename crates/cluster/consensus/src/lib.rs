@@ -37,11 +37,11 @@ mod types;
 mod wire;
 
 pub use blocking::{Blocking, CallCost, InlineGate};
-pub use error::{Error, ErrorKind, LeaderHint, Result};
-pub use force_single_voter::force_single_voter;
+pub use error::{Error, ErrorKind, LeaderHint, LogGap, Result};
 pub use format_version::{CurrentFormatVersion, FormatVersion, Formats};
 pub use group::{
-    Committed, Group, GroupStatus, GroupWatch, LeaderView, MailEntries, Role, StableRows, SubjectChunk,
+    Committed, GapPolicy, Group, GroupStatus, GroupWatch, LeaderView, MailEntries, Role, StableRows,
+    SubjectChunk,
 };
 pub use groups::{Failure, Groups, GroupsContext, RecoveryAction};
 pub use ids::{LogPosition, NodeId, ReplicaId};

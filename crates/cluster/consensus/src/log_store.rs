@@ -16,7 +16,6 @@ use tokio::sync::oneshot;
 use tracing::Span;
 use wal::{GroupLog, LogIndex, Term};
 
-use crate::machine::MachineError;
 use crate::task_guard::TaskGuard;
 use crate::types::{Entry, EntryPayload, LogId, TypeConfig, Vote};
 use crate::wire::{self, WireLogId, WireVote};
@@ -26,14 +25,14 @@ use crate::{Blocking, LogPosition};
 /// 4 MiB.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
-/// Makes the inline blobs of entries durable before those entries are purged. Blocks.
-pub(crate) type SyncBlobs = Arc<dyn Fn() -> Result<(), MachineError> + Send + Sync>;
+/// Ensures that the entries up to this one are not needed again, or fails. Blocks.
+pub(crate) type PreparePurge = Arc<dyn Fn(LogId) -> crate::Result<()> + Send + Sync>;
 
 /// The log of one group.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: GroupLog,
-    sync_blobs: SyncBlobs,
+    prepare_purge: PreparePurge,
     blocking: Blocking,
     _task_guard: TaskGuard,
 }
@@ -41,13 +40,13 @@ pub(crate) struct LogStore {
 impl LogStore {
     pub(crate) fn new(
         log: GroupLog,
-        sync_blobs: SyncBlobs,
+        prepare_purge: PreparePurge,
         blocking: Blocking,
         task_guard: TaskGuard,
     ) -> Self {
         Self {
             log,
-            sync_blobs,
+            prepare_purge,
             blocking,
             _task_guard: task_guard,
         }
@@ -179,14 +178,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let last_kept = last.map(|id| LogIndex(id.index));
+        tracing::debug!(
+            replica = self.log.group().0,
+            ?last_kept,
+            "truncating conflicting entries"
+        );
         self.durable(|log, done| log.truncate_after(last_kept, done))
             .await
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        let sync_blobs = Arc::clone(&self.sync_blobs);
-        let settled = self.blocking.run(move || sync_blobs()).await;
+        let prepare_purge = Arc::clone(&self.prepare_purge);
+        let settled = self.blocking.run(move || prepare_purge(upto)).await;
         settled.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        tracing::debug!(replica = self.log.group().0, upto = upto.index, "purging the log");
         let upto = log_position(&upto);
         self.durable(|log, done| log.purge_upto(upto, done)).await
     }

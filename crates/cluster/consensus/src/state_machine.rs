@@ -2,16 +2,17 @@
 
 mod apply;
 mod batch;
+mod snapshotting;
 
 use std::io;
 use std::sync::Arc;
 
 use futures::{FutureExt, Stream, StreamExt};
-use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
 use crate::Blocking;
-use crate::snapshot::{self, SnapshotBuild, SnapshotHandle, SnapshotStore, StoredSnapshot};
+use crate::snapshot::{SnapshotHandle, SnapshotStore, StoredSnapshot};
 use crate::task_guard::TaskGuard;
 use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 pub(crate) use apply::Applier;
@@ -35,6 +36,8 @@ pub(crate) struct StateMachine {
     pub(crate) applier: Arc<Applier>,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) blocking: Blocking,
+    /// A routine snapshot is deferred while the disk has fewer free bytes.
+    pub(crate) snapshot_reserve_bytes: u64,
     /// Set in openraft's clones, but not in the one that the group keeps.
     pub(crate) task_guard: Option<TaskGuard>,
 }
@@ -108,12 +111,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // Make the snapshot current first. Recovery from any later crash finds it, along with tables that report
         // nothing as applied.
         let (applier, snapshots) = (Arc::clone(&self.applier), Arc::clone(&self.snapshots));
-        let load = move || {
-            let manifest = &data.adopt(&snapshots)?.manifest;
-            snapshot::load(&snapshots, manifest, applier.tables())?;
-            applier.replaced(manifest.state.clone());
-            Ok(())
-        };
+        let load = move || applier.load(&snapshots, &*data.adopt(&snapshots)?);
         let loaded = self.blocking.run(load).await;
         loaded
             .and_then(|loaded| loaded)
@@ -122,41 +120,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(self.snapshots.current().map(|stored| self.published(stored)))
-    }
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
-    type SnapshotData = SnapshotHandle;
-
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let (store, tables) = (Arc::clone(&self.snapshots), self.applier.share_tables());
-        self.applier.snapshot_begins();
-        let begun = self
-            .blocking
-            .run(move || SnapshotBuild::begin(store, tables))
-            .await;
-        let mut build = begun.map_err(io::Error::other)?.map_err(io::Error::other)?;
-        // A replica that starts from the snapshot does not replay the entries that it covers.
-        let applier = Arc::clone(&self.applier);
-        let settled = self.blocking.run(move || applier.sync_blobs()).await;
-        settled.map_err(io::Error::other)?.map_err(io::Error::other)?;
-        loop {
-            // An abandoned snapshot build must not delay shutdown.
-            let ended = self.task_guard.as_ref().map_or(Ok(()), TaskGuard::check);
-            ended.map_err(io::Error::other)?;
-            let step = move || {
-                let outcome = build.step();
-                (build, outcome)
-            };
-            let (rest, outcome) = self.blocking.run(step).await.map_err(io::Error::other)?;
-            if let Some(stored) = outcome.map_err(io::Error::other)? {
-                self.applier.snapshot_wrote(rest.written_bytes());
-                return Ok(self.published(stored));
-            }
-            build = rest;
-            // Applying entries takes priority over the snapshot.
-            tokio::task::yield_now().await;
-        }
     }
 }
 

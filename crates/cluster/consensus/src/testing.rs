@@ -106,7 +106,7 @@ impl TestStorage {
             .expect("the snapshots are readable");
         let log_store = LogStore::new(
             log.group(wal::GroupId(1)),
-            Arc::new(|| Ok(())),
+            Arc::new(|_| Ok(())),
             blocking.clone(),
             TaskGuards::default().task_guard(),
         );
@@ -114,6 +114,7 @@ impl TestStorage {
             applier: Arc::new(applier),
             snapshots: Arc::new(snapshots),
             blocking,
+            snapshot_reserve_bytes: 0,
             task_guard: None,
         };
         Self {

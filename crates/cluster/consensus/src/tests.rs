@@ -11,6 +11,7 @@ mod mail;
 mod nemesis;
 mod purging;
 mod quiescence;
+mod recovery;
 mod single;
 mod snapshots;
 mod stale_commit;

@@ -30,8 +30,8 @@ pub use rate_limit::ContentRateLimiter;
 pub use replicas::{
     FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks, Peers, Placement,
     PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext, Reporter,
-    StartError, StoredContentHandler, TOPOLOGY, check_membership, force_single_voter, is_announcement_of,
-    persisted_placement, persisted_topology,
+    StartError, StoredContentHandler, TOPOLOGY, check_membership, is_announcement_of, persisted_placement,
+    persisted_topology,
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use slots::{RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};

@@ -49,7 +49,6 @@ use placement_file::PersistedPlacement;
 pub use content_handler::StoredContentHandler;
 pub use content_placement::ReplicaPlacement;
 pub use errors::StartError;
-pub use force_single_voter::force_single_voter;
 pub use membership::{check_membership, persisted_topology};
 pub use peers::{GrpcLinks, PeerLink, PeerLinks, Peers, RaftService};
 pub use placement::{FixedLayout, GroupReplicas, NodeAddress, Placement, PlacementEpoch};

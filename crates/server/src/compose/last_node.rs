@@ -1,16 +1,20 @@
 //! Runs the last surviving storage node offline, for `facteur recover`.
 
+use std::collections::BTreeMap;
+
+use consensus::{GapPolicy, LogGap};
 use data_dir::DataDir;
 use data_dir::disk_identity;
 use futures::future::LocalBoxFuture;
 use host::exit::{Exit, Failure, OrExit};
+use mailstore::GroupId;
 use replicas::Placement;
 use router::TopologyCache;
 use settings::{Role, Settings};
 
 use super::ProcessContext;
 use super::static_topology::StaticTopology;
-use super::storage::{Storage, open_log, reserve};
+use super::storage::{Storage, or_exit_on_start_error, with_remedy};
 
 /// Returns settings for a storage-only node without peers.
 pub fn alone(mut settings: Settings) -> Settings {
@@ -36,19 +40,24 @@ pub fn placement(data: &DataDir, configured: &Settings) -> Result<Placement, Fai
     kept.ok_or_else(|| Failure::new(Exit::Data, "no storage node has run in this data directory"))
 }
 
+/// The entries that each group has lost.
+pub type Gaps = BTreeMap<GroupId, LogGap>;
+
 /// Starts each local replica as the only voter of its group, keeping its whole log.
 ///
 /// # Errors
 ///
 /// Names any corruption found.
-pub fn start(context: &ProcessContext, placement: Placement) -> LocalBoxFuture<'_, Result<Storage, Failure>> {
+pub fn start(
+    context: &ProcessContext,
+    placement: Placement,
+    policy: GapPolicy,
+) -> LocalBoxFuture<'_, Result<(Storage, Gaps), Failure>> {
     Box::pin(async move {
-        let log = open_log(context, reserve(context)?)?;
-        let forced = replicas::force_single_voter(&log, &placement).await;
-        forced.or_exit(Exit::Software, "failed to force single-voter membership")?;
-        drop(log);
         let storage = Storage::open(context, placement, &TopologyCache::default()).await?;
+        let gaps = or_exit_on_start_error(storage.replicas.drop_other_voters(policy).await, "cannot start");
+        let gaps = gaps.map_err(|failure| with_remedy(failure, &storage.replicas))?;
         Storage::start_replicas(&storage.replicas).await?;
-        Ok(storage)
+        Ok((storage, gaps))
     })
 }

@@ -28,7 +28,8 @@ pub async fn repair_replicas(replicas: Replicas, stop: CancellationToken) -> Res
             () = stop.cancelled() => return Ok(()),
             repaired = replicas.repair_next_failure() => repaired,
         };
-        or_exit_on_start_error(repaired, "stopped")?;
+        or_exit_on_start_error(repaired, "stopped")
+            .map_err(|failure| super::storage::with_remedy(failure, &replicas))?;
     }
 }
 

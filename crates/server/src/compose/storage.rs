@@ -155,6 +155,7 @@ impl Storage {
     /// Names any corruption found.
     pub async fn start_replicas(replicas: &Replicas) -> Result<(), Failure> {
         or_exit_on_start_error(replicas.start_all().await, "cannot start")
+            .map_err(|failure| with_remedy(failure, replicas))
     }
 
     /// Returns the handler for this node's view of the topology.
@@ -260,6 +261,22 @@ pub fn or_exit_on_start_error<T>(outcome: Result<T, StartError>, attempt: &str) 
     })
 }
 
+/// Adds the remedy to the failure of a replica that is beyond local repair.
+pub fn with_remedy(failure: Failure, replicas: &Replicas) -> Failure {
+    if failure.exit() != Exit::Software {
+        return failure;
+    }
+    let placement = replicas.placement();
+    let salvage = "`facteur salvage --to DIR` exports the mail that this node can still read";
+    match placement.name(placement.this).filter(|_| placement.nodes.len() > 1) {
+        None => failure.advise(salvage),
+        Some(name) => failure.advise(format!(
+            "this replica cannot be repaired locally. If the other nodes are healthy, run `facteur node replace {name}` \
+             on one of them, and start this node with an empty data directory. Otherwise {salvage}"
+        )),
+    }
+}
+
 /// Returns whether this node leads a group that has other voters.
 fn leads_others(status: &GroupStatus) -> bool {
     status.leader == LeaderStatus::Local && status.voters.len() > 1
@@ -349,7 +366,7 @@ pub fn reserve(context: &ProcessContext) -> Result<Reserve, Failure> {
 /// # Errors
 ///
 /// Names any corruption found; nothing is modified in that case.
-pub fn open_log(context: &ProcessContext, reserve: Reserve) -> Result<Log, Failure> {
+fn open_log(context: &ProcessContext, reserve: Reserve) -> Result<Log, Failure> {
     let mut wal_options = options::wal(&context.settings);
     wal_options.reserve_bytes = reserve.log;
     let wal =

@@ -5,9 +5,9 @@ use std::path::Path;
 use host::exit::{Exit, Failure};
 use host::output;
 use import::{Finding, Report};
+use mailstore::GroupId;
 use mailstore::address::Address;
 use mailstore::plural::counted;
-use mailstore::{GroupId, StoreError};
 use serde_json::Value;
 
 use crate::arguments::Format;
@@ -17,7 +17,7 @@ use crate::commands::migrate::show::{finding_line, report_json};
 pub(super) struct Summary {
     format: Format,
     is_dry_run: bool,
-    /// The sum of all accounts, with a finding for each group whose accounts could not be listed.
+    /// The sum of all accounts, with a finding for each group that could not be read completely.
     total: Report,
     accounts: Vec<Value>,
     incomplete_accounts: usize,
@@ -65,7 +65,7 @@ impl Summary {
         }
     }
 
-    pub(super) fn add_failed_group(&mut self, group: GroupId, error: &StoreError) {
+    pub(super) fn add_failed_group(&mut self, group: GroupId, error: &dyn std::error::Error) {
         let finding = Finding::failed(format!("accounts of group {}", group.0), error);
 
         if self.format == Format::Table {
@@ -100,12 +100,9 @@ impl Summary {
             return Ok(());
         }
         let mut line = format!("{incomplete} of {accounts} accounts are incomplete");
-        line.extend((groups > 0).then(|| {
-            format!(
-                ", and the accounts of {} could not be listed",
-                counted(groups, "group")
-            )
-        }));
+        line.extend(
+            (groups > 0).then(|| format!(", and {} could not be read completely", counted(groups, "group"))),
+        );
         Err(Failure::new(Exit::Data, line)
             .advise("a salvage of another node to the same directory adds the messages that it has"))
     }

@@ -22,8 +22,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// [`crate::Error::Tables`].
     pub async fn stable_rows(&self) -> Result<Option<StableRows>> {
-        let snapshot = self.machine.snapshots.current();
-        let snapshot = snapshot.and_then(|stored| stored.manifest.state.last);
+        let snapshot = self.machine.snapshots.position();
         let snapshot = snapshot.as_ref().map(wire::position);
         let tables = self.machine.applier.share_tables();
         let state = self.machine.blocking.run(move || tables.applied()).await??;

@@ -6,7 +6,6 @@ use disk::{Disk, DiskPath};
 use futures::future::BoxFuture;
 use kv::{Engine, TableId};
 use mailstore::GroupId;
-use openraft::storage::RaftLogReader;
 use openraft::{Raft, StorageHelper};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -14,6 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use wal::Log;
 
+use super::recovery::{GapPolicy, recover};
 use super::{Group, GroupStatus, RaftHandle, Role};
 use crate::format_version::Formats;
 use crate::log_store::LogStore;
@@ -27,8 +27,7 @@ use crate::snapshot::SnapshotStore;
 use crate::state_machine::{Applier, ErasedMachine, StateMachine};
 use crate::tables::GroupTables;
 use crate::task_guard::{TaskGuard, TaskGuards};
-use crate::types::LogId;
-use crate::{Blocking, Error, NodeId, ReplicaId, Result, Uptime};
+use crate::{Blocking, Error, LogGap, NodeId, ReplicaId, Result, Uptime};
 
 /// The dependencies that all groups of a node share.
 #[derive(Clone)]
@@ -133,7 +132,7 @@ impl SharedContext {
             let (mut machine, mut log_store) = self
                 .storage((id, replica), machine, task_guards.task_guard())
                 .await?;
-            restore_blobs(&mut log_store, &machine).await?;
+            recover(id, &mut log_store, &machine, GapPolicy::Refuse).await?;
             let startup_state = startup_state(&mut log_store, &mut machine, replica).await?;
             let may_be_bound = startup_state.may_have_granted_lease && !startup_state.is_sole_voter;
             let withholds = may_be_bound && self.options.remembers_leases;
@@ -156,6 +155,20 @@ impl SharedContext {
                 withheld_until,
                 is_sole_voter: startup_state.is_sole_voter,
             })
+        })
+    }
+
+    /// Recovers a stopped replica's storage without starting it.
+    pub(crate) fn recover(
+        &self,
+        (id, replica): (GroupId, ReplicaId),
+        machine: Arc<dyn ErasedMachine>,
+        policy: GapPolicy,
+    ) -> BoxFuture<'_, Result<Option<LogGap>>> {
+        Box::pin(async move {
+            let task_guard = TaskGuards::default().task_guard();
+            let (machine, mut log_store) = self.storage((id, replica), machine, task_guard).await?;
+            recover(id, &mut log_store, &machine, policy).await
         })
     }
 
@@ -195,14 +208,6 @@ impl SharedContext {
         machine: Arc<dyn ErasedMachine>,
         task_guard: TaskGuard,
     ) -> Result<(StateMachine, LogStore)> {
-        let log = self.log.group(wal::GroupId(replica.0));
-        let blob_sink = Arc::clone(&machine);
-        let log_store = LogStore::new(
-            log,
-            Arc::new(move || blob_sink.sync_stored_blobs()),
-            self.blocking.clone(),
-            task_guard,
-        );
         let (disk, engine) = (Arc::clone(&self.disk), Arc::clone(&self.engine));
         let (snapshot_bytes, formats) = (self.options.snapshot_log_bytes, self.formats.clone());
         let open = move || -> Result<_> {
@@ -210,51 +215,32 @@ impl SharedContext {
             let tables = Arc::new(GroupTables::new(engine.table(TableId::new(replica.0))));
             let snapshots = SnapshotStore::open(disk, directory, formats)?;
             let applier = Applier::open(id, machine, tables, snapshot_bytes)?;
-            applier.count_snapshot_lag(snapshots.current().and_then(|stored| stored.manifest.state.last));
+            applier.count_snapshot_lag(snapshots.position());
             Ok((Arc::new(applier), Arc::new(snapshots)))
         };
         let (applier, snapshots) = self.blocking.run(open).await??;
-        Ok((
-            StateMachine {
-                applier,
-                snapshots,
-                blocking: self.blocking.clone(),
-                task_guard: None,
-            },
-            log_store,
-        ))
+        let machine = StateMachine {
+            applier,
+            snapshots,
+            blocking: self.blocking.clone(),
+            // The log's own reserve is at most this.
+            snapshot_reserve_bytes: self.space_reserve_bytes / 2,
+            task_guard: None,
+        };
+        let purged = machine.clone();
+        let log_store = LogStore::new(
+            self.log.group(wal::GroupId(replica.0)),
+            Arc::new(move |upto| purged.prepare_purge(upto)),
+            self.blocking.clone(),
+            task_guard,
+        );
+        Ok((machine, log_store))
     }
 }
 
 fn snapshot_directory(replica: ReplicaId) -> Result<DiskPath> {
     let directory = DiskPath::new(&format!("snapshots/replica-{replica}"));
     Ok(directory.map_err(crate::SnapshotError::from)?)
-}
-
-/// Restores inline blobs of applied entries that the disk has lost. Tables are flushed independently, so after a power
-/// loss they may reflect entries whose blobs had not been flushed. Blobs of entries covered by the newest snapshot are
-/// durable.
-async fn restore_blobs(log_store: &mut LogStore, machine: &StateMachine) -> Result<()> {
-    let next_index = |id: Option<LogId>| id.map_or(0, |id| id.index + 1);
-    let snapshot = machine.snapshots.current();
-    let mut next = next_index(snapshot.and_then(|stored| stored.manifest.state.last));
-    let end = next_index(machine.applier.state().last);
-    while next < end {
-        let entries = log_store.limited_get_log_entries(next, end).await;
-        let entries = entries.map_err(|error| Error::Failed {
-            detail: error.to_string(),
-        })?;
-        let Some(last) = entries.last() else {
-            return Ok(());
-        };
-        next = last.log_id.index + 1;
-        let applier = Arc::clone(&machine.applier);
-        machine
-            .blocking
-            .run(move || applier.restore_blobs(&entries))
-            .await??;
-    }
-    Ok(())
 }
 
 async fn startup_state(

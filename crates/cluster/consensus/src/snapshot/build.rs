@@ -72,8 +72,10 @@ impl SnapshotBuild {
         self.written_bytes
     }
 
-    /// Does a bounded amount of work. Returns the snapshot once it is durable.
-    pub(crate) fn step(&mut self) -> Result<Option<Arc<StoredSnapshot>>, SnapshotError> {
+    /// Does a bounded amount of work. Returns the snapshot once it is durable. Fails if fewer than `reserve_bytes` are
+    /// free.
+    pub(crate) fn step(&mut self, reserve_bytes: u64) -> Result<Option<Arc<StoredSnapshot>>, SnapshotError> {
+        self.store.check_space(reserve_bytes)?;
         if self.running.is_some() {
             return self.capture_more().map(|()| None);
         }
@@ -167,9 +169,8 @@ impl SnapshotBuild {
     }
 
     fn finish(&mut self) -> Result<Arc<StoredSnapshot>, SnapshotError> {
-        let pack = self.pack.take();
-        let id = pack.as_ref().map_or(0, PackWriter::id);
-        pack.map_or(Ok(()), PackWriter::finish)?;
+        let id = self.pack.as_ref().map_or(0, PackWriter::id);
+        self.pack.as_mut().map_or(Ok(()), PackWriter::finish)?;
         // The previous snapshot was pinned because sections refer to its packs; from here on the store keeps the packs
         // that the new manifest references.
         self.previous = None;
@@ -179,7 +180,6 @@ impl SnapshotBuild {
 
 impl Drop for SnapshotBuild {
     fn drop(&mut self) {
-        // A failed or abandoned build leaves a pack for the next garbage collection.
         if let Some(pack) = &self.pack {
             self.store.abandon_pack(pack.id());
         }

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use disk::Operation;
+use nix::libc::{EMFILE, ENFILE};
+
 use crate::ErrorKind;
 use crate::error::disk_kind;
 use crate::tables::TablesError;
@@ -49,7 +52,19 @@ impl SnapshotError {
     /// Returns the category of the error.
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Disk(error) => disk_kind(error.kind()),
+            Self::Disk(error) => match &**error {
+                // After a failed fsync it is unknown what is durable.
+                disk::Error::NoSpace {
+                    operation: Operation::Sync | Operation::Directory,
+                    ..
+                } => ErrorKind::Fault,
+                disk::Error::Io {
+                    operation: Operation::Create | Operation::Open,
+                    source,
+                    ..
+                } if matches!(source.raw_os_error(), Some(EMFILE | ENFILE)) => ErrorKind::Transient,
+                error => disk_kind(error.kind()),
+            },
             Self::Tables {
                 engine: Some(error), ..
             } if error.is_retryable() => ErrorKind::Transient,

@@ -15,7 +15,7 @@ pub(crate) struct SnapshotHandle {
     _held: Option<Arc<dyn Send + Sync>>,
 }
 
-/// Protects the pack of a received snapshot from garbage collection.
+/// Keeps the pack of a received snapshot until it is published or dropped.
 struct StagedPack {
     store: Arc<SnapshotStore>,
     id: u64,

@@ -71,7 +71,7 @@ impl IncomingSnapshot {
                 .next()
                 .expect("invariant: every part in the manifest was written");
         }
-        let pack = self
+        let mut pack = self
             .pack
             .take()
             .expect("invariant: the pack is present until `finish`");
@@ -84,7 +84,6 @@ impl IncomingSnapshot {
 
 impl Drop for IncomingSnapshot {
     fn drop(&mut self) {
-        // An aborted transfer leaves a pack for the next garbage collection.
         if let Some(pack) = &self.pack {
             self.store.abandon_pack(pack.id());
         }

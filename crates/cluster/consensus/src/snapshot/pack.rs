@@ -72,7 +72,7 @@ impl PackWriter {
     }
 
     /// Fsyncs the contents. The directory entry becomes durable only with an fsync of the directory.
-    pub(super) fn finish(mut self) -> Result<(), SnapshotError> {
+    pub(super) fn finish(&mut self) -> Result<(), SnapshotError> {
         self.flush()?;
         Ok(self.file.sync_data()?)
     }

@@ -12,6 +12,7 @@ use super::SnapshotError;
 use super::manifest::{Manifest, Part};
 use super::pack::{self, PackWriter};
 use crate::format_version::Formats;
+use crate::types::LogId;
 use crate::wire::DecodeError;
 
 const MANIFEST: &str = "manifest";
@@ -34,6 +35,7 @@ struct Inner {
     // Replaced snapshots that may still have readers, so their packs must be kept.
     replaced: Vec<std::sync::Weak<StoredSnapshot>>,
     writing: BTreeSet<u64>,
+    is_closed: bool,
 }
 
 /// A snapshot on disk. Its packs are kept as long as a reference to it exists.
@@ -110,15 +112,41 @@ impl SnapshotStore {
         self.inner.lock().current.clone()
     }
 
+    /// Returns the last entry that the current snapshot covers.
+    pub(crate) fn position(&self) -> Option<LogId> {
+        self.current()?.manifest.state.last
+    }
+
+    /// Stops removing abandoned packs, because the next store in this directory may reuse their names.
+    pub(crate) fn close(&self) {
+        self.inner.lock().is_closed = true;
+    }
+
+    pub(super) fn check_space(&self, reserve_bytes: u64) -> Result<(), SnapshotError> {
+        if self.disk.free_bytes()? >= reserve_bytes {
+            return Ok(());
+        }
+        let (operation, path) = (disk::Operation::Write, self.directory.clone());
+        Err(disk::Error::NoSpace { operation, path }.into())
+    }
+
     /// Creates a pack. It is kept while it is being written, and afterwards only if a published manifest references it.
     pub(super) fn create_pack(&self) -> Result<PackWriter, SnapshotError> {
         let id = self.next_pack.fetch_add(1, Ordering::Relaxed);
         self.inner.lock().writing.insert(id);
-        PackWriter::create(&*self.disk, &self.directory, id)
+        PackWriter::create(&*self.disk, &self.directory, id).inspect_err(|_| {
+            self.inner.lock().writing.remove(&id);
+        })
     }
 
+    /// Removes a pack unless it has been published. If that fails, the next snapshot or start removes it.
     pub(super) fn abandon_pack(&self, id: u64) {
-        self.inner.lock().writing.remove(&id);
+        let mut inner = self.inner.lock();
+        if inner.writing.remove(&id) && !inner.is_closed {
+            let removed =
+                pack::pack_path(&self.directory, id).and_then(|path| remove_if_exists(&*self.disk, &path));
+            tracing::debug!(directory = %self.directory, id, ?removed, "removing an unused snapshot pack");
+        }
     }
 
     pub(crate) fn read_part(&self, part: &Part) -> Result<Bytes, SnapshotError> {
@@ -154,6 +182,8 @@ impl SnapshotStore {
         file.sync_data()?;
         // The packs' directory entries must be durable before the manifest that references them.
         self.disk.sync_dir(&self.directory)?;
+        // Even if a later step fails, the manifest on disk may reference the pack.
+        self.inner.lock().writing.remove(&pack);
         self.disk.rename(&staged, &self.directory.join(MANIFEST)?)?;
         self.disk.sync_dir(&self.directory)?;
         let published = Arc::new(StoredSnapshot { manifest });
@@ -162,7 +192,6 @@ impl SnapshotStore {
             if let Some(old) = inner.current.replace(Arc::clone(&published)) {
                 inner.replaced.push(Arc::downgrade(&old));
             }
-            inner.writing.remove(&pack);
         }
         self.collect()?;
         Ok(published)

@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use super::batch::{DecodedBatch, ErasedMachine};
 use crate::Error;
 use crate::machine::MachineError;
+use crate::snapshot::{self, SnapshotStore, StoredSnapshot};
 use crate::tables::{self, AppliedState, GroupTables};
 use crate::types::{Entry, LogId};
 
@@ -78,9 +79,18 @@ impl Applier {
         self.state.lock().clone()
     }
 
-    /// Records that a snapshot has replaced the tables.
-    pub(crate) fn replaced(&self, state: AppliedState) {
-        *self.state.lock() = state;
+    /// Replaces the tables with a snapshot.
+    pub(crate) fn load(&self, store: &SnapshotStore, stored: &StoredSnapshot) -> Result<(), Error> {
+        let manifest = &stored.manifest;
+        tracing::debug!(group = self.group.0, at = ?manifest.state.last, "loading a snapshot");
+        snapshot::load(store, manifest, &self.tables)?;
+        *self.state.lock() = manifest.state.clone();
+        Ok(())
+    }
+
+    /// Records entries as applied without applying them; see [`crate::GapPolicy::Skip`].
+    pub(crate) fn skip_to(&self, last: Option<LogId>) -> Result<(), Error> {
+        self.commit(Batch::new(), AppliedState { last, ..self.state() }, 0)
     }
 
     /// Records an error as the cause of the replica's failure and converts it for openraft.

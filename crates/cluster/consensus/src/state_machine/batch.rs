@@ -13,7 +13,7 @@ use super::Applier;
 use crate::machine::{Applied, Machine, MachineError, Subject};
 use crate::tables::{self, GroupTables, SubjectRows};
 use crate::types::{Entry, LogId, Membership, Outcome, StoredMembership};
-use crate::{CallCost, Error, wire};
+use crate::{CallCost, Error, LogGap, wire};
 
 /// Fixed cost per entry towards the next snapshot, so that empty entries count too.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -119,6 +119,12 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
         };
         let mut outcomes = Vec::with_capacity(self.entries.len());
         for (id, payload) in self.entries {
+            if let Some(gap) = state
+                .last
+                .and_then(|last| LogGap::between(last.index + 1, id.index))
+            {
+                return Err(Error::LogGap(gap));
+            }
             outcomes.push(match payload {
                 Payload::Blank => Outcome::Internal,
                 Payload::Membership(membership) => {

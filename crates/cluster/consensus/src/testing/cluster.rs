@@ -44,6 +44,8 @@ pub(crate) struct Node {
     pub(crate) tables: Tables,
     pub(crate) log: Arc<Log>,
     pub(crate) groups: Arc<Groups<Registers>>,
+    /// Log writes wait while this is locked, in a cluster with slow disks.
+    pub(crate) stall: Arc<tokio::sync::Mutex<()>>,
     _log_writer: JoinSet<()>,
 }
 
@@ -65,7 +67,8 @@ impl Cluster {
 
     fn open(&mut self, number: u64, disk: SimDisk, tables: Tables) {
         let wal = Wal::open(Arc::new(disk.clone()), path("wal"), wal_options()).expect("the log opens");
-        let (log, log_writer) = self.log(wal);
+        let stall = Arc::default();
+        let (log, log_writer) = self.log(wal, Arc::clone(&stall));
         let groups = Arc::new(Groups::new(GroupsContext {
             node: NodeId(number),
             disk: Arc::new(disk.clone()),
@@ -90,13 +93,14 @@ impl Cluster {
                 log,
                 tables,
                 groups,
+                stall,
                 _log_writer: log_writer,
             },
         );
     }
 
     /// Returns a node's log, with the simulated disk latency.
-    fn log(&self, wal: Wal) -> (Arc<Log>, JoinSet<()>) {
+    fn log(&self, wal: Wal, stall: Arc<tokio::sync::Mutex<()>>) -> (Arc<Log>, JoinSet<()>) {
         let (mut writer, disk_time) = (JoinSet::new(), self.disk_time);
         if disk_time.is_zero() {
             return (Arc::new(Log::inline(wal)), writer);
@@ -109,6 +113,7 @@ impl Cluster {
             loop {
                 waiting.notified().await;
                 tokio::time::sleep(disk_time).await;
+                drop(stall.lock().await);
                 let Some(log) = written.upgrade() else { return };
                 log.step();
             }
@@ -190,7 +195,7 @@ impl Cluster {
         self.nodes.values().find(leads).map(|node| node.number)
     }
 
-    /// Crashes a node, as a kill or power loss would, and restarts it. Its tables are lost.
+    /// Crashes a node, as a power loss would, and restarts it. Its tables are lost.
     pub(crate) async fn crash(&mut self, number: u64) {
         let old = self.nodes.remove(&number).expect("a node of this number");
         self.network.remove(number);
@@ -198,6 +203,16 @@ impl Cluster {
         // The old process is gone: its remaining tasks can no longer write.
         let _ = old.groups.shutdown().await;
         self.open(number, old.disk.clone(), Tables::new());
+    }
+
+    /// Kills a node and restarts it. Its tables survive, but the entries that wait for its log do not.
+    pub(crate) async fn kill(&mut self, number: u64) {
+        let old = self.nodes.remove(&number).expect("a node of this number");
+        self.network.remove(number);
+        old.disk.restart();
+        old.log.step();
+        let _ = old.groups.shutdown().await;
+        self.open(number, old.disk, old.tables);
     }
 
     /// Transfers leadership to another node and returns how long the transfer took.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::testing::{Cluster, GROUP};
-use crate::{GroupOptions, NodeId, ReplicaId, Role, force_single_voter};
+use crate::{GroupOptions, ReplicaId, Role};
 
 #[tokio::test(start_paused = true)]
 async fn last_replica_continues_alone_with_its_data() {
@@ -19,7 +19,7 @@ async fn last_replica_continues_alone_with_its_data() {
     }
     cluster.crash(last).await;
     let node = cluster.node(last);
-    let forced = force_single_voter(&node.log, NodeId(last), ReplicaId(last)).await;
+    let forced = node.groups.force_single_voter(ReplicaId(last)).await;
     assert!(forced.expect("durable"));
     let group = node.start().await.expect("started");
     assert_eq!(
@@ -35,7 +35,7 @@ async fn last_replica_continues_alone_with_its_data() {
 #[tokio::test(start_paused = true)]
 async fn uninitialized_replica_has_nothing_to_recover() {
     let cluster = Cluster::new(1, GroupOptions::default());
-    let forced = force_single_voter(&cluster.node(1).log, NodeId(1), ReplicaId(1)).await;
+    let forced = cluster.node(1).groups.force_single_voter(ReplicaId(1)).await;
     assert!(!forced.expect("read"));
     assert!(cluster.node(1).groups.get(GROUP).is_err());
 }

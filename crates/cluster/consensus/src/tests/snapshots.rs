@@ -182,3 +182,103 @@ async fn snapshots_are_incremental_and_old_packs_are_removed() {
     assert!(files < 12, "{files} files");
     assert!((200_000..700_000).contains(&bytes), "{bytes} bytes");
 }
+
+fn files(cluster: &Cluster, node: u64) -> Vec<String> {
+    cluster
+        .node(node)
+        .disk
+        .list(&path(&format!("snapshots/replica-{node}")))
+        .expect("listed")
+}
+
+#[tokio::test(start_paused = true)]
+async fn snapshot_that_does_not_fit_is_deferred_and_frees_its_space() {
+    let cluster = Cluster::started(1, GroupOptions::default()).await;
+    let (node, group) = (cluster.node(1), cluster.group(1));
+    for subject in 0..8 {
+        node.set(&subject.to_string(), "k", &"x".repeat(500_000))
+            .await
+            .expect("committed");
+    }
+    let used = u64::MAX / 2 - node.disk.free_bytes().expect("known");
+    node.disk.set_capacity_bytes(used + 2_000_000);
+    group.trigger_snapshot().await.expect("asked");
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert_eq!((group.status().snapshot, files(&cluster, 1)), (None, vec![]));
+    write(&cluster, 1, 1).await;
+    node.disk.set_capacity_bytes(u64::MAX / 2);
+    group
+        .watch()
+        .wait_for(|status| status.snapshot.is_some())
+        .await
+        .expect("written");
+}
+
+#[tokio::test(start_paused = true)]
+async fn transient_table_error_defers_a_snapshot() {
+    let cluster = Cluster::started(1, GroupOptions::default()).await;
+    write(&cluster, 1, 3).await;
+    let faults = &cluster.node(1).tables.faults;
+    faults.push(sim_kv::Fault {
+        skip: 0,
+        operation: Some(sim_kv::Operation::Range),
+        shard: None,
+        effect: sim_kv::Effect::Fail,
+    });
+    cluster.group(1).trigger_snapshot().await.expect("asked");
+    cluster
+        .group(1)
+        .watch()
+        .wait_for(|status| status.snapshot.is_some())
+        .await
+        .expect("written");
+    assert_eq!(faults.remaining(), 0);
+}
+
+/// The syncs are those of the pack, of the manifest, and of the directory before and after the rename.
+#[tokio::test(start_paused = true)]
+async fn failed_sync_of_a_snapshot_is_fatal_and_loses_nothing() {
+    for nth in 1..=4 {
+        let mut cluster = Cluster::started(1, GroupOptions::default()).await;
+        write(&cluster, 1, 3).await;
+        cluster.node(1).disk.fail_sync_after(nth);
+        cluster.group(1).trigger_snapshot().await.expect("asked");
+        let failure = cluster.node(1).groups.next_failure().await;
+        assert_eq!(failure.recovery_action(), crate::RecoveryAction::StopProcess);
+        cluster.crash(1).await;
+        cluster.node(1).start().await.expect("started");
+        assert!(cluster.node(1).get("s2", "k2").await.expect("read").is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ignored_snapshot_is_removed() {
+    let cluster = Cluster::started(2, GroupOptions::default()).await;
+    let leader = cluster.leader().await;
+    write(&cluster, leader, 3).await;
+    let (sender, receiver) = (cluster.group(leader), cluster.group(3 - leader));
+    let manifest = sender
+        .machine
+        .write_snapshot(0)
+        .await
+        .expect("written")
+        .manifest
+        .clone();
+    cluster.quiesced().await;
+    let mut incoming =
+        crate::snapshot::IncomingSnapshot::begin(receiver.machine.snapshots.clone(), manifest.clone())
+            .expect("begun");
+    for part in manifest.parts() {
+        incoming
+            .add(&sender.machine.snapshots.read_part(part).expect("read"))
+            .expect("added");
+    }
+    let snapshot = incoming.finish().expect("complete");
+    assert_eq!(files(&cluster, 3 - leader).len(), 1);
+    let vote = crate::types::Vote::new_committed(sender.status().term, ReplicaId(leader));
+    receiver
+        .install(vote, snapshot, receiver.receiving.clone().lock_owned().await)
+        .await
+        .expect("answered");
+    assert_eq!(files(&cluster, 3 - leader), [""; 0]);
+}

@@ -153,7 +153,7 @@ impl Replicas {
 
     /// Rebuilds the shard if the error says that it was lost. Returns whether it did, in which case the caller should
     /// retry.
-    async fn rebuild_lost(&self, outcome: &Result<(), Error>) -> Result<bool, Error> {
+    pub(super) async fn rebuild_lost<T>(&self, outcome: &Result<T, Error>) -> Result<bool, Error> {
         match outcome.as_ref().err().and_then(Error::lost_shard) {
             Some(partition) => {
                 tracing::warn!(

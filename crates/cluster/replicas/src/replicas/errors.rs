@@ -27,6 +27,7 @@ pub(super) fn store_error(
         // The replica has stopped or is about to. It will be rebuilt, or the process restarts or fails over. The repair
         // task logs the cause.
         Error::Log(_)
+        | Error::LogGap(_)
         | Error::Failed { .. }
         | Error::Tables(_)
         | Error::DamagedTables { .. }
@@ -150,7 +151,10 @@ impl StartError {
         use consensus::{Error, SnapshotError};
         match self {
             Self::Damaged { .. } => true,
-            Self::Replica { source, .. } => matches!(source, Error::Snapshot(SnapshotError::Damaged { .. })),
+            Self::Replica { source, .. } => matches!(
+                source,
+                Error::Snapshot(SnapshotError::Damaged { .. }) | Error::LogGap(_)
+            ),
             Self::UnknownNode { .. }
             | Self::OtherNode { .. }
             | Self::Removal { .. }

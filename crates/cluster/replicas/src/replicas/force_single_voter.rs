@@ -1,25 +1,63 @@
 //! Disaster recovery for the last node of a cluster whose other nodes are permanently lost.
 
-use consensus::{Error, NodeId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, TopologyMachine};
+use mailstore::GroupId;
 use topology::{Command, Topology};
-use wal::Log;
 
 use super::{Placement, Replicas, StartError};
 
-/// Makes every local replica the only voter of its group: see [`consensus::force_single_voter`]. The replicas must be
-/// stopped. Idempotent. Call [`Replicas::force_single_voter`] once they are running.
-///
-/// # Errors
-/// Log errors.
-pub async fn force_single_voter(log: &Log, placement: &Placement) -> Result<(), StartError> {
-    for (group, replica) in placement.here() {
-        let outlived = consensus::force_single_voter(log, placement.this, replica).await;
-        outlived.map_err(|source| StartError::Replica { group, source })?;
-    }
-    Ok(())
-}
-
 impl Replicas {
+    /// Makes every local replica the only voter of its group, and returns the entries that were skipped; see
+    /// [`consensus::Groups::force_single_voter`]. The replicas must be stopped. Idempotent. Call
+    /// [`force_single_voter`](Self::force_single_voter) once they are running.
+    ///
+    /// # Errors
+    /// Log errors. If a replica cannot be recovered, no group's voters are changed.
+    pub async fn drop_other_voters(
+        &self,
+        policy: GapPolicy,
+    ) -> Result<BTreeMap<GroupId, LogGap>, StartError> {
+        let (placement, mut gaps) = (self.placement(), BTreeMap::new());
+        for (group, replica) in placement.here() {
+            let failed = |source| StartError::Replica { group, source };
+            let mut recovered = self.recover((group, replica), policy).await;
+            if self.rebuild_lost(&recovered).await.map_err(failed)? {
+                recovered = self.recover((group, replica), policy).await;
+            }
+            gaps.extend(recovered.map_err(failed)?.map(|gap| (group, gap)));
+        }
+        for (group, replica) in placement.here() {
+            let forced = self.inner.groups.force_single_voter(replica).await;
+            forced.map_err(|source| StartError::Replica { group, source })?;
+        }
+        Ok(gaps)
+    }
+
+    async fn recover(
+        &self,
+        replica: (GroupId, ReplicaId),
+        policy: GapPolicy,
+    ) -> Result<Option<LogGap>, Error> {
+        let inner = &self.inner;
+        match replica.0 == super::TOPOLOGY {
+            true => {
+                inner
+                    .topology
+                    .recover(replica, Arc::new(TopologyMachine), policy)
+                    .await
+            }
+            false => {
+                inner
+                    .groups
+                    .recover(replica, Arc::clone(&inner.machine), policy)
+                    .await
+            }
+        }
+    }
+
     /// Marks every other node as lost in the topology, and persists the result.
     ///
     /// # Errors

@@ -1,0 +1,86 @@
+//! Writes a replica's snapshots, and guards the purges that rely on them.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use openraft::storage::RaftSnapshotBuilder;
+
+use super::{Snapshot, StateMachine};
+use crate::snapshot::{SnapshotBuild, SnapshotHandle, StoredSnapshot};
+use crate::task_guard::TaskGuard;
+use crate::types::{LogId, TypeConfig};
+use crate::{Error, Result};
+
+/// The pause before a deferred snapshot is tried again. It doubles up to the maximum.
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
+
+impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
+    type SnapshotData = SnapshotHandle;
+
+    /// Any error is fatal to openraft, so this waits for a transient condition to pass. The log grows meanwhile.
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let mut pause = RETRY_PAUSE_MIN;
+        loop {
+            match (
+                self.write_snapshot(self.snapshot_reserve_bytes).await,
+                &self.task_guard,
+            ) {
+                (Ok(stored), _) => return Ok(self.published(stored)),
+                (Err(Error::Snapshot(error)), Some(task_guard)) if error.is_retryable() => {
+                    tracing::warn!(
+                        group = self.applier.group.0,
+                        error = &error as &dyn std::error::Error,
+                        ?pause,
+                        "failed to write a snapshot; deferring it"
+                    );
+                    let paused = task_guard.unless_stopped(tokio::time::sleep(pause).map(Ok));
+                    paused.await.map_err(io::Error::other)?;
+                }
+                (Err(error), _) => return Err(self.applier.fail(error)),
+            }
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        }
+    }
+}
+
+impl StateMachine {
+    /// Writes a snapshot of the tables, unless that leaves fewer than `reserve_bytes` free.
+    pub(crate) async fn write_snapshot(&self, reserve_bytes: u64) -> Result<Arc<StoredSnapshot>> {
+        let (store, applier) = (Arc::clone(&self.snapshots), Arc::clone(&self.applier));
+        applier.snapshot_begins();
+        let begin = move || -> Result<_> {
+            let build = SnapshotBuild::begin(store, applier.share_tables())?;
+            // A replica that starts from the snapshot does not replay the entries that it covers.
+            applier.sync_blobs()?;
+            Ok(build)
+        };
+        let mut build = self.blocking.run(begin).await??;
+        loop {
+            // An abandoned snapshot build must not delay shutdown.
+            self.task_guard.as_ref().map_or(Ok(()), TaskGuard::check)?;
+            let step = move || build.step(reserve_bytes).map(|stored| (build, stored));
+            let (rest, stored) = self.blocking.run(step).await??;
+            if let Some(stored) = stored {
+                let (at, bytes) = (stored.manifest.state.last, rest.written_bytes());
+                tracing::debug!(group = self.applier.group.0, ?at, bytes, "wrote a snapshot");
+                self.applier.snapshot_wrote(bytes);
+                return Ok(stored);
+            }
+            build = rest;
+            // Applying entries takes priority over the snapshot.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Checks that the snapshot covers the entries up to `upto`, and makes their inline blobs durable. Blocks.
+    pub(crate) fn prepare_purge(&self, upto: LogId) -> Result<()> {
+        if Some(upto) > self.snapshots.position() {
+            let detail = format!("refusing to purge entry {}, which no snapshot covers", upto.index);
+            return Err(Error::Failed { detail });
+        }
+        Ok(self.applier.sync_blobs()?)
+    }
+}
