@@ -2,11 +2,12 @@
 //!
 //! Each benchmark starts its own cluster, so it can run alone: [`idle`] measures the cost of idle groups, [`stalls`]
 //! the slowest command while a leader is killed or transfers leadership, and [`appends`] the cost of replication.
-//! [`import_and_backup`] measures imports, backups and restores on one server.
+//! [`import_and_backup`] measures imports, backups and restores on one server, and [`recovery`] its memory after a power cut.
 
 pub mod appends;
 pub mod idle;
 pub mod import_and_backup;
+pub mod recovery;
 pub mod stalls;
 
 use std::fmt;

@@ -28,8 +28,21 @@ pub fn cpu_time(pid: u32) -> Duration {
 /// If there is no such process.
 #[must_use]
 pub fn memory_bytes(pid: u32) -> u64 {
-    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("a running process");
-    let line = text.lines().find_map(|line| line.strip_prefix("Pss:"));
+    size(pid, "smaps_rollup", "Pss:")
+}
+
+/// Returns the highest resident set size that a process has had, in bytes.
+///
+/// # Panics
+/// If there is no such process.
+#[must_use]
+pub fn peak_memory_bytes(pid: u32) -> u64 {
+    size(pid, "status", "VmHWM:")
+}
+
+fn size(pid: u32, file: &str, field: &str) -> u64 {
+    let text = fs::read_to_string(format!("/proc/{pid}/{file}")).expect("a running process");
+    let line = text.lines().find_map(|line| line.strip_prefix(field));
     let kibibytes = line.and_then(|rest| rest.split_whitespace().next()?.parse::<u64>().ok());
     kibibytes.expect("a size") * 1024
 }

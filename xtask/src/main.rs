@@ -51,7 +51,7 @@ const USAGE: &str = "usage: cargo xtask <task>
   outage            fill a cluster with 100,000 messages per node (--messages N), kill all nodes, and report the
                     time until it serves again
   figures [names..] measure resource use and client latency of three storage nodes: idle, kill, transfer, append;
-                    and the speed of import, backup and restore: import, accounts, backup
+                    the speed of import, backup and restore: import, accounts, backup; memory after a power cut: recovery
   figures growth [events..]
                     measure the cost of routine node events with 1, 10 and 100 times as much data: start, segments,
                     tokens, reads

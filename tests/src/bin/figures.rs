@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cluster_tests::figures::stalls::Change;
-use cluster_tests::figures::{BenchmarkResult, appends, idle, import_and_backup, stalls};
+use cluster_tests::figures::{BenchmarkResult, appends, idle, import_and_backup, recovery, stalls};
 
 /// Number of leader changes to measure.
 const KILLS: usize = 30;
@@ -16,7 +16,7 @@ const TRANSFERS: usize = 100;
 fn main() -> ExitCode {
     let names: Vec<String> = std::env::args().skip(1).collect();
     let all = [
-        "idle", "kill", "transfer", "append", "import", "accounts", "backup",
+        "idle", "kill", "transfer", "append", "import", "accounts", "backup", "recovery",
     ];
     let chosen: Vec<&str> = match names.is_empty() {
         true => all.to_vec(),
@@ -45,6 +45,7 @@ fn measure(name: &str) -> Vec<BenchmarkResult> {
         "import" => import_and_backup::import(),
         "accounts" => import_and_backup::accounts(),
         "backup" => import_and_backup::backup(),
+        "recovery" => recovery::measure(),
         _ => appends::measure(&load()),
     }
 }

@@ -143,6 +143,11 @@ impl Batch {
         self.bytes
     }
 
+    /// Returns the number of changed keys and deleted prefixes.
+    pub(crate) fn rows(&self) -> usize {
+        self.changes.len() + self.cleared.len()
+    }
+
     pub(crate) fn cleared(&self) -> &[Bytes] {
         &self.cleared
     }

@@ -35,9 +35,12 @@ pub struct BufferOptions {
     /// Buffered bytes at which a table is flushed immediately. Writers continue during the flush, and block once four
     /// times as many bytes are buffered.
     pub table_bytes_max: usize,
+    /// The same limit in rows. sled copies a page for each row of a batch and frees none until the batch ends, so this
+    /// bounds the memory of a flush.
+    pub table_rows_max: usize,
 }
 
-/// Multiple of `table_bytes_max` at which writers block.
+/// Multiple of a table's limits at which writers block.
 const BACKPRESSURE_FACTOR: usize = 4;
 
 impl Default for BufferOptions {
@@ -45,6 +48,7 @@ impl Default for BufferOptions {
         Self {
             interval: Duration::from_secs(1),
             table_bytes_max: 4 * 1024 * 1024,
+            table_rows_max: 2_000,
         }
     }
 }
@@ -110,7 +114,7 @@ impl Engine for BufferedEngine {
         let new = || {
             Arc::new(BufferedTable {
                 inner,
-                bytes_max: self.shared.options.table_bytes_max,
+                options: self.shared.options,
                 signal: Arc::clone(&self.shared.signal),
                 buffer: RwLock::default(),
                 cache: Mutex::default(),
@@ -222,7 +226,7 @@ impl Signal {
 
 struct BufferedTable {
     inner: Arc<dyn Table>,
-    bytes_max: usize,
+    options: BufferOptions,
     signal: Arc<Signal>,
     buffer: RwLock<Buffer>,
     // Updated together with each flush. Lock it after `buffer`.
@@ -268,28 +272,43 @@ impl BufferedTable {
         Ok(buffer.clone())
     }
 
-    /// Buffers a batch and returns the number of bytes now buffered.
+    /// Returns how many times a batch has reached the nearer of the two limits.
+    fn fill_factor(&self, batch: &Batch) -> usize {
+        let by_bytes = batch.bytes() / self.options.table_bytes_max.max(1);
+        by_bytes.max(batch.rows() / self.options.table_rows_max.max(1))
+    }
+
+    /// Buffers a batch and returns the buffer's fill factor.
     fn add_to_buffer(&self, batch: &Batch) -> Result<usize, KvError> {
         let mut buffer = self.buffer.write();
         buffer.check()?;
         let active = Arc::make_mut(&mut buffer.active);
         active.append_from(batch);
-        Ok(active.bytes())
+        Ok(self.fill_factor(active))
     }
 
-    /// Flushes all buffered writes to the engine.
+    /// Flushes the writes that were buffered before the call. Later ones wait, so that a busy table starves no other.
     fn flush(&self) -> Result<(), KvError> {
         let _flush_guard = self.flush_lock.lock();
         // A batch whose flush failed earlier goes first.
-        while let Some(flushing) = self.next_flush_batch()? {
+        let batches = 1 + usize::from(!self.buffer.read().flushing.is_empty());
+        for _ in 0..batches {
+            let Some(flushing) = self.next_flush_batch()? else {
+                break;
+            };
             let outcome = self.inner.apply_batch(&flushing);
             let mut buffer = self.buffer.write();
             match outcome {
                 Ok(()) => {
+                    debug_assert!(
+                        Arc::ptr_eq(&buffer.flushing, &flushing),
+                        "only the holder of `flush_lock` replaces the batch"
+                    );
                     self.cache.lock().applied(&flushing);
                     buffer.flushing = Arc::default();
                 }
                 Err(error) => {
+                    tracing::debug!(shard = %self.shard(), %error, "failed to flush a table");
                     if !error.is_retryable() {
                         buffer.failure = Some(error.clone());
                     }
@@ -318,11 +337,18 @@ impl Table for BufferedTable {
     fn apply_batch(&self, batch: &Batch) -> Result<(), KvError> {
         batch.check()?;
         match self.add_to_buffer(batch)? {
-            bytes if bytes >= self.bytes_max.saturating_mul(BACKPRESSURE_FACTOR) => return self.flush(),
-            bytes if bytes >= self.bytes_max => self.signal.urgent_work(),
-            _ => self.signal.work(),
+            0 => self.signal.work(),
+            1..BACKPRESSURE_FACTOR => self.signal.urgent_work(),
+            _ => {
+                tracing::debug!(shard = %self.shard(), "a table's buffer is full; its writer waits for a flush");
+                return self.flush();
+            }
         }
         Ok(())
+    }
+
+    fn is_congested(&self) -> bool {
+        self.fill_factor(&self.buffer.read().active) >= BACKPRESSURE_FACTOR - 1
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {

@@ -175,6 +175,11 @@ pub trait Table: Send + Sync {
     /// Applies the batch atomically, even across a crash. Nothing is durable before [`Engine::close`].
     fn apply_batch(&self, batch: &Batch) -> Result<(), KvError>;
 
+    /// Returns whether even a small batch may have to wait until earlier ones are written.
+    fn is_congested(&self) -> bool {
+        false
+    }
+
     /// Returns the value under `key`.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError>;
 

@@ -147,3 +147,17 @@ fn full_buffer_applies_back_pressure() {
     let huge = vec![b'x'; 4 * BufferOptions::default().table_bytes_max];
     put_value(&above, "huge", huge).expect_err("the engine below failed");
 }
+
+#[test]
+fn many_small_rows_reach_the_engine_in_bounded_batches() {
+    let (above, below) = buffered(memory());
+    // One batch is being flushed while the next fills up.
+    let buffered_max = 2 * 4 * BufferOptions::default().table_rows_max;
+    for row in 0..2 * buffered_max {
+        put(&above, &row.to_string()).expect("applied");
+        if let Some(old) = row.checked_sub(buffered_max) {
+            let flushed = below.table(TABLE).get(old.to_string().as_bytes());
+            assert!(flushed.expect("read").is_some(), "row {old}");
+        }
+    }
+}

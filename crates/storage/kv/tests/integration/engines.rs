@@ -54,6 +54,7 @@ fn buffered(engine: impl Engine) -> Box<dyn Engine> {
     let options = BufferOptions {
         interval: Duration::from_millis(1),
         table_bytes_max: 2_000,
+        table_rows_max: 50,
     };
     Box::new(BufferedEngine::new(Arc::new(engine), options).expect("a thread"))
 }

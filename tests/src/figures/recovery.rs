@@ -1,0 +1,55 @@
+//! The peak memory of a node that rebuilds the tables of one large group.
+
+use super::BenchmarkResult;
+use crate::server::PASSWORD;
+use crate::{Imap, Program, Scratch, Server, ServerOptions, usage};
+
+const ACCOUNTS: usize = 20_000;
+/// Accounts per command, so that none reaches the harness's time limit.
+const BATCH: usize = 2_000;
+
+/// Measures a start without tables, as after a power cut: from a snapshot, and from the log alone.
+///
+/// # Panics
+/// If an account is missing afterwards.
+#[must_use]
+pub fn measure() -> Vec<BenchmarkResult> {
+    let results = [("a snapshot", "\"256KiB\""), ("the log", "\"1GiB\"")].map(|(source, log_bytes)| {
+        let options = ServerOptions::default().set("storage", "groups", "1");
+        let mut server = Server::start_with(options.set("storage", "snapshot_log_bytes", log_bytes));
+        add_accounts(&server);
+        server.kill();
+        std::fs::remove_dir_all(server.data().join("tables")).expect("the tables");
+        server.restart();
+        drop(Imap::login_as(
+            server.access(),
+            &format!("user{}@example.org", ACCOUNTS - 1),
+        ));
+        // The last flush may still be running.
+        crate::wait::pass(std::time::Duration::from_secs(10));
+        BenchmarkResult {
+            name: format!("peak memory, 20,000 accounts from {source}"),
+            value: format!("{} MiB", usage::peak_memory_bytes(server.pid()) >> 20),
+            aim: "under 400",
+        }
+    });
+    results.into()
+}
+
+fn add_accounts(server: &Server) {
+    let hash = Program::new("doveadm")
+        .arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-p", PASSWORD])
+        .succeed();
+    let lines: Vec<_> = (0..ACCOUNTS)
+        .map(|number| format!("user{number}@example.org:{hash}"))
+        .collect();
+    let scratch = Scratch::new();
+    for batch in lines.chunks(BATCH) {
+        server.admin_ok(&[
+            "account",
+            "add",
+            "--file",
+            &scratch.file("users", batch.concat()).to_string_lossy(),
+        ]);
+    }
+}
