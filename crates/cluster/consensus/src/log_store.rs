@@ -9,6 +9,7 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
 use prost::Message;
@@ -100,6 +101,28 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.entries(range, usize::MAX).await
     }
 
+    /// Reads as the entries are consumed, because a follower that catches up may commit its whole log at once.
+    async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
+    where
+        R: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let (store, start, end) = (&*self, first(&range), end(&range));
+        let reads = stream::try_unfold(start, move |next| async move {
+            if next >= end {
+                return io::Result::Ok(None);
+            }
+            if next > start {
+                // This ends the consumer's batch. A read that began now would hold a place in the pool while that batch
+                // is applied.
+                tokio::task::yield_now().await;
+            }
+            let entries = store.entries(next..end, READ_BYTES_MAX).await?;
+            let next = entries.last().map(|last| last.log_id.index + 1);
+            Ok(next.map(|next| (stream::iter(entries).map(Ok), next)))
+        });
+        reads.try_flatten().fuse()
+    }
+
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         self.vote()
     }
@@ -169,6 +192,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             drop(syncs);
             callback.io_completed(outcome.map_err(io::Error::other));
         };
+        self.log.ready().await;
         let appended = match is_proposed {
             true => self.log.append(records, Box::new(flushed)),
             false => self.log.append_in_reserve(records, Box::new(flushed)),

@@ -7,6 +7,7 @@ mod force_single_voter;
 mod leader_view;
 mod leadership;
 mod lease;
+mod log_store;
 mod mail;
 mod nemesis;
 mod purging;

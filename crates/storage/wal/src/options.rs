@@ -12,9 +12,9 @@ pub struct WalOptions {
     pub batch_bytes_max: usize,
     /// Maximum size of an entry, in bytes.
     pub record_bytes_max: usize,
-    /// Maximum number of queued operations; further callers block.
+    /// Maximum number of queued operations; further appends wait.
     pub queue_operations_max: usize,
-    /// Maximum bytes of queued operations; further callers block.
+    /// Maximum bytes of queued operations; further appends wait.
     pub queue_bytes_max: usize,
     /// Bytes of the newest entries kept in memory for each group.
     pub cache_bytes_per_group: usize,

@@ -155,8 +155,13 @@ impl GroupLog {
         self.group
     }
 
-    /// Appends entries. They are readable when this returns; `done` runs when they are durable. Blocks while the queue
-    /// is full.
+    /// Waits until the queue is below its limits. No operation blocks, so a caller that does not wait for its appends to
+    /// be durable must await this before each.
+    pub async fn ready(&self) {
+        std::future::poll_fn(|context| self.shared.queue.poll_capacity(context)).await;
+    }
+
+    /// Appends entries. They are readable when this returns; `done` runs when they are durable.
     ///
     /// # Errors
     /// After [`Error::NoSpace`] (below the reserve), [`Error::NotContiguous`] or [`Error::TooLarge`], nothing has been
@@ -178,7 +183,7 @@ impl GroupLog {
         self.submit(operations, Urgency::Prompt, done)
     }
 
-    /// Replaces the vote; `done` runs when it is durable. Blocks while the queue is full.
+    /// Replaces the vote; `done` runs when it is durable.
     ///
     /// # Errors
     /// [`Error::Poisoned`] and [`Error::Closed`]; later failures go to `done`.
@@ -383,7 +388,7 @@ impl Shared {
         let store = wal.store();
         let options = store.options.clone();
         let (disk, index) = (Arc::clone(&store.disk), Arc::clone(&store.index));
-        let queue = Queue::new(options.queue_operations_max, options.queue_bytes_max, !inline);
+        let queue = Queue::new(options.queue_operations_max, options.queue_bytes_max);
         let writer = Writer::new(wal);
         let (inline, writer) = if inline {
             (Some(Mutex::new(writer)), None)

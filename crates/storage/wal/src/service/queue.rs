@@ -1,6 +1,7 @@
 //! The bounded queue between the groups and the writer. Votes and entries share it and are never reordered.
 
 use std::collections::VecDeque;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
@@ -41,12 +42,8 @@ pub(super) struct Queue {
     state: Mutex<State>,
     /// Signalled when there is something to write, or the queue is closed.
     filled: Condvar,
-    /// Signalled when capacity is freed, or the queue has failed or is closed.
-    drained: Condvar,
     operations_max: usize,
     bytes_max: usize,
-    /// Whether a full queue blocks callers; without a writer thread they drain it themselves.
-    blocking: bool,
 }
 
 #[derive(Default)]
@@ -56,8 +53,8 @@ struct State {
     bytes: usize,
     prompt: usize,
     next_ticket: u64,
-    /// A caller is waiting for capacity, so lazy operations must be written too.
-    has_blocked_caller: bool,
+    /// The tasks that wait for capacity. While there are any, lazy operations must be written too.
+    waiters: Vec<Waker>,
     closed: bool,
     failed: Option<Error>,
 }
@@ -72,7 +69,7 @@ impl std::fmt::Debug for State {
 }
 
 impl Queue {
-    pub(super) fn new(operations_max: usize, bytes_max: usize, blocking: bool) -> Self {
+    pub(super) fn new(operations_max: usize, bytes_max: usize) -> Self {
         let state = Mutex::new(State {
             next_ticket: 1,
             ..State::default()
@@ -80,15 +77,12 @@ impl Queue {
         Self {
             state,
             filled: Condvar::new(),
-            drained: Condvar::new(),
             operations_max,
             bytes_max,
-            blocking,
         }
     }
 
-    /// Waits for capacity, then atomically applies the operations to the group's view and queues them, so that queue
-    /// and view have the same order.
+    /// Atomically applies the operations to the group's view and queues them, so that queue and view have the same order.
     pub(super) fn push(&self, view: &Mutex<PendingView>, request: Request) -> Result<()> {
         let Request {
             group,
@@ -104,12 +98,6 @@ impl Queue {
             });
         }
         let mut state = self.state.lock();
-        while self.blocking && !self.has_capacity(&state, operations.len(), bytes) {
-            state.check_open()?;
-            state.has_blocked_caller = true;
-            self.filled.notify_one();
-            self.drained.wait(&mut state);
-        }
         state.check_open()?;
         let ticket = state.next_ticket;
         {
@@ -141,29 +129,38 @@ impl Queue {
         Ok(())
     }
 
-    fn has_capacity(&self, state: &State, operations: usize, bytes: usize) -> bool {
-        let fits =
-            state.operations + operations <= self.operations_max && state.bytes + bytes <= self.bytes_max;
-        fits || state.jobs.is_empty()
+    /// Is ready while the queue is below its limits. A queue that fails or closes is emptied, which wakes the task.
+    pub(super) fn poll_capacity(&self, context: &Context<'_>) -> Poll<()> {
+        let mut state = self.state.lock();
+        let (operations, bytes) = (state.operations, state.bytes);
+        if state.jobs.is_empty() || (operations < self.operations_max && bytes < self.bytes_max) {
+            return Poll::Ready(());
+        }
+        if !state
+            .waiters
+            .iter()
+            .any(|waiter| waiter.will_wake(context.waker()))
+        {
+            tracing::debug!(operations, bytes, "the log's queue is full; an append waits");
+            state.waiters.push(context.waker().clone());
+        }
+        self.filled.notify_one();
+        Poll::Pending
     }
 
     /// Waits until an operation needs a sync, a caller waits for capacity, or the queue is closed. Returns the oldest
     /// jobs, about `bytes_max` bytes but at least one; an empty result means closed and drained.
     pub(super) fn wait(&self, bytes_max: usize) -> Vec<Job> {
         let mut state = self.state.lock();
-        while state.prompt == 0 && !state.has_blocked_caller && !state.closed {
+        while state.prompt == 0 && state.waiters.is_empty() && !state.closed {
             self.filled.wait(&mut state);
         }
-        let jobs = state.take(bytes_max);
-        self.drained.notify_all();
-        jobs
+        state.take(bytes_max)
     }
 
     /// Returns the oldest jobs without waiting.
     pub(super) fn take(&self, bytes_max: usize) -> Vec<Job> {
-        let jobs = self.state.lock().take(bytes_max);
-        self.drained.notify_all();
-        jobs
+        self.state.lock().take(bytes_max)
     }
 
     /// Pauses while the disk is full. Returns `false` once the queue is closed.
@@ -179,7 +176,6 @@ impl Queue {
     pub(super) fn fail(&self, error: &Error) -> Vec<Job> {
         let mut state = self.state.lock();
         state.failed = Some(error.clone());
-        self.drained.notify_all();
         state.take(usize::MAX)
     }
 
@@ -187,10 +183,9 @@ impl Queue {
     pub(super) fn close(&self) {
         self.state.lock().closed = true;
         self.filled.notify_all();
-        self.drained.notify_all();
     }
 
-    /// Returns whether the queue is more than half full, so that the next operation might block.
+    /// Returns whether the queue is more than half full, so that the next operation might fill it.
     pub(super) fn is_half_full(&self) -> bool {
         let state = self.state.lock();
         2 * state.operations > self.operations_max || 2 * state.bytes > self.bytes_max
@@ -212,7 +207,7 @@ impl State {
     }
 
     fn take(&mut self, bytes_max: usize) -> Vec<Job> {
-        self.has_blocked_caller = false;
+        self.waiters.drain(..).for_each(Waker::wake);
         let (mut taken, mut bytes) = (Vec::new(), 0_usize);
         while let Some(job) = self
             .jobs
@@ -224,6 +219,10 @@ impl State {
             self.prompt -= usize::from(job.urgency == Urgency::Prompt);
             taken.push(job);
         }
+        debug_assert!(
+            !self.jobs.is_empty() || (self.operations, self.bytes, self.prompt) == (0, 0, 0),
+            "the counters describe the jobs"
+        );
         taken
     }
 }

@@ -82,6 +82,7 @@ impl Writer {
             return Ok(());
         }
         if let Err(error) = self.wal.write_batch(&records) {
+            tracing::debug!(%error, records = records.len(), "failed to write to the log");
             restore(&mut jobs, records);
             if !error.is_retryable() {
                 jobs.extend(shared.queue.fail(&error));
@@ -103,7 +104,7 @@ impl Writer {
     fn compact(&mut self, shared: &Shared) {
         loop {
             match self.wal.compaction_step() {
-                Ok(CompactionStep::Removed(_)) => (),
+                Ok(CompactionStep::Removed(segment)) => tracing::debug!(?segment, "removed a log segment"),
                 Ok(CompactionStep::Carried(_)) if shared.queue.is_idle() => (),
                 Ok(CompactionStep::Carried(_) | CompactionStep::Idle) | Err(Error::NoSpace) => return,
                 Err(error) => return fail_all(shared.queue.fail(&error), &error),
