@@ -578,6 +578,24 @@ tests:
       - expr: ALERTS{alertname="DiskAtReserve"}
         eval_time: 50m
 
+  - name: DiskHung identifies the node at once, and resolves five minutes after the hang
+    interval: 1m
+    input_series:
+      - series: facteur_disk_stall_seconds{job="facteur", instance="s1"}
+        values: 0x9 12 72 0x20
+      - series: facteur_disk_stall_seconds{job="facteur", instance="s2"}
+        values: 0x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="DiskHung"}
+        eval_time: 9m
+      - expr: ALERTS{alertname="DiskHung"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="DiskHung", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="DiskHung"}
+        eval_time: 17m
+
   - name: FsyncSlow identifies the slow disk, ignores a single slow write, and resolves
     interval: 1m
     input_series:

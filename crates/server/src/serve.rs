@@ -83,7 +83,8 @@ pub fn runtime(settings: &Settings) -> Result<Runtime, Failure> {
     if let Some(threads) = usize::try_from(threads).ok().filter(|threads| *threads > 0) {
         builder.worker_threads(threads);
     }
-    builder.max_blocking_threads(options::storage::blocking_threads(settings));
+    // A hung disk occupies the two pools that store bodies and apply entries. The third share is for all other calls.
+    builder.max_blocking_threads(3 * options::storage::blocking_threads(settings));
     builder.thread_name("facteur").enable_all();
     builder.build().or_exit(Exit::TemporaryFailure, "runtime")
 }

@@ -23,6 +23,7 @@ ALERTS = (
     "FollowerLag",
     "DiskFillsIn4h",
     "DiskAtReserve",
+    "DiskHung",
     "FsyncSlow",
     "ScrubCorruption",
     "LoginErrorBurn",

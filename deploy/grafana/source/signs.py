@@ -46,6 +46,7 @@ SIGNS = (
     Sign("high request latency", "node", outliers(REQUESTS)),
     Sign("high commit latency", "instance", outliers(COMMITS)),
     Sign("slow disk", "instance", f"{SYNCS} > 0.1"),
+    Sign("hung disk", "instance", f"max by ({PROCESS}) (facteur_disk_stall_seconds{{$cluster}}) > 0"),
     Sign(
         "disk at reserve",
         "instance",

@@ -18,6 +18,7 @@ ALERTS = {
     "FollowerLag",
     "DiskFillsIn4h",
     "DiskAtReserve",
+    "DiskHung",
     "FsyncSlow",
     "ScrubCorruption",
     "LoginErrorBurn",

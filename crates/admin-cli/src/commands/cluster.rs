@@ -64,6 +64,19 @@ fn problems(snapshot: &ClusterSnapshot) -> Vec<String> {
         problems.push(format!("{which} {have} no reachable leader"));
     }
     problems.extend(disk_space_problems(snapshot));
+    for report in snapshot
+        .reports
+        .values()
+        .filter(|report| !report.disk_stall.is_zero())
+    {
+        let (node, stall) = (
+            snapshot.name(report.node),
+            humantime::format_duration(report.disk_stall),
+        );
+        problems.push(format!(
+            "the disk of {node} is hung: a write has waited for {stall}"
+        ));
+    }
     for (node, silent) in snapshot.silent() {
         let silent = humantime::format_duration(silent);
         problems.push(format!(

@@ -147,6 +147,7 @@ mod tests {
                 content_bytes: None,
             }],
             disk_at_reserve: false,
+            disk_stall: Duration::ZERO,
             certificate: None,
         };
         let topology = Topology {

@@ -34,6 +34,14 @@ impl Blocking {
         Self::Threads(Arc::new(Semaphore::new(threads_max)), Arc::default())
     }
 
+    /// Returns a separate pool of the size of this one, which must be idle.
+    pub(crate) fn another(&self) -> Self {
+        match self {
+            Self::Inline => Self::Inline,
+            Self::Threads(permits, _) => Self::threads(permits.available_permits()),
+        }
+    }
+
     /// Runs a call that may block for a long time.
     pub async fn run<T, F>(&self, call: F) -> Result<T, Error>
     where

@@ -28,6 +28,9 @@ pub enum Error {
         /// The leader, if one is known.
         hint: Option<LeaderHint>,
     },
+    /// The replica takes no part in its group while its disk hangs. Nothing was proposed.
+    #[error("the disk is hung")]
+    DiskHung,
     /// The leader cannot reach a quorum, so it cannot serve reads.
     #[error("no quorum")]
     NoQuorum,
@@ -169,6 +172,7 @@ impl Error {
             Self::NoSuchGroup { .. }
             | Self::WrongReplica { .. }
             | Self::NotLeader { .. }
+            | Self::DiskHung
             | Self::NoQuorum
             | Self::OutcomeUnknown
             | Self::VoteWithheld

@@ -32,6 +32,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::fence::Fence;
 use crate::machine::{Machine, Subject};
 use crate::network::SnapshotReceiver;
 use crate::options::{GroupOptions, ReadPolicy};
@@ -82,6 +83,7 @@ pub struct Group<M: Machine> {
     silence: Mutex<heartbeat_pause::HeartbeatPause>,
     stop: CancellationToken,
     task_guards: TaskGuards,
+    pub(crate) fence: Fence,
 }
 
 /// An entry that was committed and applied.

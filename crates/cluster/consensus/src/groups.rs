@@ -46,7 +46,7 @@ pub struct GroupsContext {
     pub engine: Arc<dyn Engine>,
     /// The transport to other nodes.
     pub transport: Arc<dyn PeerTransport>,
-    /// Where blocking calls run.
+    /// Where blocking calls run. Those that may wait for a sync get a second pool of this size.
     pub blocking: Blocking,
     /// Options for all groups.
     pub options: GroupOptions,
@@ -236,6 +236,12 @@ impl<M: Machine> Groups<M> {
     /// second; this call sends nothing.
     pub fn dead_nodes(&self) -> BTreeSet<NodeId> {
         self.peers.dead()
+    }
+
+    /// Returns how long a call has waited for the disk, while the disk counts as hung. The node then leaves its groups to
+    /// the other voters, wherever those form a quorum with responsive disks.
+    pub fn disk_hang(&self) -> Option<std::time::Duration> {
+        self.peers.disk_hang()
     }
 
     /// Sets whether this node tells its peers that it declines leadership because it is about to stop. It may still be
@@ -446,6 +452,7 @@ fn shared_state(parts: GroupsContext) -> (SharedContext, Arc<Peers>, Arc<DropGua
         log: parts.log,
         engine: parts.engine,
         transport: parts.transport,
+        writers: parts.blocking.another(),
         blocking: parts.blocking,
         snapshot_throttle: Arc::new(SnapshotThrottle::new(parts.options.snapshot_bytes_per_second)),
         options: parts.options,
@@ -453,7 +460,6 @@ fn shared_state(parts: GroupsContext) -> (SharedContext, Arc<Peers>, Arc<DropGua
         uptime: parts.uptime,
         activity: Arc::default(),
     };
-    let (transport, options) = (Arc::clone(&parts.transport), parts.options.clone());
-    let (peers, rounds) = Peers::new(parts.node, transport, options, Arc::clone(&parts.activity));
+    let (peers, rounds) = Peers::new(&parts);
     (parts, peers, rounds)
 }

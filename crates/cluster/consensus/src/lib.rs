@@ -15,6 +15,7 @@
 
 mod blocking;
 mod error;
+mod fence;
 mod force_single_voter;
 mod format_version;
 mod group;

@@ -96,12 +96,18 @@ pub trait Machine: Send + Sync + 'static {
     }
 
     /// Stores the entries' inline blobs, whether or not the rows already reflect the entries. The blobs survive a
-    /// process crash from now on, and are durable once [`sync_blobs`](Self::sync_blobs) has returned.
+    /// process crash from now on, and are durable once [`sync_blobs`](Self::sync_blobs) has returned. Returns `false`, and
+    /// stores nothing, if that would take longer than `budget`.
     ///
     /// # Errors
     /// Fails only if the replica must stop.
-    fn store_blobs(&self, _group: GroupId, _entries: &[&Self::Entry]) -> Result<(), MachineError> {
-        Ok(())
+    fn store_blobs(
+        &self,
+        _group: GroupId,
+        _entries: &[&Self::Entry],
+        _budget: CallCost,
+    ) -> Result<bool, MachineError> {
+        Ok(true)
     }
 
     /// Restores any missing inline blobs of an applied entry.

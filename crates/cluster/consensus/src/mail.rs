@@ -26,11 +26,17 @@ pub trait EventSink: Send + Sync + 'static {
 
 /// Stores the inline blobs of entries. Its methods block.
 pub trait InlineBlobSink: Send + Sync + 'static {
-    /// Stores blobs so that they are readable from now on, even after a process crash.
+    /// Stores blobs so that they are readable from now on, even after a process crash. Returns `false`, and stores nothing,
+    /// if that would take longer than `budget`.
     ///
     /// # Errors
     /// Any error stops the replica.
-    fn store_blobs(&self, group: GroupId, inline_blobs: &[&InlineBlob]) -> Result<(), StoreError>;
+    fn store_blobs(
+        &self,
+        group: GroupId,
+        inline_blobs: &[&InlineBlob],
+        budget: CallCost,
+    ) -> Result<bool, StoreError>;
 
     /// Restores previously stored blobs that are missing.
     ///
@@ -50,7 +56,7 @@ pub trait InlineBlobSink: Send + Sync + 'static {
 pub struct NoInlineBlobs;
 
 impl InlineBlobSink for NoInlineBlobs {
-    fn store_blobs(&self, _: GroupId, _: &[&InlineBlob]) -> Result<(), StoreError> {
+    fn store_blobs(&self, _: GroupId, _: &[&InlineBlob], _: CallCost) -> Result<bool, StoreError> {
         Err(StoreError::Internal(
             "this group does not store inline blobs".to_owned(),
         ))
@@ -186,13 +192,18 @@ impl Machine for MailMachine {
         }
     }
 
-    fn store_blobs(&self, group: GroupId, entries: &[&Entry]) -> Result<(), MachineError> {
+    fn store_blobs(
+        &self,
+        group: GroupId,
+        entries: &[&Entry],
+        budget: CallCost,
+    ) -> Result<bool, MachineError> {
         let inline_blobs: Vec<_> = entries.iter().flat_map(|entry| &entry.inline_blobs).collect();
         if inline_blobs.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         self.inline_blobs
-            .store_blobs(group, &inline_blobs)
+            .store_blobs(group, &inline_blobs, budget)
             .map_err(blob_error)
     }
 

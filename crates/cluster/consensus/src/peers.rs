@@ -10,16 +10,19 @@
 //! expire, and the groups in which it is a follower wake.
 
 mod balance;
+mod disk_health;
 mod idle_round;
 mod leadership;
 mod liveness;
 mod messages;
+mod monitored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
+use disk::Disk;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -30,17 +33,18 @@ use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::group::Observation;
+use crate::group::{Observation, SharedContext};
 use crate::network::{PeerCall, PeerCallKind, PeerTransport};
 use crate::options::GroupOptions;
-use crate::quiescence::QuiescePoint;
 use crate::{Error, NodeId, ReplicaId, Result, wire};
 use balance::LeaderBalancer;
+use disk_health::DiskHealth;
 use idle_round::{IdleRound, QuiesceList, QuiesceLists};
 use liveness::LivenessTable;
 use messages::{WirePing, WirePong, WireQuiesced, digest};
 
 pub(crate) use idle_round::Activity;
+pub(crate) use monitored::Monitored;
 
 /// Monitors a node's replicas, of any state machine type, and the nodes that host their peers.
 pub(crate) struct Peers {
@@ -49,64 +53,14 @@ pub(crate) struct Peers {
     options: GroupOptions,
     activity: Arc<Activity>,
     monitored: RwLock<BTreeMap<GroupId, Arc<dyn Monitored>>>,
+    disk: Arc<dyn Disk>,
+    disk_health: Mutex<DiskHealth>,
     table: Mutex<LivenessTable>,
     elections_won: AtomicU64,
     declines: AtomicBool,
     ping_loop_started: AtomicBool,
     rounds: TaskTracker,
     stop: CancellationToken,
-}
-
-/// A replica as the monitor sees it.
-pub(crate) trait Monitored: Send + Sync + 'static {
-    /// Returns its group.
-    fn group(&self) -> GroupId;
-
-    /// Returns its replica id.
-    fn replica(&self) -> ReplicaId;
-
-    /// Returns its current state.
-    fn observe(&self) -> Arc<Observation>;
-
-    /// Records whether it is the leader, and returns whether it has just become so.
-    fn record_role(&self, observed: &Observation) -> bool;
-
-    /// Offers to quiesce the group once it is idle and fully replicated, and wakes it when that no longer holds.
-    fn check_leader(&self, observed: &Observation, absent: &dyn Fn(&NodeId) -> bool);
-
-    /// Resumes ticking on a replica that is no longer the leader.
-    fn deposed(&self);
-
-    /// Schedules a campaign to replace a leader whose node is dead: as soon as its lease has expired, staggered by
-    /// replica to avoid split votes.
-    fn leader_lost(&self, observed: &Observation);
-
-    /// Returns whether the replica is quiesced.
-    fn is_quiesced(&self) -> bool;
-
-    /// Returns the state at which this leader has offered to quiesce, or has quiesced.
-    fn offered(&self) -> Option<QuiescePoint>;
-
-    /// Records that a node accepted this leader's offer.
-    fn accepted(&self, by: NodeId, quiesce_point: QuiescePoint);
-
-    /// Records that a node refused this leader's offer.
-    fn refused(&self, quiesce_point: QuiescePoint);
-
-    /// Returns the state at which this follower is quiesced, if its leader is on `node`.
-    fn followed(&self, node: NodeId) -> Option<QuiescePoint>;
-
-    /// Quiesces this follower under the leader's node if its state matches the leader's, and returns whether it did.
-    fn follow_quiesced(&self, quiesce_point: QuiescePoint, guard: NodeId) -> bool;
-
-    /// Wakes this follower because the leader's node no longer lists the group as quiesced.
-    fn wake_follower(&self);
-
-    /// Returns the preferred leader.
-    fn preferred_leader(&self) -> Option<ReplicaId>;
-
-    /// Transfers leadership to `to`, on a best-effort basis.
-    fn transfer_leadership(self: Arc<Self>, to: ReplicaId) -> BoxFuture<'static, ()>;
 }
 
 /// A replica and its state at the start of a round.
@@ -121,18 +75,15 @@ struct PingResult {
 
 impl Peers {
     /// Creates a monitor without replicas. Its ping loop runs until the last clone of the guard is dropped.
-    pub(crate) fn new(
-        node: NodeId,
-        transport: Arc<dyn PeerTransport>,
-        options: GroupOptions,
-        activity: Arc<Activity>,
-    ) -> (Arc<Self>, Arc<DropGuard>) {
+    pub(crate) fn new(parts: &SharedContext) -> (Arc<Self>, Arc<DropGuard>) {
         let stop = CancellationToken::new();
         let peers = Self {
-            node,
-            transport,
-            options,
-            activity,
+            node: parts.node,
+            transport: Arc::clone(&parts.transport),
+            options: parts.options.clone(),
+            activity: Arc::clone(&parts.activity),
+            disk: Arc::clone(&parts.disk),
+            disk_health: Mutex::default(),
             monitored: RwLock::default(),
             table: Mutex::default(),
             elections_won: AtomicU64::new(0),
@@ -210,6 +161,7 @@ impl Peers {
         idle: &mut Option<IdleRound>,
         balance: &mut LeaderBalancer,
     ) -> (Arc<QuiesceLists>, Option<BoxFuture<'static, ()>>) {
+        self.check_disk();
         // Read the counter before the scan, so that the next round sees concurrent changes.
         let activity = self.activity.count();
         let cached = idle
@@ -254,13 +206,22 @@ impl Peers {
         if group.record_role(observed) {
             self.elections_won.fetch_add(1, Ordering::Relaxed);
         }
+        let others_suffice = || observed.is_quorum(|node| table.is_disk_slow(node) == Some(false));
+        let is_fenced = self.disk_hang().is_some() && others_suffice();
+        group.set_fenced(is_fenced);
+        if is_fenced {
+            return group.deposed();
+        }
         if observed.leads {
             let is_offered = group.offered().is_some();
             // A group that is quiesced, or about to be, tolerates a late ping.
-            group.check_leader(observed, &|node| match is_offered {
+            let is_absent = |node: &NodeId| match is_offered {
                 true => table.is_dead(*node),
                 false => !table.is_present(*node),
-            });
+            };
+            let waits_for_disks =
+                observed.is_quorum(|node| node == self.node || table.is_disk_slow(node) == Some(true));
+            group.check_leader(observed, &is_absent, waits_for_disks);
             return;
         }
         group.deposed();
@@ -302,7 +263,8 @@ impl Peers {
             } else {
                 Vec::new()
             },
-            declines: self.declines.load(Ordering::Relaxed),
+            declines: self.declines_leadership(),
+            is_disk_slow: self.disk_health.lock().is_slow(),
         };
         let call = PeerCall {
             group: shared_group,
@@ -336,6 +298,7 @@ impl Peers {
         match &pong {
             Ok(pong) => {
                 table.heard(node, pong.declines);
+                table.record_disk(node, pong.is_disk_slow);
                 table.record_ping_result(node, false, pong.agrees.then_some(digest));
             }
             // The node is alive but does not support pings, so no group shared with it quiesces.
@@ -390,6 +353,7 @@ impl Peers {
         let ping: WirePing = wire::decode(payload, "a ping").map_err(malformed)?;
         let node = NodeId(ping.node);
         self.table.lock().record_ping(node, ping.declines);
+        self.table.lock().record_disk(node, ping.is_disk_slow);
         let refused = if ping.lists {
             self.follow(node, &ping.quiesced)
         } else {
@@ -398,7 +362,8 @@ impl Peers {
         let pong = WirePong {
             agrees: refused.is_empty() && self.followed(node) == ping.digest,
             refused,
-            declines: self.declines.load(Ordering::Relaxed),
+            declines: self.declines_leadership(),
+            is_disk_slow: self.disk_health.lock().is_slow(),
         };
         Ok(pong.encode_to_vec().into())
     }

@@ -11,10 +11,10 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
-use crate::Blocking;
 use crate::snapshot::{SnapshotHandle, SnapshotStore, StoredSnapshot};
 use crate::task_guard::TaskGuard;
-use crate::types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::types::{Entry, LogId, Outcome, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::{Blocking, CallCost};
 pub(crate) use apply::Applier;
 pub(crate) use batch::ErasedMachine;
 
@@ -36,6 +36,8 @@ pub(crate) struct StateMachine {
     pub(crate) applier: Arc<Applier>,
     pub(crate) snapshots: Arc<SnapshotStore>,
     pub(crate) blocking: Blocking,
+    /// The pool for calls that may wait for a sync. A hung disk fills it, and must not keep reads waiting too.
+    pub(crate) writers: Blocking,
     /// A routine snapshot is deferred while the disk has fewer free bytes.
     pub(crate) snapshot_reserve_bytes: u64,
     /// Set in openraft's clones, but not in the one that the group keeps.
@@ -60,20 +62,9 @@ impl StateMachine {
     async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let (entries, responders): (Vec<Entry>, Vec<Option<ApplyResponder<TypeConfig>>>) =
             batch.into_iter().unzip();
-        let applier = Arc::clone(&self.applier);
-        let applied = match entries.len() <= INLINE_ENTRIES_MAX {
-            true => {
-                let decoded = applier.decode(entries).map_err(|error| applier.fail(error))?;
-                let cost = decoded.cost();
-                self.blocking.run_as(cost, move || decoded.apply(&applier)).await
-            }
-            false => {
-                let apply = move || applier.decode(entries)?.apply(&applier);
-                self.blocking.run(apply).await
-            }
-        };
-        let outcomes = applied
-            .and_then(|applied| applied)
+        let outcomes = self
+            .apply_entries(entries)
+            .await
             .map_err(|error| self.applier.fail(error))?;
         for (responder, outcome) in responders.into_iter().zip(outcomes) {
             if let Some(responder) = responder {
@@ -81,6 +72,29 @@ impl StateMachine {
             }
         }
         Ok(())
+    }
+
+    /// Applies a few cheap entries inline, unless they would wait for the disk, and all others on the pool.
+    async fn apply_entries(&self, entries: Vec<Entry>) -> crate::Result<Vec<Outcome>> {
+        let applier = Arc::clone(&self.applier);
+        let outcomes = if entries.len() > INLINE_ENTRIES_MAX {
+            self.writers
+                .run(move || applier.decode(entries)?.apply(&applier, CallCost::Long))
+                .await??
+        } else {
+            let mut decoded = applier.decode(entries)?;
+            let cost = decoded.cost();
+            let attempt = move || (decoded.apply(&applier, cost), decoded, applier);
+            match self.writers.run_as(cost, attempt).await? {
+                (Ok(None), mut decoded, applier) => {
+                    self.writers
+                        .run(move || decoded.apply(&applier, CallCost::Long))
+                        .await??
+                }
+                (applied, ..) => applied?,
+            }
+        };
+        Ok(outcomes.expect("invariant: a long call may wait"))
     }
 }
 
@@ -112,7 +126,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // nothing as applied.
         let (applier, snapshots) = (Arc::clone(&self.applier), Arc::clone(&self.snapshots));
         let load = move || applier.load(&snapshots, &*data.adopt(&snapshots)?);
-        let loaded = self.blocking.run(load).await;
+        let loaded = self.writers.run(load).await;
         loaded
             .and_then(|loaded| loaded)
             .map_err(|error| self.applier.fail(error))

@@ -113,6 +113,7 @@ impl TestStorage {
         let machine = StateMachine {
             applier: Arc::new(applier),
             snapshots: Arc::new(snapshots),
+            writers: blocking.another(),
             blocking,
             snapshot_reserve_bytes: 0,
             task_guard: None,

@@ -4,6 +4,7 @@ mod cluster;
 mod crashes;
 mod failover;
 mod force_single_voter;
+mod hung_disk;
 mod leader_view;
 mod leadership;
 mod lease;

@@ -31,6 +31,8 @@ pub struct NodeReport {
     pub replicas: Vec<ReplicaReport>,
     /// Whether its free disk space is down to the reserve, so that it rejects new mail.
     pub disk_at_reserve: bool,
+    /// How long a write or sync has waited, while the node's disk counts as hung; otherwise zero.
+    pub disk_stall: Duration,
     /// The certificate of its process that expires first; `None` if not reported.
     pub certificate: Option<CertificateView>,
     /// The state of the node's backups; `None` when it does not report one.
@@ -118,6 +120,7 @@ calls! {
 messages! {
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
+        disk_stall => disk_stall_seconds as Seconds,
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
@@ -170,6 +173,7 @@ mod tests {
             reachable,
             silent: Duration::from_secs(silent),
             disk_at_reserve: reachable,
+            disk_stall: Duration::from_secs(9),
             replicas,
             backup: reachable.then(|| crate::BackupHealth {
                 is_configured: true,

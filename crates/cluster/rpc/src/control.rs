@@ -41,6 +41,8 @@ pub struct GroupView {
     pub content_bytes: Option<u64>,
     /// Whether its node's free disk space is down to the reserve, so that it rejects new mail.
     pub disk_at_reserve: bool,
+    /// How long a write or sync has waited, while the node's disk counts as hung; otherwise zero.
+    pub disk_stall: Duration,
     /// The certificate of its process that expires first; `None` if not reported.
     pub certificate: Option<CertificateView>,
     /// The state of the node's backups; `None` when it does not report one.
@@ -184,6 +186,7 @@ messages! {
     GroupView => GroupStatusResponse {
         replica, leads, term, leader, members, changing, last_index, committed_index, applied_index, missing_blobs,
         content_bytes, disk_at_reserve => lacks_room, certificate, backup,
+        disk_stall => disk_stall_seconds as Seconds,
     };
     CertificateView => CertificateEnd { used_for, left => seconds_left as Seconds, is_overdue };
     MemberView => Member { replica, node, votes, matched_index };

@@ -5,9 +5,11 @@
 //! is purged.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use disk::DiskFile;
+use parking_lot::MutexGuard;
 
 use crate::chunk;
 use crate::engine::{Body, Change};
@@ -19,6 +21,9 @@ use crate::{BlobId, BlobStore, Engine, GroupId, Result, SegmentId, Summary, Unix
 
 /// Unsynced bytes after which the writer syncs in the background. This bounds the wait for an explicit sync.
 const UNSYNCED_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// Long enough for another unsynced put to finish, but not for a sync.
+const LOCK_TIMEOUT: Duration = Duration::from_micros(200);
 
 /// A whole blob in memory, in its stored form: chunked, and compressed where that helps.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +83,7 @@ struct Unsynced {
 }
 
 impl BlobStore {
-    /// Stores blobs and their summaries without waiting for the disk. They are readable on return, and durable once
+    /// Stores blobs and their summaries without syncing them. They are readable on return, and durable once
     /// [`BlobStore::sync`] has returned. They may use the free space reserve.
     ///
     /// # Errors
@@ -89,6 +94,36 @@ impl BlobStore {
         blobs: &[(PackedBlob, Summary)],
         now: UnixSeconds,
     ) -> Result<()> {
+        let changes = self.unsynced_changes(group, blobs, now)?;
+        self.commit_unsynced(self.shared.engine.lock(), &changes)
+    }
+
+    /// Like [`put_unsynced`](Self::put_unsynced), but stores nothing and returns `false` if it would wait for a sync: that
+    /// of the writer, or that of a full segment.
+    ///
+    /// # Errors
+    /// As [`put_unsynced`](Self::put_unsynced).
+    pub fn try_put_unsynced(
+        &self,
+        group: GroupId,
+        blobs: &[(PackedBlob, Summary)],
+        now: UnixSeconds,
+    ) -> Result<bool> {
+        let changes = self.unsynced_changes(group, blobs, now)?;
+        match self.shared.engine.try_lock_for(LOCK_TIMEOUT) {
+            Some(engine) if engine.fits_segment(&changes) => {
+                self.commit_unsynced(engine, &changes).map(|()| true)
+            }
+            Some(_) | None => Ok(false),
+        }
+    }
+
+    fn unsynced_changes(
+        &self,
+        group: GroupId,
+        blobs: &[(PackedBlob, Summary)],
+        now: UnixSeconds,
+    ) -> Result<Vec<Change>> {
         let shared = &self.shared;
         let mut changes = Vec::with_capacity(blobs.len() * 2);
         for (blob, summary) in blobs {
@@ -103,11 +138,13 @@ impl BlobStore {
                 changes.push(shared.summary_change(key, summary)?);
             }
         }
-        let unsynced_bytes = {
-            let mut engine = shared.engine.lock();
-            engine.commit_unsynced(&changes)?;
-            engine.active.position - engine.active.durable
-        };
+        Ok(changes)
+    }
+
+    fn commit_unsynced(&self, mut engine: MutexGuard<'_, Engine>, changes: &[Change]) -> Result<()> {
+        engine.commit_unsynced(changes)?;
+        let (shared, unsynced_bytes) = (&self.shared, engine.active.position - engine.active.durable);
+        drop(engine);
         match unsynced_bytes > UNSYNCED_BYTES_MAX {
             _ if shared.inline => shared.index_sealed(),
             true => shared.queue.request_sync(),
@@ -237,6 +274,26 @@ mod tests {
             // Unsynced blobs may or may not survive, but never partially: `open` finds no damage.
             assert!(open(&disk).contains(GROUP, &synced));
         }
+    }
+
+    #[test]
+    fn try_put_does_not_wait_for_the_writer() {
+        let store = open(&SimDisk::new(1));
+        let summary = Summary {
+            version: SummaryVersion(1),
+            bytes: Bytes::new(),
+        };
+        let blobs = [(PackedBlob::of(b"small"), summary)];
+        let put = || {
+            let is_stored = store
+                .try_put_unsynced(GROUP, &blobs, UnixSeconds(5))
+                .expect("a healthy disk");
+            (is_stored, store.contains(GROUP, &BlobId::of(b"small")))
+        };
+        let writer = store.shared.engine.lock();
+        assert_eq!(put(), (false, false));
+        drop(writer);
+        assert_eq!(put(), (true, true));
     }
 
     #[test]

@@ -88,6 +88,11 @@ impl Engine {
         self.apply_changes(changes, false).map(|_| ())
     }
 
+    /// Returns whether the active segment has space for the changes.
+    pub(crate) fn fits_segment(&self, changes: &[Change]) -> bool {
+        self.active.position + changes.iter().map(Change::space).sum::<u64>() <= self.options.segment_bytes
+    }
+
     fn apply_changes(&mut self, changes: &[Change], durably: bool) -> Result<Vec<Outcome>> {
         self.check_poison()?;
         let space = changes.iter().map(Change::space).sum();

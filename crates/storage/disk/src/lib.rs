@@ -16,6 +16,7 @@ mod overlay;
 mod path;
 mod port;
 mod real;
+mod running_calls;
 
 pub use error::{Error, ErrorKind, Operation, Result};
 pub use overlay::OverlayDisk;

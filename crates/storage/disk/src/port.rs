@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::{DiskPath, Result};
 
@@ -62,6 +63,11 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// # Errors
     /// I/O errors.
     fn free_bytes(&self) -> Result<u64>;
+
+    /// Returns how long the oldest running write or sync has taken so far. This call does not block.
+    fn stall(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// An open file. Handles may be shared between threads; positional calls do not interfere with each other.

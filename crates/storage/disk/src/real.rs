@@ -5,9 +5,10 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::free_space::FreeSpace;
+use crate::running_calls::RunningCalls;
 use crate::{Disk, DiskFile, DiskPath, Error, Operation, Result};
 
 const LOCK_FILE_NAME: &str = "LOCK";
@@ -21,6 +22,7 @@ pub struct RealDisk {
     root: PathBuf,
     opened: Instant,
     free: Arc<FreeSpace>,
+    running: Arc<RunningCalls>,
     /// Dropping the file releases the lock, also when the process is killed.
     _lock: File,
 }
@@ -46,6 +48,7 @@ impl RealDisk {
                 root: root.to_owned(),
                 opened: Instant::now(),
                 free: Arc::default(),
+                running: Arc::default(),
                 _lock: lock,
             }),
             Err(TryLockError::WouldBlock) => Err(Error::Locked),
@@ -73,6 +76,7 @@ impl RealDisk {
             path: path.clone(),
             file,
             free: Arc::clone(&self.free),
+            running: Arc::clone(&self.running),
         }))
     }
 }
@@ -107,7 +111,13 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &DiskPath) -> Result<()> {
-        sync_directory(&self.resolve(dir)).map_err(|source| Error::from_io(Operation::Directory, dir, source))
+        self.running
+            .track(|| sync_directory(&self.resolve(dir)))
+            .map_err(|source| Error::from_io(Operation::Directory, dir, source))
+    }
+
+    fn stall(&self) -> Duration {
+        self.running.oldest()
     }
 
     fn free_bytes(&self) -> Result<u64> {
@@ -124,6 +134,7 @@ struct RealFile {
     path: DiskPath,
     file: File,
     free: Arc<FreeSpace>,
+    running: Arc<RunningCalls>,
 }
 
 impl RealFile {
@@ -148,14 +159,16 @@ impl DiskFile for RealFile {
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> Result<()> {
-        let written = self.file.write_all_at(buf, offset);
+        let written = self.running.track(|| self.file.write_all_at(buf, offset));
         // After the write, because a sample taken concurrently may not include it.
         self.free.wrote(buf.len());
         written.map_err(self.fail(Operation::Write))
     }
 
     fn sync_data(&self) -> Result<()> {
-        self.file.sync_data().map_err(self.fail(Operation::Sync))
+        self.running
+            .track(|| self.file.sync_data())
+            .map_err(self.fail(Operation::Sync))
     }
 
     fn len(&self) -> Result<u64> {

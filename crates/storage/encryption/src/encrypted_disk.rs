@@ -248,6 +248,10 @@ impl Disk for EncryptedDisk {
         self.shared.inner.sync_dir(dir)
     }
 
+    fn stall(&self) -> std::time::Duration {
+        self.shared.inner.stall()
+    }
+
     fn free_bytes(&self) -> Result<u64> {
         self.shared.inner.free_bytes()
     }

@@ -423,6 +423,11 @@ pub const METRICS: &[Metric] = &[
         &[DISK],
         "Total, free and reserved space on the data directory's disk.",
     )),
+    in_seconds(gauge(
+        "facteur_disk_stall",
+        &[],
+        "How long a write or sync has waited, once that is 8 s and the disk counts as hung; otherwise 0.",
+    )),
     gauge(
         "facteur_disk_at_reserve",
         &[],

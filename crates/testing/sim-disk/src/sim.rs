@@ -7,6 +7,7 @@ mod random;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use disk::{Disk, DiskFile, DiskPath, Error, Operation, Result};
 use parking_lot::{Mutex, MutexGuard};
@@ -43,6 +44,15 @@ struct Medium {
     /// How the current generation's process has ended, if it has.
     ended: Option<Termination>,
     counts: Counts,
+    stall: Stall,
+}
+
+struct Stall(Box<dyn Fn() -> Duration + Send>);
+
+impl std::fmt::Debug for Stall {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0().fmt(formatter)
+    }
 }
 
 /// How a process ends.
@@ -76,6 +86,7 @@ impl SimDisk {
             steps_until_end: None,
             ended: None,
             counts: Counts::default(),
+            stall: Stall(Box::new(Duration::default)),
         };
         Self {
             medium: Arc::new(Mutex::new(medium)),
@@ -135,6 +146,11 @@ impl SimDisk {
     /// then never reach the medium, although reads still return them.
     pub fn fail_sync_after(&self, nth: u64) {
         self.medium.lock().syncs_until_failure = Some(nth);
+    }
+
+    /// Sets what [`Disk::stall`] returns. No call really waits: a simulation delays the caller instead.
+    pub fn report_stall(&self, stall: impl Fn() -> Duration + Send + 'static) {
+        self.medium.lock().stall = Stall(Box::new(stall));
     }
 
     /// Limits the total length of all files; writes that exceed it fail with [`Error::NoSpace`].
@@ -352,6 +368,10 @@ impl Disk for SimDisk {
         medium.step_sync(dir)?;
         medium.names.sync(dir);
         Ok(())
+    }
+
+    fn stall(&self) -> Duration {
+        self.medium.lock().stall.0()
     }
 
     fn free_bytes(&self) -> Result<u64> {

@@ -205,6 +205,7 @@ impl ClusterService for FakeCluster {
                 reachable: !silent,
                 silent: Duration::from_secs(if silent { 95 } else { 0 }),
                 disk_at_reserve: *node == FULL,
+                disk_stall: Duration::ZERO,
                 replicas: if silent { Vec::new() } else { replicas.collect() },
                 backup: None,
                 certificate: (!silent).then(|| CertificateView {

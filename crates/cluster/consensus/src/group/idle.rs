@@ -50,6 +50,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// [`crate::Error::NotLeader`] and [`crate::Error::NoQuorum`].
     pub(crate) async fn wake(&self) -> Result<()> {
+        self.fence.check()?;
         if self.update_quiescence(|quiescence| quiescence.record_use(Instant::now())) {
             self.confirm_leadership().await?;
         }
@@ -181,8 +182,8 @@ impl<M: Machine> Monitored for Group<M> {
         self.update_quiescence(|quiescence| quiescence.leads(Instant::now(), term))
     }
 
-    fn check_leader(&self, observed: &Observation, absent: &dyn Fn(&NodeId) -> bool) {
-        self.update_heartbeats(self.has_quorum_contact());
+    fn check_leader(&self, observed: &Observation, absent: &dyn Fn(&NodeId) -> bool, waits_for_disks: bool) {
+        self.update_heartbeats(waits_for_disks || self.has_quorum_contact());
         let now = Instant::now();
         let quiesce_point = observed
             .quiesce_point()
@@ -196,6 +197,12 @@ impl<M: Machine> Monitored for Group<M> {
             }
             (None, _) => {}
         });
+    }
+
+    fn set_fenced(&self, is_fenced: bool) {
+        if self.fence.set(is_fenced) {
+            tracing::debug!(group = self.id.0, is_fenced, "changed the fence for a hung disk");
+        }
     }
 
     fn deposed(&self) {

@@ -75,6 +75,14 @@ impl Observation {
         self.behind.get(&member).copied().unwrap_or(unheard)
     }
 
+    /// Returns whether the voters on the nodes that satisfy `counts` are a majority of every voter set.
+    pub(crate) fn is_quorum(&self, counts: impl Fn(NodeId) -> bool) -> bool {
+        self.quorums.iter().all(|voters| {
+            let nodes = voters.iter().filter_map(|voter| self.members.get(voter));
+            nodes.filter(|node| counts(**node)).count() * 2 > voters.len()
+        })
+    }
+
     /// Returns the term and leader that the replica follows.
     pub(crate) fn follows(&self) -> Option<(u64, ReplicaId)> {
         self.leader.map(|leader| (self.term, leader))

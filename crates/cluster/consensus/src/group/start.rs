@@ -15,6 +15,7 @@ use wal::Log;
 
 use super::recovery::{GapPolicy, recover};
 use super::{Group, GroupStatus, RaftHandle, Role};
+use crate::fence::Fence;
 use crate::format_version::Formats;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
@@ -39,6 +40,7 @@ pub(crate) struct SharedContext {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) blocking: Blocking,
+    pub(crate) writers: Blocking,
     pub(crate) options: GroupOptions,
     pub(crate) snapshot_throttle: Arc<SnapshotThrottle>,
     pub(crate) formats: Formats,
@@ -59,6 +61,7 @@ struct OpenedReplica {
     raft: RaftHandle,
     machine: StateMachine,
     task_guards: TaskGuards,
+    fence: Fence,
     withheld_until: Option<Instant>,
     is_sole_voter: bool,
 }
@@ -96,6 +99,7 @@ impl<M: Machine> Group<M> {
             yielded: super::lease_read::Yielded::default(),
             stop: CancellationToken::new(),
             task_guards: opened.task_guards,
+            fence: opened.fence,
         });
         uptime::call_with(Arc::clone(&group.uptime), || group.raft.run());
         if opened.is_sole_voter
@@ -138,7 +142,8 @@ impl SharedContext {
             let withholds = may_be_bound && self.options.remembers_leases;
             let withheld_until = withholds.then(|| Instant::now() + self.options.vote_withholding());
             let config = self.options.config(!withholds)?;
-            let network = PeerNetwork::new((id, replica), self, task_guards.task_guard());
+            let fence = Fence::default();
+            let network = PeerNetwork::new((id, replica), self, fence.clone(), task_guards.task_guard());
             let held = machine.with_task_guard(task_guards.task_guard());
             let built = Raft::build(replica, config, network, log_store, held);
             let built = uptime::run_with(Arc::clone(&self.uptime), built).await;
@@ -152,6 +157,7 @@ impl SharedContext {
                 raft: RaftHandle::new(raft),
                 machine,
                 task_guards,
+                fence,
                 withheld_until,
                 is_sole_voter: startup_state.is_sole_voter,
             })
@@ -223,6 +229,7 @@ impl SharedContext {
             applier,
             snapshots,
             blocking: self.blocking.clone(),
+            writers: self.writers.clone(),
             // The log's own reserve is at most this.
             snapshot_reserve_bytes: self.space_reserve_bytes / 2,
             task_guard: None,

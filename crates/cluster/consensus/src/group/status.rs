@@ -120,20 +120,30 @@ impl GroupWatch {
 }
 
 impl<M: Machine> Group<M> {
-    /// Returns the replica's current status.
+    /// Returns the replica's current status. A fenced replica knows no leader.
     pub fn status(&self) -> GroupStatus {
-        self.watch().status()
+        let mut status = self.watch().status();
+        if self.fence.is_set() {
+            status.leader = None;
+            if status.role == Role::Leader {
+                status.role = Role::Follower;
+            }
+        }
+        status
     }
 
     /// Returns the term, and whether this replica is its leader and has quorum contact. Cheap enough to poll.
     pub fn leadership(&self) -> (u64, bool) {
         let observed = self.observe();
-        (observed.term, observed.leads && self.has_quorum_contact())
+        (
+            observed.term,
+            observed.leads && !self.fence.is_set() && self.has_quorum_contact(),
+        )
     }
 
     /// Returns whether this replica considers itself the leader.
     pub fn leads(&self) -> bool {
-        self.observe().leads
+        self.observe().leads && !self.fence.is_set()
     }
 
     /// Returns whether this replica is a voter.

@@ -22,6 +22,7 @@ use prost::Message;
 use super::coalesce::coalesced;
 use super::messages::{self, WireChunk, WireChunkOutcome};
 use super::{CHUNK_BYTES_MAX, PeerCall, PeerCallKind, PeerTransport, SnapshotThrottle};
+use crate::fence::Fence;
 use crate::group::SharedContext;
 use crate::snapshot::SnapshotHandle;
 use crate::state_machine::Snapshot;
@@ -51,6 +52,7 @@ pub(crate) struct PeerNetwork {
     blocking: Blocking,
     throttle: Arc<SnapshotThrottle>,
     transfers: Arc<AtomicU64>,
+    fence: Fence,
     task_guard: TaskGuard,
 }
 
@@ -66,6 +68,7 @@ impl PeerNetwork {
     pub(crate) fn new(
         (group, replica): (GroupId, ReplicaId),
         parts: &SharedContext,
+        fence: Fence,
         task_guard: TaskGuard,
     ) -> Self {
         Self {
@@ -75,6 +78,7 @@ impl PeerNetwork {
             blocking: parts.blocking.clone(),
             throttle: Arc::clone(&parts.snapshot_throttle),
             transfers: Arc::default(),
+            fence,
             task_guard,
         }
     }
@@ -94,6 +98,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
 
 impl PeerClient {
     async fn call(&self, kind: PeerCallKind, payload: Bytes, deadline: Duration) -> Result<Bytes, RpcError> {
+        self.network.fence.check().map_err(rpc_error)?;
         let call = PeerCall {
             group: self.network.group,
             target: self.target,

@@ -25,6 +25,7 @@ impl<M: Machine> Group<M> {
         if call.target != self.replica() {
             return Err(Error::WrongReplica { target: call.target });
         }
+        self.fence.check()?;
         match call.kind {
             PeerCallKind::AppendEntries => self.serve_append(call.payload).await,
             PeerCallKind::Vote => self.serve_vote(call.payload).await,
@@ -96,7 +97,7 @@ impl<M: Machine> Group<M> {
         let mut receiving = Arc::clone(&self.receiving).lock_owned().await;
         let store = Arc::clone(&self.machine.snapshots);
         let take = move || (receiving.take(chunk, &store), receiving);
-        let (received, receiving) = self.machine.blocking.run(take).await?;
+        let (received, receiving) = self.machine.writers.run(take).await?;
         let vote = match received? {
             Received::Partial => None,
             Received::Complete(vote, snapshot) => Some(self.install(vote, snapshot, receiving).await?),

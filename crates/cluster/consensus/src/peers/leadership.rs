@@ -22,6 +22,24 @@ impl Peers {
         self.declines.store(declines, Ordering::Relaxed);
     }
 
+    pub(super) fn declines_leadership(&self) -> bool {
+        self.declines.load(Ordering::Relaxed) || self.disk_health.lock().has_hung_lately()
+    }
+
+    /// Returns the age of the longest call, while the disk is hung.
+    pub(crate) fn disk_hang(&self) -> Option<std::time::Duration> {
+        self.disk_health.lock().hang()
+    }
+
+    pub(super) fn check_disk(&self) {
+        let mut health = self.disk_health.lock();
+        health.record(Instant::now(), self.disk.stall());
+        if health.has_hung_lately() {
+            // Quiesced groups must be fenced and reconnected too.
+            self.activity.record();
+        }
+    }
+
     /// Transfers leadership of every locally led group that has an eligible successor.
     pub(crate) async fn transfer_leadership(&self) {
         let transfers = self.all().into_iter().filter_map(|group| {

@@ -30,6 +30,8 @@ pub(super) struct Peer {
     is_unreachable: bool,
     /// Whether it declines leadership.
     declines: bool,
+    /// Whether its disk is slow or hung.
+    is_disk_slow: bool,
     /// The digest of the list that it agreed to.
     pub(super) agreed: Option<u64>,
     /// The digest of the groups quiesced locally under it, and the activity count at which that was computed.
@@ -91,6 +93,21 @@ impl LivenessTable {
         if let Some(peer) = self.nodes.get_mut(&node) {
             peer.silent = 0;
         }
+    }
+
+    /// Records what a node reports about its disk.
+    pub(super) fn record_disk(&mut self, node: NodeId, is_slow: bool) {
+        if let Some(peer) = self.nodes.get_mut(&node) {
+            peer.is_disk_slow = is_slow;
+        }
+    }
+
+    /// Returns whether a node's disk is slow, or `None` unless it is a live peer.
+    pub(super) fn is_disk_slow(&self, node: NodeId) -> Option<bool> {
+        self.nodes
+            .get(&node)
+            .filter(|_| !self.is_dead(node))
+            .map(|peer| peer.is_disk_slow)
     }
 
     /// Records the result of a ping.
@@ -160,6 +177,7 @@ impl Peer {
             silent: 0,
             is_unreachable: false,
             declines: false,
+            is_disk_slow: false,
             agreed: None,
             followed: None,
             ping_in_flight: false,

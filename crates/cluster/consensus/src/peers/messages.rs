@@ -22,6 +22,9 @@ pub(super) struct WirePing {
     /// Whether the sender declines leadership.
     #[prost(bool, tag = "5")]
     pub(super) declines: bool,
+    /// Whether the sender's disk is slow or hung.
+    #[prost(bool, tag = "6")]
+    pub(super) is_disk_slow: bool,
 }
 
 /// The response to a ping.
@@ -36,6 +39,9 @@ pub(super) struct WirePong {
     /// Whether the responder declines leadership.
     #[prost(bool, tag = "3")]
     pub(super) declines: bool,
+    /// Whether the responder's disk is slow or hung.
+    #[prost(bool, tag = "4")]
+    pub(super) is_disk_slow: bool,
 }
 
 /// A group and the state that its members share.

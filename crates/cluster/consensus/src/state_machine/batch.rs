@@ -34,8 +34,9 @@ pub(crate) trait DecodedBatch: Send {
     /// Returns the expected cost of applying the entries.
     fn cost(&self) -> CallCost;
 
-    /// Applies the entries atomically and returns the outcome of each.
-    fn apply(self: Box<Self>, applier: &Applier) -> Result<Vec<Outcome>, Error>;
+    /// Applies the entries atomically and returns the outcome of each. With a short budget, it returns `None` and does
+    /// nothing rather than wait for the disk.
+    fn apply(&mut self, applier: &Applier, budget: CallCost) -> Result<Option<Vec<Outcome>>, Error>;
 }
 
 struct TypedBatch<M: Machine> {
@@ -107,9 +108,12 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
         }
     }
 
-    fn apply(self: Box<Self>, applier: &Applier) -> Result<Vec<Outcome>, Error> {
+    fn apply(&mut self, applier: &Applier, budget: CallCost) -> Result<Option<Vec<Outcome>>, Error> {
         let commands: Vec<&M::Entry> = self.commands().collect();
-        self.machine.store_blobs(applier.group, &commands)?;
+        let would_wait = budget == CallCost::Short && applier.tables().table().is_congested();
+        if would_wait || !self.machine.store_blobs(applier.group, &commands, budget)? {
+            return Ok(None);
+        }
         let mut state = applier.state();
         let mut changes = PendingChanges {
             machine: &*self.machine,
@@ -118,7 +122,7 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
             events: Vec::new(),
         };
         let mut outcomes = Vec::with_capacity(self.entries.len());
-        for (id, payload) in self.entries {
+        for (id, payload) in self.entries.drain(..) {
             if let Some(gap) = state
                 .last
                 .and_then(|last| LogGap::between(last.index + 1, id.index))
@@ -139,7 +143,7 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
         if !changes.events.is_empty() {
             self.machine.publish(changes.events);
         }
-        Ok(outcomes)
+        Ok(Some(outcomes))
     }
 }
 

@@ -57,12 +57,12 @@ impl StateMachine {
             applier.sync_blobs()?;
             Ok(build)
         };
-        let mut build = self.blocking.run(begin).await??;
+        let mut build = self.writers.run(begin).await??;
         loop {
             // An abandoned snapshot build must not delay shutdown.
             self.task_guard.as_ref().map_or(Ok(()), TaskGuard::check)?;
             let step = move || build.step(reserve_bytes).map(|stored| (build, stored));
-            let (rest, stored) = self.blocking.run(step).await??;
+            let (rest, stored) = self.writers.run(step).await??;
             if let Some(stored) = stored {
                 let (at, bytes) = (stored.manifest.state.last, rest.written_bytes());
                 tracing::debug!(group = self.applier.group.0, ?at, bytes, "wrote a snapshot");

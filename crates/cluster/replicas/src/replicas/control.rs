@@ -96,6 +96,7 @@ impl GroupControl for Replicas {
             missing_blobs: self.missing_blobs(id, group.replica()),
             content_bytes: Some(self.inner.content.size_of_group(id)),
             disk_at_reserve: self.disk_at_reserve(),
+            disk_stall: self.disk_stall(),
             certificate: self.inner.certificates.get().and_then(|first| first()),
             backup: self.inner.backup_health.lock().clone(),
         })

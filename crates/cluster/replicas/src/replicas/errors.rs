@@ -16,7 +16,9 @@ pub(super) fn store_error(
                 hint: node.and_then(name),
             }
         }
-        Error::NoSuchGroup { .. } | Error::WrongReplica { .. } => StoreError::NotLeader { hint: None },
+        Error::NoSuchGroup { .. } | Error::WrongReplica { .. } | Error::DiskHung => {
+            StoreError::NotLeader { hint: None }
+        }
         Error::NoQuorum | Error::VoteWithheld | Error::LeaderAlive => StoreError::unavailable("no quorum"),
         Error::OutcomeUnknown | Error::Timeout => StoreError::OutcomeUnknown,
         Error::Stopped | Error::Unreachable { .. } | Error::Refused { .. } => {

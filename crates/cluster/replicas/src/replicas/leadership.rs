@@ -29,6 +29,12 @@ impl Replicas {
         })
     }
 
+    /// Returns how long a call has waited for the disk while that counts as hung, and otherwise zero.
+    #[must_use]
+    pub fn disk_stall(&self) -> std::time::Duration {
+        self.inner.groups.disk_hang().unwrap_or_default()
+    }
+
     /// Tells the other nodes whether this one declines leadership.
     pub(super) fn publish_step_down(&self) {
         let StepDownReasons {

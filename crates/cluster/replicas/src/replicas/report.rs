@@ -119,6 +119,7 @@ impl Reporter {
             silent,
             replicas: Vec::new(),
             disk_at_reserve: false,
+            disk_stall: Duration::ZERO,
             certificate: None,
             backup: None,
         };
@@ -144,6 +145,11 @@ impl Reporter {
             silent: Duration::ZERO,
             replicas: replicas.collect(),
             disk_at_reserve: views.iter().any(|(_, view)| view.disk_at_reserve),
+            disk_stall: views
+                .iter()
+                .map(|(_, view)| view.disk_stall)
+                .max()
+                .unwrap_or_default(),
             certificate: views.iter().find_map(|(_, view)| view.certificate.clone()),
             backup: views.iter().find_map(|(_, view)| view.backup.clone()),
         }

@@ -7,7 +7,7 @@
 
 use blobstore::{PackedBlob, Summary, SummaryVersion};
 use bytes::Bytes;
-use consensus::InlineBlobSink;
+use consensus::{CallCost, InlineBlobSink};
 use mailstore::command::InlineBlob;
 use mailstore::{BlobId, GroupId, Rejection, StoreError};
 
@@ -43,16 +43,22 @@ pub(super) fn unpack(inline_blob: &InlineBlob) -> (PackedBlob, Summary) {
 }
 
 impl InlineBlobSink for StoredContent {
-    fn store_blobs(&self, group: GroupId, inline_blobs: &[&InlineBlob]) -> Result<(), StoreError> {
+    fn store_blobs(
+        &self,
+        group: GroupId,
+        inline_blobs: &[&InlineBlob],
+        budget: CallCost,
+    ) -> Result<bool, StoreError> {
         let blobs: Vec<_> = inline_blobs
             .iter()
             .map(|inline_blob| unpack(inline_blob))
             .collect();
         // Use the current time, so that blobs of replayed entries are not garbage-collected before their rows exist.
-        let persisted = self
-            .inner
-            .store
-            .put_unsynced(store_group(group), &blobs, self.now());
+        let (store, group, now) = (&self.inner.store, store_group(group), self.now());
+        let persisted = match budget {
+            CallCost::Short => store.try_put_unsynced(group, &blobs, now),
+            CallCost::Long => store.put_unsynced(group, &blobs, now).map(|()| true),
+        };
         persisted.map_err(|error| self.change_error(&error))
     }
 
@@ -61,7 +67,7 @@ impl InlineBlobSink for StoredContent {
             .iter()
             .filter(|inline_blob| !self.has_blob(group, inline_blob.blob));
         for inline_blob in gone {
-            self.store_blobs(group, &[inline_blob])?;
+            self.store_blobs(group, &[inline_blob], CallCost::Long)?;
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Uploads: written locally while they are replicated, and complete once durable on a quorum.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use blobstore::{BlobWithSummary, Summary, UnixSeconds, Upload};
@@ -23,6 +24,9 @@ const MEMORY_BYTES_MAX: u64 = 256 * 1024;
 
 /// Content up to this size is summarized and queued on the calling task, which is faster than waking another thread.
 const NONBLOCKING_BYTES_MAX: usize = 64 * 1024;
+
+/// Interval at which an upload that waits for the disk checks that this node still leads.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An upload to the local segments.
 pub(super) enum LocalUpload {
@@ -88,6 +92,22 @@ impl LocalUpload {
 }
 
 impl StoredContent {
+    /// Awaits a local write until this node stops leading the group, as it does when its disk hangs. The caller then
+    /// repeats the upload at the new leader.
+    async fn while_leader<T>(
+        &self,
+        group: GroupId,
+        write: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
+        let mut write = std::pin::pin!(write);
+        loop {
+            if let Ok(written) = tokio::time::timeout(LEADER_CHECK_INTERVAL, &mut write).await {
+                return written;
+            }
+            self.inner.placement.followers(group)?;
+        }
+    }
+
     /// Stores buffered content with its summary and waits until it is durable. Returns `None` if that would block.
     async fn put_nonblocking(
         &self,
@@ -182,7 +202,8 @@ impl BlobUpload for ReplicatedUpload {
         self.hasher.update(&bytes);
         let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
         let (local, sent) = futures::join!(
-            local.push(&self.content, bytes.clone()),
+            self.content
+                .while_leader(self.group, local.push(&self.content, bytes.clone())),
             self.followers.push(&bytes)
         );
         self.local = Some(local?);
@@ -196,8 +217,10 @@ impl BlobUpload for ReplicatedUpload {
         let needs = self.followers.needs().clone();
         let needed_now = || Ok(self.content.inner.placement.followers(self.group)?.needs);
         let majority = majority(self.followers.finish(blob), needs, needed_now, self.group);
-        let (stored, (acked_by, late)) =
-            futures::try_join!(local.finish(&self.content, self.group), majority)?;
+        let local = self
+            .content
+            .while_leader(self.group, local.finish(&self.content, self.group));
+        let (stored, (acked_by, late)) = futures::try_join!(local, majority)?;
         if stored != blob {
             return Err(StoreError::Internal(
                 "the stored blob has an unexpected id".into(),

@@ -70,6 +70,7 @@ pub fn observe_replicas(meter: &Meter, replicas: &Replicas) {
     gauge("facteur_disk_at_reserve", |replicas| {
         replicas.disk_at_reserve().into()
     });
+    gauge("facteur_disk_stall", |replicas| replicas.disk_stall().as_secs());
     gauge("facteur_blobs_missing", Replicas::missing_blobs_here);
     gauge("facteur_layout_changes", Replicas::layout_changes);
     let replicas = replicas.clone();

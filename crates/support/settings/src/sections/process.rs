@@ -18,7 +18,8 @@ section! {
         host_name: Option<String> = "";
         /// Number of threads that serve connections; 0 for one per CPU.
         worker_threads: u32 = "0" in "0" to "1024";
-        /// Maximum number of threads for blocking calls: table access, fsync and password hashing.
+        /// Maximum number of threads for each of three kinds of blocking call: storing bodies, applying entries,
+        /// and all others, such as reads and password hashing.
         blocking_threads: u32 = "32" in "4" to "1024";
         /// Whether to allow core dumps, and debuggers run by the same user. Both expose passwords and mail. Under
         /// systemd, core dumps also need `LimitCORE=infinity`.
