@@ -91,13 +91,18 @@ impl FaultScript {
 
 /// Wraps an engine and fails the calls that a [`FaultScript`] matches. Other calls pass through.
 pub struct FaultyEngine<E> {
-    inner: E,
+    inner: Arc<E>,
     faults: Arc<FaultState>,
 }
 
 impl<E: Engine> FaultyEngine<E> {
     /// Wraps `inner` with the faults of `script`.
     pub fn new(inner: E, script: FaultScript) -> Self {
+        Self::shared(Arc::new(inner), script)
+    }
+
+    /// Like [`new`](Self::new), for an engine that outlives the wrapper.
+    pub fn shared(inner: Arc<E>, script: FaultScript) -> Self {
         Self {
             inner,
             faults: Arc::new(FaultState {

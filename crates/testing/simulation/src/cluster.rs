@@ -15,7 +15,7 @@ use crate::imap::{ImapClient, MailAccount, Watched, compare_dumps, messages_afte
 use crate::machine::RunningNode;
 use crate::moves::Moves;
 use crate::mutation::Mutation;
-use crate::nemesis::{Plan, plan, with_moves};
+use crate::nemesis::{Plan, plan, with_moves, with_stall};
 use crate::pace::Pace;
 use crate::random::Random;
 use crate::run::{AbortReason, Outcome, with_simulated_time};
@@ -51,6 +51,8 @@ pub struct ClusterOptions {
     pub proxies: usize,
     /// Number of sequential fault episodes on machines.
     pub fault_episodes: u32,
+    /// Whether a stalled disk precedes them.
+    pub has_stall: bool,
     /// Number of operations per client.
     pub operations: u32,
     /// What is moved during the run.
@@ -70,6 +72,7 @@ impl ClusterOptions {
             machines: [3, 3, 4, 5][usize::try_from(seed % 4).unwrap_or(0)],
             proxies: 2,
             fault_episodes: 6,
+            has_stall: seed % 5 == 1 || seed % 5 == 4,
             operations: 60,
             moves: Moves::Nothing,
             script: None,
@@ -93,6 +96,7 @@ impl ClusterOptions {
         Self {
             machines: 3,
             script: Some(script),
+            has_stall: false,
             ..Self::of_seed(seed)
         }
     }
@@ -164,7 +168,7 @@ impl ClusterRun {
         self.begin(&mut clients, options.operations).await?;
         let mail = self.begin_mail(&mut clients, options.operations).await?;
         let names = self.fixture.world.names().to_vec();
-        let plan = match options.script {
+        let mut plan = match options.script {
             Some(script) => {
                 self.begin_to_watch(&mut clients, options.operations).await?;
                 script.plan(&mut self.fixture.random, &names, &self.proxies)
@@ -176,6 +180,9 @@ impl ClusterRun {
                 options.fault_episodes,
             ),
         };
+        if options.has_stall {
+            plan = with_stall(&mut self.fixture.random, plan, &names);
+        }
         let plan = with_moves(&mut self.fixture.random, plan, options.moves);
         self.execute_plan(plan).await?;
         let ended = timeout(CLIENT_FINISH_TIMEOUT, async {

@@ -35,6 +35,7 @@ impl ClusterRun {
             }
             Event::SlowLinks(name, time) => world.network.slow_down(&name, time),
             Event::SlowDisk(name, time) => world.machine(&name).slow_disk.set(time),
+            Event::StallDisk(name) => world.machine(&name).slow_disk.stall(true),
             Event::FailSync(name, nth) => {
                 world.machine(&name).disk.fail_sync_after(nth);
                 self.faulty_disks.insert(name);
@@ -88,6 +89,7 @@ impl ClusterRun {
         let world = &self.fixture.world;
         world.network.heal_machine(name);
         world.machine(name).slow_disk.set(Duration::ZERO);
+        world.machine(name).slow_disk.stall(false);
         world.machine(name).environment.set_clock_right();
         world.machine(name).disk.fail_sync_after(u64::MAX);
         if world.running(name).is_none() {

@@ -184,8 +184,9 @@ pub struct Machine {
     pub initial_placement: Option<Placement>,
     /// The write latency of its log.
     pub slow_disk: SlowDisk,
-    /// Its table engine; if unset, tables are in memory and lost with the process. No faults are injected into this
-    /// engine.
+    /// The in-memory tables that a killed process has left for the next one.
+    pub(crate) surviving_tables: Option<Arc<MemoryEngine>>,
+    /// Its table engine; if unset, tables are in memory and survive only a kill. No faults are injected into this engine.
     pub engine: Option<Arc<dyn Engine>>,
 }
 
@@ -200,6 +201,7 @@ pub struct RunningNode {
     pub content: StoredContent,
     /// The faults to inject into its tables.
     pub tables: FaultScript,
+    pub(crate) rows: Arc<MemoryEngine>,
     /// The report from opening its blob store.
     pub opened: blobstore::OpenReport,
     /// Its connection to the disk.
@@ -223,8 +225,7 @@ impl Machine {
         // The remains of a failed start must not contact other nodes.
         let failed = gone.clone().drop_guard();
         let disk = Mutation::of_disk(self.mutation, plug.connect(Arc::new(self.disk.mount())));
-        let (in_memory, tables) = tables();
-        let engine = self.engine.clone().unwrap_or(in_memory);
+        let (engine, rows, tables) = self.tables();
         let peers = Peers::new(Arc::new(SimPeerLinks::new(network, &self.name, gone.clone())));
         let placement = ReplicaPlacement::new(peers.clone());
         let (content, opened) = self.content(&disk, &placement)?;
@@ -236,7 +237,7 @@ impl Machine {
         let formats = Formats::default();
         formats.raise(self.options.feature_level);
         let wal = open_log(&disk, self.options.wal.clone())?;
-        let (log, log_writer) = self.slow_disk.write(wal);
+        let (log, log_writer) = self.slow_disk.write(wal, &self.disk);
         let groups = consensus::GroupsContext {
             node: initial_placement.this,
             disk,
@@ -277,10 +278,23 @@ impl Machine {
             replicas,
             content,
             tables,
+            rows,
             opened,
             plug,
             _log_writer: log_writer,
         })
+    }
+
+    /// Returns the engine of a new process, its in-memory tables and their fault script.
+    fn tables(&self) -> (Arc<dyn Engine>, Arc<MemoryEngine>, FaultScript) {
+        let shards = ShardCount::new(4).expect("invariant: a valid shard count");
+        let rows = self
+            .surviving_tables
+            .clone()
+            .unwrap_or_else(|| Arc::new(MemoryEngine::new(shards)));
+        let script = FaultScript::new();
+        let in_memory = Arc::new(FaultyEngine::shared(Arc::clone(&rows), script.clone()));
+        (self.engine.clone().unwrap_or(in_memory), rows, script)
     }
 
     fn content(
@@ -338,14 +352,6 @@ impl Machine {
         };
         Node::new(Mutation::of_node(self.mutation, self.options.node.clone()), parts)
     }
-}
-
-/// Returns in-memory tables, which are lost with the process, and their fault script.
-fn tables() -> (Arc<dyn Engine>, FaultScript) {
-    let partitions = ShardCount::new(4).expect("invariant: a valid shard count");
-    let script = FaultScript::new();
-    let engine = FaultyEngine::new(MemoryEngine::new(partitions), script.clone());
-    (Arc::new(engine), script)
 }
 
 fn open_log(disk: &Arc<dyn Disk>, options: WalOptions) -> Result<Wal, BootError> {

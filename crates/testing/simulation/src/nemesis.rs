@@ -32,6 +32,8 @@ pub(crate) enum Event {
     SlowLinks(String, Duration),
     /// A machine's log writes take this long.
     SlowDisk(String, Duration),
+    /// A machine's log writes wait until it is healed or its process ends.
+    StallDisk(String),
     /// An fsync on a machine's disk fails.
     FailSync(String, u64),
     /// A machine's wall clock is skewed by this many seconds.
@@ -90,6 +92,31 @@ pub(crate) fn plan(random: &mut Random, nodes: &[String], proxies: &[String], fa
     // The sort is stable, so simultaneous events keep their order.
     plan.sort_by_key(|(at, _)| *at);
     plan
+}
+
+/// Puts a stalled disk before the plan.
+pub(crate) fn with_stall(random: &mut Random, plan: Plan, nodes: &[String]) -> Plan {
+    let (mut stall, victim) = (Plan::new(), random.pick(nodes).cloned().unwrap_or_default());
+    let begin = millis(random, 500, 3000);
+    let end = stall_episode(random, &victim, begin, &mut stall);
+    stall.extend(plan.into_iter().map(|(at, event)| (end + at, event)));
+    stall
+}
+
+/// Stalls a machine's disk for seconds, and returns the end of the episode. A kill during the stall leaves the tables
+/// ahead of the log, and a later power loss takes the tables away.
+pub(crate) fn stall_episode(random: &mut Random, victim: &str, begin: Duration, plan: &mut Plan) -> Duration {
+    plan.push((begin, Event::StallDisk(victim.to_owned())));
+    let millis_min = if random.chance(25) { 9000 } else { 500 };
+    let mut at = begin + millis(random, millis_min, 4000);
+    for fault in [Event::Kill, Event::PowerLoss] {
+        if random.chance(70) {
+            plan.push((at, fault(victim.to_owned())));
+        }
+        plan.push((at, Event::Heal(victim.to_owned())));
+        at += millis(random, 0, 1000);
+    }
+    at
 }
 
 /// Adds move requests throughout the plan.
@@ -219,6 +246,7 @@ mod tests {
                     | Event::Partition(name, _, _)
                     | Event::SlowLinks(name, _)
                     | Event::SlowDisk(name, _)
+                    | Event::StallDisk(name)
                     | Event::FailSync(name, _)
                     | Event::JumpClock(name, _)
                     | Event::Pause(name)

@@ -90,6 +90,10 @@ impl Disk for PluggedDisk {
         self.disk.sync_dir(dir)
     }
 
+    fn stall(&self) -> std::time::Duration {
+        self.disk.stall()
+    }
+
     fn free_bytes(&self) -> Result<u64> {
         self.plug.check(Operation::FreeSpace, &DiskPath::root())?;
         self.disk.free_bytes()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::nemesis::{Event, Plan, millis};
+use crate::nemesis::{Event, Plan, millis, stall_episode};
 use crate::random::Random;
 
 /// Duration of a lease race, including its aftermath.
@@ -18,11 +18,18 @@ pub enum Script {
     BrokenLeases,
     /// The machines' wall clocks are skewed, one at a time.
     WrongClocks,
+    /// Each machine's disk stalls in turn, and most stalls end in a kill or a power loss.
+    StalledDisks,
 }
 
 impl Script {
     /// All scripts.
-    pub const ALL: [Self; 3] = [Self::LostAnswers, Self::BrokenLeases, Self::WrongClocks];
+    pub const ALL: [Self; 4] = [
+        Self::LostAnswers,
+        Self::BrokenLeases,
+        Self::WrongClocks,
+        Self::StalledDisks,
+    ];
 
     /// Returns the fault plan for these machines and proxies.
     pub(crate) fn plan(self, random: &mut Random, nodes: &[String], proxies: &[String]) -> Plan {
@@ -30,6 +37,7 @@ impl Script {
             Self::LostAnswers => lost_answers(random, proxies),
             Self::BrokenLeases => broken_leases(random, nodes),
             Self::WrongClocks => wrong_clocks(random, nodes),
+            Self::StalledDisks => stalled_disks(random, nodes),
         }
     }
 }
@@ -68,6 +76,16 @@ fn wrong_clocks(random: &mut Random, nodes: &[String]) -> Plan {
         plan.push((at, Event::JumpClock(node.clone(), -seconds)));
         at += millis(random, 500, 1000);
         plan.push((at, Event::Heal(node.clone())));
+    }
+    plan
+}
+
+fn stalled_disks(random: &mut Random, nodes: &[String]) -> Plan {
+    let mut plan = Plan::new();
+    let mut at = Duration::ZERO;
+    for node in nodes {
+        at += millis(random, 1000, 1500);
+        at = stall_episode(random, node, at, &mut plan);
     }
     plan
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use sim_disk::SimDisk;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use wal::{Log, Wal};
 
@@ -12,6 +13,7 @@ use wal::{Log, Wal};
 #[derive(Clone, Debug, Default)]
 pub struct SlowDisk {
     millis: Arc<AtomicU64>,
+    is_stalled: watch::Sender<bool>,
 }
 
 impl SlowDisk {
@@ -21,18 +23,37 @@ impl SlowDisk {
         self.millis.store(millis, Ordering::Relaxed);
     }
 
+    /// Sets whether writes wait indefinitely.
+    pub fn stall(&self, is_stalled: bool) {
+        self.is_stalled.send_replace(is_stalled);
+    }
+
+    async fn wait_while_stalled(&self, disk: &SimDisk) {
+        let began = tokio::time::Instant::now();
+        disk.report_stall(move || began.elapsed());
+        // The sender is in `self`, so it is not dropped.
+        let _ = self
+            .is_stalled
+            .subscribe()
+            .wait_for(|is_stalled| !is_stalled)
+            .await;
+        disk.report_stall(Duration::default);
+    }
+
     fn time(&self) -> Duration {
         Duration::from_millis(self.millis.load(Ordering::Relaxed))
     }
 
     /// Returns a log and its writer task, which is aborted when dropped.
-    pub(crate) fn write(&self, wal: Wal) -> (Arc<Log>, Arc<JoinSet<()>>) {
+    pub(crate) fn write(&self, wal: Wal, disk: &SimDisk) -> (Arc<Log>, Arc<JoinSet<()>>) {
         let waiting = Arc::new(Notify::new());
         let log = {
             let waiting = Arc::clone(&waiting);
             Arc::new(Log::stepped(wal, move || waiting.notify_one()))
         };
         let (written, slow) = (Arc::downgrade(&log), self.clone());
+        let disk = disk.clone();
+        disk.report_stall(Duration::default);
         let write = async move {
             loop {
                 waiting.notified().await;
@@ -40,6 +61,7 @@ impl SlowDisk {
                 if time > Duration::ZERO {
                     tokio::time::sleep(time).await;
                 }
+                slow.wait_while_stalled(&disk).await;
                 let Some(log) = written.upgrade() else { return };
                 log.step();
             }

@@ -130,6 +130,7 @@ impl World {
                     .then(|| first_placement(&layout, &nodes, name)),
                 slow_disk: SlowDisk::default(),
                 engine: None,
+                surviving_tables: None,
             };
             (name.clone(), machine)
         });
@@ -257,6 +258,7 @@ impl World {
             .boot(&self.layout, &self.nodes, &self.network)
             .await?;
         self.machine_mut(name).mutated.restarted = true;
+        self.machine_mut(name).surviving_tables = None;
         self.holders.started(name, &running.content);
         if self.has_topology {
             let known = running.replicas.topology_cache().clone();
@@ -286,23 +288,26 @@ impl World {
         self.network.hang_up(name);
         self.holders.gone(name);
         self.controllers.remove(name);
+        self.machine(name).slow_disk.stall(false);
     }
 
     /// Cuts a machine's power: its node dies, and only part of the unsynced data survives.
     pub async fn cut_power(&mut self, name: &str) {
         self.hang_up(name);
         self.machine(name).disk.crash();
+        self.machine_mut(name).surviving_tables = None;
         if let Some(running) = self.running.remove(name) {
             // The process can no longer write, so a graceful shutdown is expected to fail.
             let _ = running.replicas.shutdown().await;
         }
     }
 
-    /// Kills the storage node of a machine; its writes survive, fsynced or not.
+    /// Kills the storage node of a machine; its tables and its writes survive, fsynced or not.
     pub async fn kill(&mut self, name: &str) {
         self.hang_up(name);
         if let Some(running) = self.running.remove(name) {
             running.plug.pull();
+            self.machine_mut(name).surviving_tables = Some(Arc::clone(&running.rows));
             // The process can no longer write, so a graceful shutdown is expected to fail.
             let _ = running.replicas.shutdown().await;
         }

@@ -115,6 +115,11 @@ fn broken_leases() {
 }
 
 #[test]
+fn stalled_disks() {
+    check_script(Script::StalledDisks);
+}
+
+#[test]
 fn wrong_clocks() {
     check_script(Script::WrongClocks);
 }
