@@ -42,6 +42,7 @@ pub mod smarthost;
 pub mod stand_in;
 pub mod steady;
 mod stream;
+pub mod sync_faults;
 pub mod usage;
 pub mod wait;
 pub mod watch;

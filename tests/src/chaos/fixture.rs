@@ -9,6 +9,7 @@ use super::worker::HOT;
 use crate::cluster::{Cluster, Plan};
 use crate::network::Party;
 use crate::server::PASSWORD;
+use crate::sync_faults::SyncFaults;
 use crate::{Server, ServerOptions, wait};
 
 /// Numbers of storage nodes and proxies.
@@ -25,6 +26,7 @@ pub struct ChaosCluster {
     pub accounts: Vec<String>,
     /// Whether processes can be partitioned from each other.
     pub apart: bool,
+    pub syncs: SyncFaults,
 }
 
 impl ChaosCluster {
@@ -37,7 +39,10 @@ impl ChaosCluster {
             proxies: PROXIES,
             namespaced: apart,
         };
-        let cluster = Cluster::build(plan, |party, options| adjust(party, options, patient));
+        let syncs = SyncFaults::build();
+        let cluster = Cluster::build(plan, |party, options| {
+            adjust(party, syncs.configure(party, options), patient)
+        });
         let accounts: Vec<String> = (1..=accounts)
             .map(|number| format!("user{number}@example.org"))
             .collect();
@@ -62,6 +67,7 @@ impl ChaosCluster {
             accounts,
             cluster,
             apart,
+            syncs,
         }
     }
 

@@ -41,16 +41,21 @@ pub fn inject_faults(stage: &mut ChaosCluster, journal: &Journal, random: &mut S
         } else {
             Vec::new()
         };
-        let faults = match random.random_range(0..12) {
+        let faults = match random.random_range(0..14) {
             0..4 => [vec![(FaultKind::Kill, node)], others].concat(),
             4..6 => [vec![(FaultKind::Stop, node)], others].concat(),
             6..8 if stage.apart => [vec![(FaultKind::Partition, node)], others].concat(),
             6..8 => vec![(FaultKind::Stop, node)],
             8..9 => vec![(FaultKind::Terminate, node)],
             9..11 => vec![(FaultKind::Kill, proxy)],
+            11..13 => vec![(FaultKind::Stall, node)],
             _ => vec![(FaultKind::Stop, proxy)],
         };
-        let duration = random.random_range(200..3_000);
+        let duration = match faults.as_slice() {
+            // Some outlast the bound, which only a change of leader can then keep.
+            [(FaultKind::Stall, _)] => random.random_range(2_000..20_000),
+            _ => random.random_range(200..3_000),
+        };
         inflict(stage, journal, &faults, Duration::from_millis(duration));
         stage.recover();
     }
@@ -76,6 +81,9 @@ fn inflict(stage: &mut ChaosCluster, journal: &Journal, faults: &[(FaultKind, Ta
 }
 
 fn start(stage: &mut ChaosCluster, kind: FaultKind, target: Target) {
+    if let (FaultKind::Stall, Target::Node(index)) = (kind, target) {
+        return stage.syncs.stall(index, crate::sync_faults::ALL_PARTS);
+    }
     if let (FaultKind::Partition, Target::Node(index)) = (kind, target) {
         let others = (0..stage.cluster.nodes.len()).filter(|other| *other != index);
         let proxies = (0..stage.cluster.proxies.len()).map(Party::Proxy);
@@ -91,11 +99,14 @@ fn start(stage: &mut ChaosCluster, kind: FaultKind, target: Target) {
         FaultKind::Kill => server.kill(),
         FaultKind::Stop => server.signal(Signal::STOP),
         FaultKind::Terminate => drop(server.stop()),
-        FaultKind::Partition => {}
+        FaultKind::Partition | FaultKind::Stall => {}
     }
 }
 
 fn stop(stage: &mut ChaosCluster, kind: FaultKind, target: Target) {
+    if let (FaultKind::Stall, Target::Node(index)) = (kind, target) {
+        return stage.syncs.stall(index, &[]);
+    }
     if matches!(kind, FaultKind::Partition) && stage.apart {
         stage.cluster.network().heal();
         return;
@@ -107,7 +118,7 @@ fn stop(stage: &mut ChaosCluster, kind: FaultKind, target: Target) {
     match kind {
         FaultKind::Kill | FaultKind::Terminate => server.restart(),
         FaultKind::Stop => server.signal(Signal::CONT),
-        FaultKind::Partition => {}
+        FaultKind::Partition | FaultKind::Stall => {}
     }
 }
 

@@ -12,6 +12,7 @@ mod partition;
 mod pause;
 mod power;
 mod processes;
+mod stall;
 
 use std::time::Duration;
 

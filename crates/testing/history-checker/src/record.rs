@@ -61,6 +61,8 @@ pub enum FaultKind {
     Partition,
     /// A graceful shutdown, and a restart at the record's end.
     Terminate,
+    /// Syncs that wait until the record's end.
+    Stall,
 }
 
 /// A command with its arguments.

@@ -51,6 +51,8 @@ pub struct Bounds {
     pub push_after_heal: u64,
     /// Maximum write latency during a fault.
     pub stall: u64,
+    /// The same while a node's disk hangs.
+    pub hung_disk: u64,
     /// Maximum percentage of unanswered commands.
     pub unknown_percent_max: u64,
     /// Minimum number of acknowledged commands that must overlap each fault; a fault without load proves nothing.
@@ -64,6 +66,7 @@ impl Default for Bounds {
             push: 2_000_000,
             push_after_heal: 5_000_000,
             stall: 5_000_000,
+            hung_disk: 15_000_000,
             unknown_percent_max: 5,
             fault_commands_min: 1,
         }
@@ -79,6 +82,7 @@ impl Bounds {
             push_after_heal: 30_000_000,
             // A proxy may spend half of this looking for a leader.
             stall: 60_000_000,
+            hung_disk: 60_000_000,
             // A dying proxy loses one command per session, which is a large share of a short run.
             unknown_percent_max: 20,
             fault_commands_min: 0,

@@ -198,6 +198,7 @@ impl Sample {
             push: 100,
             push_after_heal: 200,
             stall: 1_000,
+            hung_disk: 3_000,
             unknown_percent_max: 100,
             fault_commands_min: 0,
         });

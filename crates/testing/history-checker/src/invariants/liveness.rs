@@ -92,12 +92,13 @@ pub fn writable(round: &Round<'_>, report: &Report, findings: &mut Findings) {
     for (at, record) in round.records.iter().enumerate() {
         let took = record.t_complete.saturating_sub(record.t_invoke);
         let over = record.command.is_write() && record.outcome == Outcome::Ok && took > round.bounds.stall;
-        // A paused or stopped proxy responds only once it is back.
         let excused = || {
-            faults(round).any(|(fault, _, target)| {
-                target == record.via_proxy
-                    && fault.t_invoke <= record.t_complete
-                    && fault.t_complete >= record.t_invoke
+            faults(round).any(|(fault, kind, target)| {
+                let overlaps = fault.t_invoke <= record.t_complete && fault.t_complete >= record.t_invoke;
+                // A paused or stopped proxy responds only once it is back.
+                overlaps
+                    && (target == record.via_proxy
+                        || (kind == FaultKind::Stall && took <= round.bounds.hung_disk))
             })
         };
         if over && !excused() {
@@ -183,6 +184,19 @@ mod tests {
         assert_eq!(sample.verdict(), [36]);
         sample.fault(FaultKind::Stop, "proxy-1", 100);
         assert_eq!(sample.verdict(), NONE);
+    }
+
+    #[test]
+    fn hung_disk_has_its_own_bound() {
+        let verdict = |kind, completed| {
+            let mut sample = Sample::default();
+            sample.append("INBOX", "a-1", 1, 1).t_complete = completed;
+            sample.fault(kind, "storage-1", 100);
+            sample.verdict()
+        };
+        assert_eq!(verdict(FaultKind::Stall, 2_900), NONE);
+        assert_eq!(verdict(FaultKind::Stall, 3_500), [36]);
+        assert_eq!(verdict(FaultKind::Kill, 2_900), [36]);
     }
 
     #[test]
