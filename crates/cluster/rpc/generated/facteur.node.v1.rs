@@ -844,6 +844,9 @@ pub struct GroupStatusResponse {
     /// Its node's free disk space is down to the reserve, so it rejects new mail.
     #[prost(bool, tag = "12")]
     pub lacks_room: bool,
+    /// How long a write or sync has waited, while the node's disk counts as hung; otherwise 0.
+    #[prost(uint64, tag = "20")]
+    pub disk_stall_seconds: u64,
     /// The certificate of its process that expires first.
     #[prost(message, optional, tag = "13")]
     pub certificate: ::core::option::Option<CertificateEnd>,
@@ -1010,6 +1013,9 @@ pub struct NodeReport {
     /// Its free disk space is down to the reserve, so it rejects new mail.
     #[prost(bool, tag = "5")]
     pub lacks_room: bool,
+    /// How long a write or sync has waited, while the node's disk counts as hung; otherwise 0.
+    #[prost(uint64, tag = "20")]
+    pub disk_stall_seconds: u64,
     /// The certificate of its process that expires first; absent if not reported.
     #[prost(message, optional, tag = "6")]
     pub certificate: ::core::option::Option<CertificateEnd>,

@@ -348,6 +348,17 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} transfers leadership to storage nodes that have free space. If a
             majority has none, new mail is rejected.
           runbook_url: docs/runbooks/DiskAtReserve.md
+      # The window keeps one alert open across hangs that recur.
+      - alert: DiskHung
+        expr: max by (namespace, job, instance, pod) (max_over_time(facteur_disk_stall_seconds[5m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disk of {{ $labels.instance }} did not complete a write for {{ $value }} seconds"
+          description: >-
+            {{ $labels.instance }} {{ $labels.pod }} leaves its groups to the other voters while its disk hangs. If
+            they are no majority, writes wait for the disk.
+          runbook_url: docs/runbooks/DiskHung.md
       - alert: FsyncSlow
         expr: >-
           histogram_quantile(0.99,

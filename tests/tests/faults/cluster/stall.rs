@@ -64,6 +64,7 @@ fn node_that_was_killed_in_a_stall_survives_a_power_cut() {
                     "group",
                     "transfer-leader",
                     "1",
+                    "--to",
                     &format!("node-{}", victim + 1),
                 ]);
                 wait::until("the transfer", || (cluster.leader() == victim).then_some(()));
