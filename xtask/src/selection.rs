@@ -103,6 +103,14 @@ impl<'a> Source<'a> {
     /// Returns whether the file may define a test or a module whose name contains the last segment of `test`.
     fn mentions(&self, test: &str) -> bool {
         let name = test.rsplit("::").find(|name| !name.is_empty()).unwrap_or(test);
+        if test.ends_with("::") {
+            return [";", " {"].iter().any(|end| {
+                self.file
+                    .text
+                    .lines()
+                    .any(|line| line.contains("mod ") && line.ends_with(&format!("{name}{end}")))
+            });
+        }
         let mut lines = self.file.text.lines().zip(1..);
         self.file.path.contains(name)
             || lines.any(|(line, number)| line.contains(name) && self.file.is_test_line(number))

@@ -97,7 +97,7 @@ impl CheckedLoad {
             proxies,
             workers,
             checker: Checker::new(Bounds {
-                hung_disk: u64::MAX,
+                hung_disk: UNBOUNDED,
                 push: UNBOUNDED,
                 push_after_heal: UNBOUNDED,
                 stall: UNBOUNDED,

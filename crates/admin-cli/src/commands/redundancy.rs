@@ -147,7 +147,7 @@ mod tests {
                 content_bytes: None,
             }],
             disk_at_reserve: false,
-            disk_stall: Duration::ZERO,
+            disk_stall: std::time::Duration::ZERO,
             certificate: None,
         };
         let topology = Topology {

@@ -66,8 +66,11 @@ fn replica() -> Replica {
 
 impl Replica {
     fn apply(&self, entries: &[types::Entry]) -> Vec<Outcome> {
-        let batch = self.applier.decode(entries.to_vec()).expect("valid entries");
-        batch.apply(&self.applier).expect("valid rows")
+        let mut batch = self.applier.decode(entries.to_vec()).expect("valid entries");
+        batch
+            .apply(&self.applier, crate::CallCost::Long)
+            .expect("valid rows")
+            .expect("a long call")
     }
 
     /// Returns a hash over the rows of every account and address, and of the header.
@@ -271,7 +274,7 @@ proptest! {
         original.apply(before);
         for _ in 0..=usize::from(second) {
             let mut build = SnapshotBuild::begin(Arc::clone(&store), Arc::clone(&original.tables)).expect("begun");
-            while build.step().expect("stepped").is_none() {
+            while build.step(0).expect("stepped").is_none() {
                 let (now, later) = rest.split_at(pace.min(rest.len()));
                 original.apply(now);
                 rest = later;
@@ -317,7 +320,7 @@ fn account_purged_during_snapshot_stays_purged() {
     original.apply(&before);
     let mut build = SnapshotBuild::begin(Arc::clone(&store), Arc::clone(&original.tables)).expect("begun");
     original.apply(&meanwhile);
-    while build.step().expect("stepped").is_none() {}
+    while build.step(0).expect("stepped").is_none() {}
     let rebuilt = replica();
     load(
         &store,
