@@ -60,7 +60,10 @@ pub use limiter::{Admission, FailureLimiter, LimiterOptions, Origin, RateLimit};
 pub use mechanism::{Mechanism, UnknownMechanism};
 pub use name::login_name;
 pub use pass::PassClaims;
-pub use password::{HASH_SCHEMES, HashParameters, PasswordHash, Salts};
+pub use password::{
+    HASH_SCHEMES, HashParameters, LOCKED_HASH, PasswordHash, Salts, has_scheme_prefix, is_lock_marker,
+    is_tagged_hash, looks_like_digest,
+};
 pub use password_check::{PasswordCheck, SourceCheck, Verdict};
 pub use plain::plain_message;
 pub use scram::ServerNonce;

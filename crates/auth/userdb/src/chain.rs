@@ -140,7 +140,11 @@ impl IdentitySource for IdentitySources {
         for ranked in &self.ranked {
             let known = match ranked {
                 ChainEntry::Accounts => StoredAccounts.look_up(query, account).await?.filter(has_password),
-                ChainEntry::Other(client) => self.find(client, query).await?,
+                ChainEntry::Other(client) => match self.find(client, query).await {
+                    // No later source, app password or token may let a locked user in.
+                    Err(AuthError::Locked) => return Ok(None),
+                    found => found?,
+                },
             };
             if known.is_some() {
                 return Ok(known);
@@ -240,6 +244,25 @@ mod tests {
             Some("a@example.org".to_owned())
         );
         assert_eq!(second.lookups(), 1);
+    }
+
+    #[tokio::test]
+    async fn locked_user_gets_mail_but_no_login_from_any_source() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        for marker in ["*", "!", "NULL", &format!("!{HASH}")] {
+            std::fs::write(file.path(), format!("ann:{marker}\n")).expect("written");
+            let later = Script::default();
+            later.then(Act::Know("ann@example.org"));
+            let mut chain = sources(&[&later], false);
+            let source = Box::new(PasswdFile::new(file.path().to_owned(), None));
+            let client = SourceClient::new("passwd-file", source, options(), Secret::new([7; 32]));
+            chain.ranked.insert(0, ChainEntry::Other(Box::new(client)));
+            chain.default_scheme = "PLAIN".to_owned();
+            assert_eq!(known(&chain, None).await.expect("an answer"), None, "{marker}");
+            let mail = IdentityQuery::for_mail(imap("ann").name);
+            assert!(chain.look_up(&mail, None).await.expect("an answer").is_some());
+            assert_eq!(later.lookups(), 0);
+        }
     }
 
     /// The unavailable source might have the user, with a different password.

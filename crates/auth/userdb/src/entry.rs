@@ -31,7 +31,7 @@ impl Entry {
     /// Converts the entry to a user. `default_scheme` applies to hashes without a scheme prefix.
     ///
     /// # Errors
-    /// Fails if the address is not valid for an account, or the hash is unusable.
+    /// Fails if the address is not valid for an account, or if a login finds the password locked or its hash unusable.
     pub(crate) fn user(&self, query: &IdentityQuery, default_scheme: &str) -> Result<KnownUser, AuthError> {
         let domain = query.name.as_str().rsplit_once('@').map(|(_, domain)| domain);
         // Otherwise accounts of different domains would be merged.
@@ -47,6 +47,9 @@ impl Entry {
                 StoredPassword::BindDn(_) => PasswordLocation::Source,
                 // Delivery does not need a usable hash.
                 StoredPassword::Hash(hash) if !query.is_for_mail() => {
+                    if sasl::is_lock_marker(hash.expose(), default_scheme) {
+                        return Err(AuthError::Locked);
+                    }
                     PasswordLocation::Local(Verifiers::import(&with_scheme(hash.expose(), default_scheme))?)
                 }
                 StoredPassword::Hash(_) | StoredPassword::None => {
@@ -64,7 +67,7 @@ impl Entry {
 
 /// Prefixes a hash with the default scheme, unless it is self-describing.
 fn with_scheme(hash: &str, default_scheme: &str) -> String {
-    match hash.starts_with(['{', '$']) {
+    match hash.starts_with(['{', '$']) || sasl::is_tagged_hash(hash.trim()) {
         true => hash.to_owned(),
         false => format!("{{{default_scheme}}}{hash}"),
     }
@@ -113,6 +116,7 @@ mod tests {
     fn default_scheme_applies_to_bare_hashes() {
         assert_eq!(with_scheme("$6$x$y", "CRYPT"), "$6$x$y");
         assert_eq!(with_scheme("{SSHA}x", "CRYPT"), "{SSHA}x");
+        assert_eq!(with_scheme(" $6$x$y", "PLAIN"), " $6$x$y");
         assert_eq!(with_scheme("x", "PLAIN-MD5"), "{PLAIN-MD5}x");
     }
 }

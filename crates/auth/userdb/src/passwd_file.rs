@@ -132,9 +132,14 @@ fn entry(name: &Address, password: &str, fields: &str) -> Entry {
 
 /// Parses a password field. The PAM module for these files appends the scheme as a number.
 fn stored(password: &str) -> StoredPassword {
-    let hash = match password.strip_suffix("[34]") {
-        Some(hash) => format!("{{PLAIN-MD5}}{hash}"),
-        None => password.strip_suffix("[13]").unwrap_or(password).to_owned(),
+    let schemes = [("[13]", "CRYPT"), ("[34]", "PLAIN-MD5"), ("[56]", "DIGEST-MD5")];
+    let numbered = schemes
+        .iter()
+        .find_map(|(suffix, scheme)| Some((password.strip_suffix(suffix)?, scheme)));
+    let hash = match numbered {
+        Some((hash, _)) if sasl::has_scheme_prefix(hash) => hash.to_owned(),
+        Some((hash, scheme)) => format!("{{{scheme}}}{hash}"),
+        None => password.to_owned(),
     };
     match hash.is_empty() {
         true => StoredPassword::None,
@@ -180,6 +185,13 @@ mod tests {
         assert_eq!(users.len(), 4);
         let lines: Vec<usize> = skipped.iter().map(|(line, _)| *line).collect();
         assert_eq!(lines, [7, 8]);
+    }
+
+    #[test]
+    fn numbered_hash_never_gets_the_default_scheme() {
+        for (field, hash) in [("01[13]", "{CRYPT}01"), ("01[56]", "{DIGEST-MD5}01")] {
+            assert_eq!(hash_of(&entry(&imap("ann").name, field, "")), Some(hash));
+        }
     }
 
     /// `jdoe` of one domain is not `jdoe` of another.
