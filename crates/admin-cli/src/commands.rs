@@ -69,7 +69,7 @@ fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
 }
 
 /// Formats an account as it was given on the command line.
-fn named(account: &AccountSelector) -> String {
+pub(crate) fn named(account: &AccountSelector) -> String {
     match account {
         AccountSelector::Address(address) => address.to_string(),
         AccountSelector::Id(id) => id.to_string(),

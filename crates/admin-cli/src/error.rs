@@ -37,6 +37,22 @@ pub enum CliError {
         /// The cause.
         source: StoreError,
     },
+    /// A rejection, with its object and remedy.
+    #[error("{message}")]
+    Explained {
+        /// The whole message.
+        message: String,
+        /// The exit code of the rejection.
+        exit: Exit,
+    },
+    /// The account has no session with this ID.
+    #[error("{account} has no session {session}; see `facteur session list {account}`")]
+    NoSuchSession {
+        /// The account as given on the command line.
+        account: String,
+        /// The requested session.
+        session: mailstore::SessionId,
+    },
     /// An account list contains an invalid entry.
     #[error("expected an account address or ID: {0}")]
     InvalidAccountName(String),
@@ -229,11 +245,13 @@ impl CliError {
             Self::Store(error) | Self::Account { source: error, .. } | Self::RestoreInterrupted(error) => {
                 exit_of_store(error)
             }
+            Self::Explained { exit, .. } => *exit,
             Self::Connection(error) | Self::Socket { source: error, .. } => exit_of_connection(error),
             Self::CertificateMissing | Self::NothingToSet | Self::NoFilter => Exit::Usage,
             Self::Prompt(_) | Self::Confirmation(_) => Exit::Usage,
             Self::PasswordsDiffer
             | Self::PasswordEmpty
+            | Self::NoSuchSession { .. }
             | Self::InvalidAccountName(_)
             | Self::NoSuchGroup(_)
             | Self::NotConfirmed

@@ -55,6 +55,7 @@ mod migration_arguments;
 mod password;
 mod point_in_time;
 mod progress;
+mod remedy;
 mod run;
 mod script_arguments;
 mod size;

@@ -14,6 +14,7 @@ use crate::commands::{
 };
 use crate::console::Console;
 use crate::error::{CliError, Exit};
+use crate::remedy::Subject;
 
 /// Connects, at `socket` unless the command names another endpoint, and runs the command. Prints any error as one line.
 ///
@@ -39,6 +40,19 @@ pub fn run<'a>(
 ///
 /// Fails if a service rejects the request or fails, or if the output cannot be written.
 pub async fn execute(
+    command: &AdminCommand,
+    services: Services<'_>,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let Err(error) = dispatch(command, services, console).await else {
+        return Ok(());
+    };
+    Err(Subject::of_command(command)
+        .explain(error, services.administration)
+        .await)
+}
+
+async fn dispatch(
     command: &AdminCommand,
     services: Services<'_>,
     console: &mut Console<'_>,

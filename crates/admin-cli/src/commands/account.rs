@@ -11,7 +11,7 @@ use sasl::PasswordHash;
 use serde_json::json;
 
 use super::list::list;
-use super::quota::{changed, write_quota_cells};
+use super::quota::{changed, warn_of_zero, write_quota_cells};
 use super::{account_file, confirm, login, migration, named};
 use crate::arguments::{AccountCommand, Format};
 use crate::consent::Answer;
@@ -54,6 +54,7 @@ pub(crate) async fn run(
             limits,
             file,
         } => {
+            warn_of_zero(limits, console);
             let limits = (limits.given() > 0).then(|| changed(QuotaLimits::default(), limits));
             if let Some(path) = &file.file {
                 return account_file::add((path, file), limits, format, (service, console)).await;

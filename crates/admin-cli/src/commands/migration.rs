@@ -13,6 +13,7 @@ use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
 use crate::migration_arguments::{AccountsArguments, MigrationCommand};
+use crate::remedy::Subject;
 
 /// Duration of the implicit freeze when an account that is not frozen is cut over.
 const CUTOVER_FREEZE: Duration = Duration::from_secs(10);
@@ -48,6 +49,7 @@ pub(crate) async fn run(
             }
             // Continue with the other accounts. The last error is returned, and printed by the caller.
             Err(error) => {
+                let error = Subject::account(&account).explain(error, service).await;
                 if let Some(earlier) = failure.replace(error) {
                     let _ = writeln!(console.errors, "facteur: {}", earlier.line());
                 }

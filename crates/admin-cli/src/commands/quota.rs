@@ -8,7 +8,7 @@ use crate::arguments::{Format, LimitArguments, QuotaCommand};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
-use crate::size::human;
+use crate::size::{Limit, human};
 use crate::table::{Align, Column, TableWriter};
 use crate::views::QuotaView;
 
@@ -31,6 +31,7 @@ pub(crate) async fn run(
         }
         QuotaCommand::Set { account, limits } => {
             set(&account.account, limits, service).await?;
+            warn_of_zero(limits, console);
             let name = named(&account.account);
             confirm(format, console, &format!("Changed the limits of {name}."))
         }
@@ -63,6 +64,23 @@ async fn set(
         .account_set_limits(account, changed(before, limits))
         .await?;
     Ok(())
+}
+
+/// Warns of a limit of 0, which means unlimited in other servers.
+pub(super) fn warn_of_zero(limits: &LimitArguments, console: &mut Console<'_>) {
+    for (option, limit, refused) in [
+        ("storage", limits.storage, "mail"),
+        ("messages", limits.messages, "mail"),
+        ("mailboxes", limits.mailboxes, "mailboxes"),
+    ] {
+        if limit == Some(Limit(Some(0))) {
+            // A failure to print a warning does not fail the command.
+            let _ = writeln!(
+                console.errors,
+                "facteur: warning: `--{option} 0` refuses all new {refused}; for no limit, use `--{option} none`"
+            );
+        }
+    }
 }
 
 /// Returns `before` with the given limits replaced.

@@ -73,6 +73,10 @@ async fn kick(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let ended = service.session_kick(account, session).await?;
+    if let Some(session) = session.filter(|_| ended == 0) {
+        let account = named(account);
+        return Err(CliError::NoSuchSession { account, session });
+    }
     match format {
         Format::Table => {
             let sessions = counted(ended, "session");

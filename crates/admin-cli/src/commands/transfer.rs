@@ -14,6 +14,7 @@ use crate::arguments::{Format, TransferArguments};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
+use crate::remedy::Subject;
 
 /// Interval between polls for completion of a transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,10 +31,10 @@ pub(super) async fn transfer(
         .await
         .map_err(|error| account_error(from, error))?;
     let last = last_uid(&tree, arguments).map_err(|error| account_error(from, error))?;
-    service
-        .account_show(to)
-        .await
-        .map_err(|error| account_error(to, error))?;
+    let destination = Subject::account(to);
+    if let Err(error) = service.account_show(to).await {
+        return Err(destination.explain(account_error(to, error), service).await);
+    }
     let target = arguments.to_mailbox.as_ref().unwrap_or(&arguments.mailbox);
     let mut request = TransferRequest {
         kind: if arguments.copy {
@@ -58,7 +59,7 @@ pub(super) async fn transfer(
                     counted(arrived, "message")
                 )?;
             }
-            return Err(account_error(to, error));
+            return Err(destination.explain(account_error(to, error), service).await);
         }
         arrived += begun.messages;
         match begun.next {

@@ -162,6 +162,14 @@ impl Administration for Router {
         self.add_alias(account, alias).await
     }
 
+    async fn address_owner(&self, address: &Address) -> Result<AccountInfo, StoreError> {
+        let owner = self
+            .address_holder(address)
+            .await?
+            .ok_or(Rejection::NoSuchAddress)?;
+        self.account_show(&AccountSelector::Id(owner)).await
+    }
+
     async fn alias_remove(&self, alias: &Address) -> Result<(), StoreError> {
         self.remove_alias(alias).await
     }

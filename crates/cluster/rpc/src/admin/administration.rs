@@ -62,6 +62,8 @@ calls! {
 
     fn alias_add(account: &AccountSelector, alias: Address) -> ()
         = admin::ALIAS_ADD(AliasAddRequest { account, alias as NewAddress }) for Admin via calls;
+    fn address_owner(address: &Address) -> AccountInfo
+        = admin::ADDRESS_OWNER(AddressOwnerRequest { address }) for Admin via calls;
     fn alias_remove(alias: &Address) -> ()
         = admin::ALIAS_REMOVE(AliasRemoveRequest { alias }) for Admin via calls;
 

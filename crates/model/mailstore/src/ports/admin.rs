@@ -236,6 +236,12 @@ pub trait Administration: ScriptAdministration {
     /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), or as [`account_show`](Self::account_show).
     async fn alias_add(&self, account: &AccountSelector, alias: Address) -> Result<(), StoreError>;
 
+    /// Returns the account that has an address, as its own or as an alias.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress), or a storage error.
+    async fn address_owner(&self, address: &Address) -> Result<AccountInfo, StoreError>;
+
     /// Removes an alias.
     ///
     /// # Errors

@@ -391,6 +391,10 @@ impl Administration for Recorder {
         Ok(())
     }
 
+    async fn address_owner(&self, _: &Address) -> Result<AccountInfo, StoreError> {
+        Ok(account(AccountState::Active))
+    }
+
     async fn alias_remove(&self, alias: &Address) -> Result<(), StoreError> {
         self.record(format!("no alias {alias}")).await;
         Err(Rejection::NoSuchAddress.into())
