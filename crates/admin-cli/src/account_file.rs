@@ -8,6 +8,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod text;
+mod value;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -18,7 +19,7 @@ use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::login::{LoginRules, Protocols};
 use mailstore::ports::SecretChange;
-use sasl::{AuthError, PasswordHash};
+use sasl::{AuthError, PasswordHash, is_lock_marker, is_tagged_hash, looks_like_digest};
 
 /// Defaults for what the file does not specify.
 #[derive(Clone, Debug, Default)]
@@ -56,7 +57,8 @@ pub(crate) struct Line {
 #[derive(Debug)]
 pub(crate) struct ListedAccount {
     pub(crate) address: Address,
-    pub(crate) secret: SecretChange,
+    /// `None` for a lock marker.
+    pub(crate) secret: Option<SecretChange>,
     pub(crate) limits: Option<QuotaLimits>,
     pub(crate) aliases: Vec<Address>,
     pub(crate) login_rules: LoginRules,
@@ -79,7 +81,7 @@ pub enum AccountFileError {
     Encoding(&'static str),
 }
 
-/// Why a line is rejected. No variant quotes a value, because a password may be in the wrong column.
+/// Why a line is not added. A password may be in the wrong column, so only `Active` quotes a value, and only a word.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LineError {
     #[error("invalid account address")]
@@ -97,7 +99,9 @@ pub(crate) enum LineError {
     BareHash,
     #[error("the quota has no unit: pass --quota-unit B for bytes or --quota-unit M for megabytes")]
     QuotaUnit,
-    #[error("invalid quota: expected a number with K, M, G or T, `none`, or a rule such as *:storage=1G")]
+    #[error(
+        "invalid or ambiguous quota: expected a size such as 1024M or 1.5G, `none`, or a rule such as *:storage=1G"
+    )]
     Quota,
     #[error("invalid alias address")]
     Alias,
@@ -106,7 +110,11 @@ pub(crate) enum LineError {
     #[error("invalid network: expected an address, or a prefix such as 192.0.2.0/24")]
     Network,
     #[error("the account is marked inactive")]
-    Inactive,
+    Inactive(Address),
+    #[error("unknown value{0} in the column `active`: expected 1, 0, true or false")]
+    Active(String),
+    #[error("more values than columns: put quotation marks around a value that contains the delimiter")]
+    ExtraValues,
     #[error("a value continues on the next line: unbalanced quotation marks")]
     LineBreak,
 }
@@ -189,23 +197,26 @@ impl Fields<'_> {
         let is_displaced = secrets.iter().any(|secret| is_address(secret))
             || secrets.iter().all(|secret| secret.is_empty())
             || (!name.contains('@') && Address::for_new_account(name).is_none());
-        let is_hidden =
-            is_joined || has_scheme_prefix(name) || looks_hashed(name) || (is_displaced && !is_address(name));
+        let is_hidden = is_joined
+            || is_tagged_hash(name)
+            || looks_like_digest(name)
+            || (is_displaced && !is_address(name));
         if is_hidden { String::new() } else { name.to_owned() }
     }
 
     fn account(&self, options: &FileOptions) -> Result<ListedAccount, LineError> {
-        if !is_active(self.active) {
-            return Err(LineError::Inactive);
-        }
         let domain = options.domain.as_deref().filter(|_| !self.address.contains('@'));
         let address = match domain {
             Some(domain) => Address::for_new_account(&format!("{}@{domain}", self.address)),
             None => Address::for_new_account(self.address),
         };
+        let address = address.ok_or(LineError::Address)?;
+        if !is_active(self.active)? {
+            return Err(LineError::Inactive(address));
+        }
         let alias = |text: &str| Address::for_new_account(text).ok_or(LineError::Alias);
         Ok(ListedAccount {
-            address: address.ok_or(LineError::Address)?,
+            address,
             secret: self.secret(options)?,
             limits: quota::limits(self.quota, options.quota_unit)?,
             aliases: split_list(self.aliases).map(alias).collect::<Result<_, _>>()?,
@@ -216,7 +227,7 @@ impl Fields<'_> {
         })
     }
 
-    fn secret(&self, options: &FileOptions) -> Result<SecretChange, LineError> {
+    fn secret(&self, options: &FileOptions) -> Result<Option<SecretChange>, LineError> {
         let text = if self.hash.is_empty() {
             self.password
         } else {
@@ -225,37 +236,35 @@ impl Fields<'_> {
         if text.is_empty() {
             return Err(LineError::NoPassword);
         }
+        let assumed = if self.hash.is_empty() { "PLAIN" } else { "CRYPT" };
+        if is_lock_marker(text, options.scheme.as_deref().unwrap_or(assumed)) {
+            return Ok(None);
+        }
         let hash = match &options.scheme {
-            _ if has_scheme_prefix(text) => text.to_owned(),
+            _ if is_tagged_hash(text) => text.to_owned(),
             Some(scheme) => format!("{{{scheme}}}{text}"),
             None if !self.hash.is_empty() => text.to_owned(),
-            None if looks_hashed(text) => return Err(LineError::BareHash),
-            None => return Ok(SecretChange::password(text)),
+            None if looks_like_digest(text) => return Err(LineError::BareHash),
+            None => return Ok(Some(SecretChange::password(text))),
         };
         PasswordHash::parse(&hash)?;
-        Ok(SecretChange::Hash(hash))
+        Ok(Some(SecretChange::Hash(hash)))
     }
 }
 
-/// Returns whether a value has a hash scheme prefix: `{SSHA}...` or `$6$...`.
-fn has_scheme_prefix(text: &str) -> bool {
-    let named = text.strip_prefix('{').and_then(|text| text.split_once('}'));
-    let numbered = text.strip_prefix('$').and_then(|text| text.split_once('$'));
-    let is_name = |name: &str| {
-        !name.is_empty() && !name.contains(|c: char| c != '-' && c != '.' && !c.is_alphanumeric())
-    };
-    named.or(numbered).is_some_and(|(name, _)| is_name(name))
-}
-
-/// Returns whether a value looks like a hexadecimal digest.
-fn looks_hashed(text: &str) -> bool {
-    matches!(text.len(), 32 | 40 | 64 | 128) && text.chars().all(|digit| digit.is_ascii_hexdigit())
-}
-
-/// PostfixAdmin and iRedMail use 0 or 1; mailcow also uses 2 for accounts that receive mail but cannot log in.
-fn is_active(text: &str) -> bool {
-    let text = text.to_ascii_lowercase();
-    ["", "1", "t", "true", "y", "yes", "on", "active"].contains(&text.as_str())
+/// Parses the column `active`; empty means active.
+fn is_active(text: &str) -> Result<bool, LineError> {
+    value::boolean(text)
+        .or(text.is_empty().then_some(true))
+        .ok_or_else(|| {
+            let is_word = text.len() <= 12 && text.chars().all(char::is_alphabetic);
+            let is_sign = text.len() <= 3 && !text.contains(char::is_control);
+            LineError::Active(if is_word || is_sign {
+                format!(" `{text}`")
+            } else {
+                String::new()
+            })
+        })
 }
 
 /// Parses a list of protocols.

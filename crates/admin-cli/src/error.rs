@@ -99,6 +99,11 @@ pub enum CliError {
     /// The two passwords differ.
     #[error("the passwords do not match")]
     PasswordsDiffer,
+    /// A lock marker or a hash was given as a password.
+    #[error(
+        "this is a lock marker or a hash, not a password; import a hash with --hash, or block logins with `facteur account suspend`"
+    )]
+    NotAPassword,
     /// No password was given.
     #[error("the password is empty")]
     PasswordEmpty,
@@ -251,6 +256,7 @@ impl CliError {
             Self::Prompt(_) | Self::Confirmation(_) => Exit::Usage,
             Self::PasswordsDiffer
             | Self::PasswordEmpty
+            | Self::NotAPassword
             | Self::NoSuchSession { .. }
             | Self::InvalidAccountName(_)
             | Self::NoSuchGroup(_)

@@ -3,6 +3,7 @@
 use mailstore::account::QuotaLimits;
 
 use super::LineError;
+use super::value::decimal;
 use crate::size::parse_size;
 
 /// Dovecot's default unit for `storage` in a rule, in bytes.
@@ -18,12 +19,12 @@ pub(super) fn limits(text: &str, unit: Option<u64>) -> Result<Option<QuotaLimits
         let limits = rule_limits(rule).filter(|_| mailbox == "*");
         return limits.map(Some).ok_or(LineError::Quota);
     }
-    let is_unlimited = ["none", "unlimited", "0", "-1"]
+    let is_unlimited = ["none", "unlimited", "-1", "-1.0"]
         .iter()
         .any(|word| text.eq_ignore_ascii_case(word));
     let storage_bytes = match is_unlimited {
         true => None,
-        false => Some(size(text, unit)?),
+        false => size(text, unit)?,
     };
     Ok(Some(QuotaLimits {
         storage_bytes,
@@ -31,15 +32,22 @@ pub(super) fn limits(text: &str, unit: Option<u64>) -> Result<Option<QuotaLimits
     }))
 }
 
-fn size(text: &str, unit: Option<u64>) -> Result<u64, LineError> {
-    let bytes = match text.parse::<u64>() {
-        Ok(number) => {
-            let unit = unit.ok_or(LineError::QuotaUnit)?;
-            number.checked_mul(unit)
+/// Parses a size; zero means unlimited. As in Dovecot, `GB` is a power of 1024 like `G` and `GiB`.
+fn size(text: &str, unit: Option<u64>) -> Result<Option<u64>, LineError> {
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let suffix = text.strip_prefix(number).unwrap_or_default();
+    let (numerator, denominator) = decimal(number.trim_end()).ok_or(LineError::Quota)?;
+    let unit = match suffix {
+        "" if numerator == 0 => return Ok(None),
+        "" => unit.ok_or(LineError::QuotaUnit)?,
+        _ => {
+            let letter = suffix.strip_suffix(['B', 'b']).filter(|letter| letter.len() == 1);
+            parse_size(&format!("1{}", letter.unwrap_or(suffix))).ok_or(LineError::Quota)?
         }
-        Err(_) => parse_size(text),
     };
-    bytes.ok_or(LineError::Quota)
+    let bytes = numerator.checked_mul(unit.into()).ok_or(LineError::Quota)?;
+    let bytes = u64::try_from(bytes.div_ceil(denominator)).map_err(|_| LineError::Quota)?;
+    Ok((bytes > 0).then_some(bytes))
 }
 
 /// Parses the part of a rule after the mailbox: `storage=1G:messages=1000`. Zero means unlimited.
@@ -48,10 +56,9 @@ fn rule_limits(rule: &str) -> Option<QuotaLimits> {
     for part in rule.split(':') {
         let (resource, value) = part.split_once('=')?;
         let number = value.parse::<u64>().ok();
-        let bytes = |unit| number.map_or_else(|| parse_size(value), |number| number.checked_mul(unit));
         match resource {
-            "storage" => limits.storage_bytes = Some(bytes(RULE_UNIT)?).filter(|limit| *limit > 0),
-            "bytes" => limits.storage_bytes = Some(bytes(1)?).filter(|limit| *limit > 0),
+            "storage" => limits.storage_bytes = size(value, Some(RULE_UNIT)).ok()?,
+            "bytes" => limits.storage_bytes = size(value, Some(1)).ok()?,
             "messages" => limits.messages = Some(number?).filter(|limit| *limit > 0),
             _ => return None,
         }

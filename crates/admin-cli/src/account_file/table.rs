@@ -2,6 +2,7 @@
 
 use csv::{ReaderBuilder, StringRecord};
 
+use super::value::unless_null;
 use super::{AccountFileError, Fields, FileOptions, Line, LineError};
 
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -20,6 +21,7 @@ const ACTIVE: &[&str] = &["active", "enabled"];
 
 /// The column index of each field.
 struct Columns {
+    count: usize,
     address: usize,
     /// In the order of `Fields`, after the address.
     others: [Option<usize>; 7],
@@ -47,6 +49,7 @@ impl Columns {
         let ignored_columns =
             ignored_columns.filter(|(column, name)| !is_read(*column) && !name.trim().is_empty());
         Some(Self {
+            count: record.len(),
             address,
             others,
             ignored_columns: ignored_columns.map(|(_, name)| name.trim().to_owned()).collect(),
@@ -58,13 +61,17 @@ impl Columns {
         let [password, hash, quota, aliases, protocols, networks, active] =
             self.others.map(|column| column.map(value).unwrap_or_default());
         Fields {
-            address: value(self.address),
+            address: unless_null(value(self.address)),
             password,
-            hash,
-            quota,
-            aliases,
-            protocols,
-            networks,
+            hash: if password.is_empty() {
+                hash
+            } else {
+                unless_null(hash)
+            },
+            quota: unless_null(quota),
+            aliases: unless_null(aliases),
+            protocols: unless_null(protocols),
+            networks: unless_null(networks),
             active,
         }
     }
@@ -105,7 +112,15 @@ pub(super) fn read(text: &str, options: &FileOptions) -> Result<(Vec<Line>, Vec<
                 next = Some(number + 1);
                 break;
             }
-            lines.push(columns.fields(&record).line(number, options));
+            let mut line = columns.fields(&record).line(number, options);
+            if record
+                .iter()
+                .skip(columns.count)
+                .any(|value| !value.trim().is_empty())
+            {
+                line.account = Err(LineError::ExtraValues);
+            }
+            lines.push(line);
         }
     }
     Ok((lines, columns.ignored_columns))

@@ -14,8 +14,9 @@ linus@example.org,$6$saltstring$nan1LaIqKe3LnhaEjQ3adRAKA/N/y9RRuGHetEV7946Zi8TH
 
 fn summary(account: &ListedAccount) -> String {
     let secret = match &account.secret {
-        SecretChange::Password(text) => format!("password {}", **text),
-        SecretChange::Hash(text) => format!("hash {}", text.chars().take(9).collect::<String>()),
+        None => "locked".to_owned(),
+        Some(SecretChange::Password(text)) => format!("password {}", **text),
+        Some(SecretChange::Hash(text)) => format!("hash {}", text.chars().take(9).collect::<String>()),
     };
     let aliases: Vec<_> = account.aliases.iter().map(Address::as_str).collect();
     let limits = account
@@ -140,10 +141,10 @@ c@example.org;;5f4dcc3b5aa765d61d8327deb882cf99;;
 d@example.org;;x;1024;
 e@example.org;;x;lots;
 f@example.org;;x;;0
-g@example.org;Gee;x;0;1
+g@example.org;Gee;y;0;1
 G@Example.org;;x;;
 h@example.org;;\"x;;
-i@example.org;;x;;
+i@example.org;;y;;
 ";
     let summary = default_lines(table);
     let starts = [
@@ -152,12 +153,12 @@ i@example.org;;x;;
         "4 b@example.org: expected a password hash such as {SSHA512}...; supported schemes: ARGON2I, ",
         "5 c@example.org: this looks like a hash",
         "6 d@example.org: the quota has no unit",
-        "7 e@example.org: invalid quota",
+        "7 e@example.org: invalid or ambiguous quota",
         "8 f@example.org: the account is marked inactive",
-        "9 g@example.org password x Some((None, None))",
+        "9 g@example.org password y Some((None, None))",
         "10 G@Example.org: line 9 has the same address",
         "11 h@example.org: a value continues on the next line",
-        "12 i@example.org password x None",
+        "12 i@example.org password y None",
     ];
     assert_eq!(summary.len(), starts.len(), "{summary:?}");
     for (line, start) in summary.iter().zip(starts) {
@@ -276,13 +277,30 @@ fn quotas_are_read_in_the_units_of_other_servers() {
     check("", None);
     check("0", Some((None, None)));
     check("1073741824", Some((Some(1 << 30), None)));
+    for text in [
+        "1.5G",
+        "1,5 GB",
+        "1536\u{a0}mb",
+        "1610612736.0",
+        "1,610,612,736",
+        "1.536,00 M",
+        "1 536 MB",
+        "*:storage=1.5G",
+    ] {
+        check(text, Some((Some(3 << 29), None)));
+    }
+    check("0.0", Some((None, None)));
+    check("0 GB", Some((None, None)));
     check("1 GiB", Some((Some(1 << 30), None)));
     check("*:storage=1024", Some((Some(1 << 20), None)));
     check("*:bytes=1073741824", Some((Some(1 << 30), None)));
     check("*:storage=0:messages=10", Some((None, Some(10))));
     for wrong in [
-        "1.5G",
-        "2 GB",
+        "1,024",
+        "1.024 MB",
+        "1.07374E+09",
+        "1.2.3G",
+        "-2G",
         "Trash:storage=1G",
         "*:storage=+10%",
         "*:noenforcing",
@@ -293,6 +311,39 @@ fn quotas_are_read_in_the_units_of_other_servers() {
             "{wrong}"
         );
     }
+}
+
+#[test]
+fn values_are_read_as_databases_and_spreadsheets_write_them() {
+    let check = |columns: &str, values: &str, expected: &str| {
+        let line = default_lines(&format!("address;{columns}\na@example.org;{values}\n")).remove(0);
+        assert!(line.contains(expected), "{values}: {line}");
+    };
+    for marker in ["*", "!", "!!", "x", "NULL", "\\N", "!$6$salt$hash"] {
+        check("password", marker, "org locked");
+        check("hash", marker, "org locked");
+        assert!(default_lines(&format!("a@example.org:{marker}"))[0].contains("org locked"));
+    }
+    for active in ["1", "1.0", "1,00", "-1", "WAHR", "t"] {
+        check("password;active", &format!("pw;{active}"), "password pw");
+    }
+    for inactive in ["0", "0.0", "FALSCH", "f"] {
+        check("password;active", &format!("pw;{inactive}"), "marked inactive");
+    }
+    check("password;active", "pw;2", "unknown value `2` in");
+    check("password;active", "pw;hunter2", "unknown value in");
+    check(
+        "password;hash;quota;aliases;networks",
+        "pw;NULL;\\N;NULL;NULL",
+        "password pw None  imap",
+    );
+    check("password", "2njt5THUyy/Yf96M+em2TDVtFIE=", "looks like a hash");
+    check(
+        "password",
+        "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19",
+        "supported schemes",
+    );
+    check("password", "first;second", "more values than columns");
 }
 
 proptest! {
@@ -318,11 +369,12 @@ proptest! {
     /// Any password exported by a spreadsheet is preserved exactly.
     #[test]
     fn passwords_are_preserved(password in "[a-zA-Z0-9!?,;:'\"ÄéЖ]{1,20}") {
+        prop_assume!(!is_lock_marker(&password, "PLAIN"));
         let quoted = password.replace('"', "\"\"");
         let table = format!("address,password\nada@example.org,\"{quoted}\"\n");
         let file = read(table.as_bytes(), &FileOptions::default()).unwrap();
         let account = file.lines[0].account.as_ref().unwrap();
-        let SecretChange::Password(typed) = &account.secret else {
+        let Some(SecretChange::Password(typed)) = &account.secret else {
             panic!("parsed as a hash")
         };
         prop_assert_eq!(&**typed, &password);

@@ -1,20 +1,21 @@
 //! `facteur account add --file`: bulk account creation, in which each line succeeds or fails independently.
 
+mod row;
+
 use std::path::Path;
 
 use futures::StreamExt;
 use mailstore::account::QuotaLimits;
-use mailstore::address::Address;
-use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange};
-use mailstore::{Rejection, StoreError};
+use mailstore::ports::Administration;
 use serde_json::json;
 
-use super::account::{PasswordWarning, explain_secret_error};
+use self::row::{Outcome, Row};
+use super::account::PasswordWarning;
 use super::read;
-use crate::account_file::{self, Line, ListedAccount};
+use crate::account_file::{self, Line};
 use crate::arguments::Format;
 use crate::console::Console;
-use crate::error::{CliError, ErrorKind};
+use crate::error::CliError;
 use crate::json;
 use crate::login_arguments::FileArguments;
 use crate::progress::{Part, Progress};
@@ -24,15 +25,8 @@ const IN_FLIGHT: usize = 64;
 /// Number of accounts between progress updates.
 const PROGRESS_STEP: usize = 50;
 
-/// The outcome of a valid line.
-enum Outcome {
-    Added,
-    /// The account already exists, for example from an earlier run.
-    Existing,
-}
-
-/// A rejected line and the cause.
-struct Refused {
+/// Why a line was rejected, or what is notable about it.
+struct Remark {
     line: usize,
     name: String,
     cause: String,
@@ -43,7 +37,11 @@ struct Refused {
 struct Totals {
     added: usize,
     known: usize,
-    refused: Vec<Refused>,
+    skipped: usize,
+    /// The lines without a result after a failure of the service. Some of them may have been added.
+    unconfirmed: usize,
+    refused: Vec<Remark>,
+    notices: Vec<Remark>,
     /// Whether any hash was imported, which SCRAM may be unable to use.
     imported: bool,
 }
@@ -93,38 +91,20 @@ async fn add_all(
     let mut progress = console.bars.then(|| Progress::begin("accounts", console));
     let mut left = vec![Part::default(); lines.len()];
     let work = lines.into_iter().map(move |line| async move {
-        let (number, name) = (line.number, line.name);
-        let account = match line.account {
-            Ok(account) => account,
-            Err(fault) => return (number, name, Err(fault.to_string())),
-        };
-        let (secret, address) = (account.secret.clone(), account.address.clone());
-        let outcome = add_one(account, limits, service).await;
-        (number, name, Ok((secret, address, outcome)))
+        let mut row = Row::default();
+        let applied = row.apply(line.account, limits, service).await;
+        (line.number, line.name, applied.map(|()| row))
     });
     let mut work = futures::stream::iter(work).buffer_unordered(IN_FLIGHT);
     let mut failure = None;
     while let Some((line, name, result)) = work.next().await {
-        let cause = match result {
-            Ok((secret, address, Ok(outcome))) => {
-                record_outcome(outcome, &secret, &address, (&mut *count, &mut *console))?;
-                None
+        match result {
+            Ok(row) => count.record(line, &name, row, console)?,
+            Err(error) => {
+                (failure, count.unconfirmed) = (Some(error), left.len());
+                break;
             }
-            Ok((secret, _, Err(error))) => {
-                let error = explain_secret_error(error, &secret);
-                match error.kind() {
-                    ErrorKind::Client => Some(error.line()),
-                    ErrorKind::Transient | ErrorKind::Internal => {
-                        failure = Some(error);
-                        break;
-                    }
-                }
-            }
-            Err(cause) => Some(cause),
-        };
-        count
-            .refused
-            .extend(cause.map(|cause| Refused { line, name, cause }));
+        }
         left.pop();
         if let Some(progress) = progress
             .as_mut()
@@ -139,84 +119,77 @@ async fn add_all(
     failure.map_or(Ok(()), Err)
 }
 
-async fn add_one(
-    account: ListedAccount,
-    limits: Option<QuotaLimits>,
-    service: &dyn Administration,
-) -> Result<Outcome, StoreError> {
-    let selector = AccountSelector::Address(account.address.clone());
-    let added = service.account_add(AccountAdd {
-        address: account.address.clone(),
-        secret: account.secret,
-        limits: account.limits.or(limits),
-        login_rules: account.login_rules,
-    });
-    let (outcome, aliases) = match added.await {
-        Ok(_) => (Outcome::Added, account.aliases),
-        Err(taken @ StoreError::Rejected(Rejection::AddressTaken)) => {
-            // An earlier run may have stopped before adding the aliases.
-            let info = match service.account_show(&selector).await {
-                Ok(info) if info.account.address == account.address => info,
-                Ok(_) | Err(StoreError::Rejected(_)) => return Err(taken),
-                Err(error) => return Err(error),
-            };
-            let mut aliases = account.aliases;
-            aliases.retain(|alias| !info.aliases.contains(alias));
-            (Outcome::Existing, aliases)
+impl Totals {
+    fn record(
+        &mut self,
+        line: usize,
+        name: &str,
+        row: Row,
+        console: &mut Console<'_>,
+    ) -> Result<(), CliError> {
+        for (remarks, texts) in [
+            (&mut self.refused, row.refusals),
+            (&mut self.notices, row.notices),
+        ] {
+            if !texts.is_empty() {
+                let (name, cause) = (name.to_owned(), texts.join("; "));
+                remarks.push(Remark { line, name, cause });
+            }
         }
-        Err(error) => return Err(error),
-    };
-    for alias in aliases {
-        service.alias_add(&selector, alias).await?;
-    }
-    Ok(outcome)
-}
-
-fn record_outcome(
-    outcome: Outcome,
-    secret: &SecretChange,
-    address: &Address,
-    (count, console): (&mut Totals, &mut Console<'_>),
-) -> Result<(), CliError> {
-    let Outcome::Added = outcome else {
-        count.known += 1;
-        return Ok(());
-    };
-    count.added += 1;
-    match PasswordWarning::of(secret, &AccountSelector::Address(address.clone())) {
-        // Printed once, in the summary.
-        PasswordWarning::Imported => count.imported = true,
-        warning @ (PasswordWarning::Weak | PasswordWarning::Nothing) => {
-            warning.print(address.as_str(), Format::Table, console)?;
+        match row.outcome {
+            Some(Outcome::Added(address, warning)) => {
+                self.added += 1;
+                match warning {
+                    // Printed once, in the summary.
+                    PasswordWarning::Imported => self.imported = true,
+                    PasswordWarning::Weak | PasswordWarning::Nothing => {
+                        warning.print(address.as_str(), Format::Table, console)?;
+                    }
+                }
+            }
+            Some(Outcome::Existing) => self.known += 1,
+            Some(Outcome::Skipped) => self.skipped += 1,
+            None => {}
         }
+        Ok(())
     }
-    Ok(())
 }
 
 fn print(count: &mut Totals, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
-    count.refused.sort_by_key(|refused| refused.line);
+    count.refused.sort_by_key(|remark| remark.line);
+    count.notices.sort_by_key(|remark| remark.line);
     let (added, known) = (count.added, count.known);
     match format {
         Format::Table => {
-            for Refused { line, name, cause } in &count.refused {
+            for Remark { line, name, cause } in count.notices.iter().chain(&count.refused) {
                 let comma = if name.is_empty() { "" } else { ", " };
                 writeln!(console.errors, "facteur: line {line}{comma}{name}: {cause}")?;
             }
             let refused = count.refused.len();
-            writeln!(
+            write!(
                 console.output,
                 "Accounts added: {added}. Already present: {known}. Rejected: {refused}."
             )?;
+            for (label, lines) in [("Skipped", count.skipped), ("Not confirmed", count.unconfirmed)] {
+                if lines > 0 {
+                    write!(console.output, " {label}: {lines}.")?;
+                }
+            }
+            writeln!(console.output)?;
             if count.imported {
                 PasswordWarning::Imported.print("", format, console)?;
             }
         }
         Format::Json => {
-            let refused = count.refused.iter();
-            let refused: Vec<_> = refused
-                .map(|refused| json!({ "line": refused.line, "address": refused.name, "cause": refused.cause }))
-                .collect();
-            let value = json!({ "added": added, "known": known, "refused": refused });
+            let view = |remark: &Remark| json!({ "line": remark.line, "address": remark.name, "cause": remark.cause });
+            let value = json!({
+                "added": added,
+                "known": known,
+                "skipped": count.skipped,
+                "unconfirmed": count.unconfirmed,
+                "refused": count.refused.iter().map(view).collect::<Vec<_>>(),
+                "notices": count.notices.iter().map(view).collect::<Vec<_>>(),
+            });
             json::write_value(console.output, &value)?;
         }
     }

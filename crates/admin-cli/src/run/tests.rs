@@ -97,7 +97,18 @@ async fn accounts() {
 
 #[tokio::test(start_paused = true)]
 async fn accounts_from_file() {
-    check(&Node::empty().await, "account_file").await;
+    let node = Node::empty().await;
+    check(&node, "account_file").await;
+    let router = node.world.router();
+    for (user, password, is_accepted) in [
+        ("eve@example.org", "long and unguessed", true),
+        ("star@example.org", "*", false),
+        ("null@example.org", "NULL", false),
+        ("bang@example.org", "!{PLAIN}secret", false),
+    ] {
+        let login = log_in(&router, user, password).await.expect("a response");
+        assert_eq!(login.is_ok(), is_accepted, "{user}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
