@@ -110,3 +110,59 @@ fn balance_and_exit_code_account_for_everything() {
             .all(|account| scratch.join("out").join(account).join("cur").is_dir())
     );
 }
+
+#[test]
+fn next_holder_of_an_address_shares_no_mail_with_the_former() {
+    let (mut server, scratch, [alice, bob]) = (Server::start(), Scratch::new(), ACCOUNTS);
+    write_maildir(&scratch, alice);
+    let [state, salvaged] = ["state", "salvaged"].map(|name| scratch.join(name).display().to_string());
+    let [old, out] = ["old", "out"].map(|name| format!("maildir:{}/%u", scratch.join(name).display()));
+    let import = ["import", alice, "--state", &state, "--from", &old];
+    let export = ["export", alice, "--state", &state, "--to", &out];
+    server.admin_ok(&import);
+    server.admin_ok(&export);
+    server.stop();
+    server.admin_ok(&["salvage", "--to", &salvaged]);
+    server.restart();
+
+    let id = |address| {
+        let (_, account) = run(&server, &["account", "show", address]);
+        account["id"].as_str().expect("an ID").to_owned()
+    };
+    let (former, removed) = (id(alice), id(bob));
+    server.admin_ok(&["account", "remove", alice, "--keep", "0s", "--yes"]);
+    server.admin_ok(&["account", "add", alice, "--hash", "{PLAIN}long and unguessed"]);
+    let next = id(alice);
+    for command in [
+        import,
+        export,
+        ["import", alice, "--state", &state, "--from", &out],
+    ] {
+        let (code, output) = run(&server, &command);
+        assert_eq!(
+            (code, balance(&output)),
+            (Some(65), json!([0, 0, 0, 0, 0, 0])),
+            "{output}"
+        );
+        assert!(
+            [&former, &next].iter().all(|id| output.to_string().contains(*id)),
+            "{output}"
+        );
+    }
+    let explicit = out.replace("%u", alice);
+    let (code, output) = run(
+        &server,
+        &["import", alice, "--state", &state, "--from", &explicit],
+    );
+    assert_eq!((code, &output["stored"]), (Some(0), &json!(3)), "{output}");
+
+    server.admin_ok(&["account", "remove", bob, "--yes"]);
+    let taken = server.administer(&["alias", "add", alice, bob], "");
+    assert!(taken.errors.contains("a removed account keeps it"), "{taken}");
+    server.stop();
+    let (code, output) = run(&server, &["salvage", "--to", &salvaged]);
+    assert_eq!((code, &output["stored"]), (Some(65), &json!(3)), "{output}");
+    for name in [format!("{alice}~{next}"), format!("{bob}~{removed}")] {
+        assert!(scratch.join("salvaged").join(name).is_dir(), "{output}");
+    }
+}

@@ -13,9 +13,10 @@ use futures::{StreamExt, stream};
 use host::exit::{Exit, Failure, OrExit};
 use host::socket_discovery::{self, RUNTIME_DIRECTORY};
 use import::{
-    Access, Account, AccountEntry, AccountSource, AccountTarget, ImportError, MailLocation, Mode,
-    MoveOptions, Mover, Progress, Report, Site, SiteUidls, Source, State, Storage, Target, Url,
+    Access, Account, AccountEntry, AccountIdentity, AccountSource, AccountTarget, ImportError, MailLocation,
+    Mode, MoveOptions, Mover, Progress, Report, Site, SiteUidls, Source, State, Storage, Target, Url,
 };
+use mailstore::ClusterId;
 use mailstore::name::MailboxName;
 use mailstore::ports::AccountSelector;
 use tls::{Clock, MailClient};
@@ -44,6 +45,7 @@ struct Job {
     direction: Direction,
     site: Site,
     mail: Arc<dyn Storage>,
+    cluster: Option<ClusterId>,
     options: MoveOptions,
     /// Directory of the state files.
     state: PathBuf,
@@ -66,7 +68,7 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
         ..options(&arguments.accounts)?
     };
     let identity = arguments.same_source_as.as_ref().unwrap_or(&arguments.from);
-    connected(settings, &arguments.connection, async |mail| {
+    connected(settings, &arguments.connection, async |mail, cluster| {
         let list = list.verified(&arguments.accounts, &*mail).await;
         site.user_map = Arc::new(import::user_map_of(&list.accounts));
         let job = Job {
@@ -74,6 +76,7 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
             state: state(&arguments.accounts, "facteur-import", &arguments.from),
             site,
             mail,
+            cluster,
             options,
         };
         job.run(list, &arguments.accounts).await
@@ -100,7 +103,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
         follow_source: arguments.follow_source,
         ..options(&arguments.accounts)?
     };
-    connected(settings, &arguments.connection, async |mail| {
+    connected(settings, &arguments.connection, async |mail, cluster| {
         let list = match named {
             Some(list) => list.verified(&arguments.accounts, &*mail).await,
             None => AccountList::all(&*mail).await?,
@@ -112,6 +115,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
             state: state(&arguments.accounts, "facteur-export", &arguments.to),
             site,
             mail,
+            cluster,
             options,
         };
         job.run(list, &arguments.accounts).await
@@ -122,7 +126,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
 fn connected(
     arguments: &SettingsArguments,
     connection: &ConnectionArguments,
-    work: impl AsyncFnOnce(Arc<dyn Storage>) -> Result<ExitCode, Failure>,
+    work: impl AsyncFnOnce(Arc<dyn Storage>, Option<ClusterId>) -> Result<ExitCode, Failure>,
 ) -> Result<ExitCode, Failure> {
     let settings = commands::load(arguments, None)?;
     let socket = socket_discovery::socket(
@@ -134,7 +138,13 @@ fn connected(
     runtime.block_on(Box::pin(async {
         let clients = connection.connect(&socket).await;
         let clients = clients.map_err(|error| Failure::new(Exit::Unavailable, error.line()))?;
-        work(Arc::new(clients.mail())).await
+        let topology = clients.services().cluster.topology().await;
+        let topology = topology.or_exit(Exit::Unavailable, "failed to identify the cluster")?;
+        work(
+            Arc::new(clients.mail()),
+            topology.map(|topology| topology.cluster),
+        )
+        .await
     }))
 }
 
@@ -231,8 +241,10 @@ impl Job {
         permits: &Semaphore,
     ) -> Result<Report, ImportError> {
         let selector = AccountSelector::Address(account.address.clone());
-        // Fail once for an unknown account instead of once per mailbox.
-        self.mail.account_show(&selector).await?;
+        let info = self.mail.account_show(&selector).await?;
+        let mut holder = AccountIdentity::new(&info.account, self.cluster);
+        // Earlier exports record the operator's spelling.
+        holder.address = account.address.clone();
         let into = self.options.into.as_ref();
         let owner = format!(
             "{}\n{}\n{}",
@@ -241,10 +253,21 @@ impl Job {
             into.map_or("", MailboxName::as_str)
         );
         let path = self.state.join(import::file_name(account.address.as_str()));
-        let state = State::open_for(&path, &owner, self.options.mode)?;
+        let (location, mode) = (&self.site.location, self.options.mode);
+        let state = match (&self.direction, location) {
+            // The manifest guards these.
+            (Direction::Export, MailLocation::Maildir(_) | MailLocation::Mbox(..)) => {
+                State::open_for(&path, &owner, mode)?
+            }
+            (Direction::Import(_), _) | (Direction::Export, MailLocation::Imap(_)) => {
+                location.check_exported_account(&account.user, &holder)?;
+                State::open_bound(&path, &owner, &holder, mode)?
+            }
+        };
         let local = Account {
             storage: Arc::clone(&self.mail),
-            selector,
+            // The address may pass to another account during the run.
+            selector: AccountSelector::Id(info.account.id),
         };
         let (source, target): (Box<dyn Source>, Box<dyn Target>) = match &self.direction {
             Direction::Import(identity) => {
@@ -257,7 +280,10 @@ impl Job {
                     account: local,
                     without_imported: self.options.only_new,
                 };
-                (Box::new(source), self.site.target(account, state.clone())?)
+                (
+                    Box::new(source),
+                    self.site.target(account, holder, state.clone())?,
+                )
             }
         };
         let mover = Mover {

@@ -144,11 +144,8 @@ async fn write_group(
     };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
-        let address = &info.account.address;
-        let directory = to.join(import::file_name(address.as_str()));
-        let target = FileTarget::new(directory.clone(), Layout::NestedMaildir, address.clone());
-        let report = Box::pin(account::write(node, &info, &target, mode)).await;
-        summary.add_account(address, &directory, &report);
+        let (directory, report) = Box::pin(account::salvage(node, &info, to, mode)).await;
+        summary.add_account(&info.account.address, &directory, &report);
     }
     Ok(())
 }

@@ -57,6 +57,10 @@ fn account(line: &str, number: usize) -> Option<AccountEntry> {
         Some((password, address)) => (Some(password.trim().to_owned().into()), address),
         None => (None, rest.trim()),
     };
+    // `name:password` would end up in paths, the state file and the remote server's log.
+    if user != address && user.contains([':', ',', ';', '|']) {
+        return None;
+    }
     Some(AccountEntry {
         user: user.to_owned(),
         password: password.filter(|password: &Secret<String>| !password.expose().is_empty()),
@@ -123,6 +127,8 @@ mod tests {
             Some(("anna", Some("a # secret"), "anna@example.org")),
         );
         check("# anna", None);
+        check("anna:hunter2 anna@example.org", None);
+        check("anna,hunter 2 anna@example.org", None);
         let (accounts, invalid) = read_accounts("a\n\nb c\u{7}\n# x\nd @x\na\ne");
         assert_eq!((accounts.len(), invalid), (2, vec![3, 5]));
     }

@@ -49,6 +49,16 @@ pub enum ImportError {
         /// What it holds, and what to do.
         reason: String,
     },
+    /// An export or a state file belongs to another account that had the same address.
+    #[error("{path} belongs to {accounts}; {remedy}", path = .path.display())]
+    OtherAccount {
+        /// The directory or file.
+        path: PathBuf,
+        /// Both accounts.
+        accounts: String,
+        /// What to do.
+        remedy: &'static str,
+    },
     /// A file was modified while it was being read.
     #[error("{path} changed while it was being read", path = .path.display())]
     Changed {
@@ -191,7 +201,7 @@ impl ImportError {
                 ErrorKind::Transient
             }
             Self::Changed { .. } => ErrorKind::Transient,
-            Self::Occupied { .. } | Self::Certificate { .. } => ErrorKind::Client,
+            Self::Occupied { .. } | Self::OtherAccount { .. } | Self::Certificate { .. } => ErrorKind::Client,
             Self::Refused { text, .. } if is_transient_response(text) => ErrorKind::Transient,
             Self::Refused { .. } | Self::Login(_) | Self::NoPassword | Self::NotOffered(_) => {
                 ErrorKind::Client

@@ -10,6 +10,8 @@ use tls::MailClient;
 use crate::accounts::AccountEntry;
 use crate::error::ImportError;
 use crate::files::file_name;
+use crate::files::manifest::Manifest;
+use crate::identity::AccountIdentity;
 use crate::server::{Security, Server};
 
 /// The location of a site's accounts.
@@ -77,6 +79,29 @@ impl MailLocation {
             }
             Self::Imap(_) | Self::Maildir(_) | Self::Mbox(..) => Ok(()),
         }
+    }
+
+    /// Checks that a template does not lead an import to the export of an earlier holder of the address in this cluster.
+    ///
+    /// # Errors
+    /// Names both accounts.
+    pub fn check_exported_account(&self, user: &str, account: &AccountIdentity) -> Result<(), ImportError> {
+        let (Self::Maildir(template) | Self::Mbox(template, _)) = self else {
+            return Ok(());
+        };
+        let root = template.of(user);
+        // The import itself reports an unreadable manifest.
+        let (Ok(Some(manifest)), Some(cluster)) = (Manifest::read(&root), account.cluster) else {
+            return Ok(());
+        };
+        if root.as_os_str() == template.0.as_str() || manifest.owner.cluster != Some(cluster.to_string()) {
+            return Ok(());
+        }
+        manifest.check_owner(
+            &root,
+            account,
+            "to give it that mail, name the directory without %u, %n or %d",
+        )
     }
 
     /// Checks that an export gives each account a directory of its own.
@@ -276,7 +301,7 @@ mod tests {
     fn missing_path_does_not_show_a_name_that_may_hold_a_password() {
         let folder = tempfile::tempdir().expect("a directory");
         std::fs::create_dir(folder.path().join("u7")).expect("created");
-        let list = "u7 l@x.org\nl@x.org:secret l@x.org\nl@x.org,secret l@x.org\nsecret l@x.org";
+        let list = "u7 l@x.org\nsecret l@x.org";
         for format in ["maildir", "mbox"] {
             let location = format!("{format}:{}/%u", folder.path().display());
             let location: MailLocation = location.parse().expect("a location");
@@ -285,7 +310,7 @@ mod tests {
                 .iter()
                 .filter_map(|account| location.check_path(account).err());
             let shown: Vec<_> = errors.map(|error| error.to_string()).collect();
-            assert_eq!(shown, vec![format!("{}/%u", folder.path().display()); 3]);
+            assert_eq!(shown, [format!("{}/%u", folder.path().display())]);
         }
     }
 

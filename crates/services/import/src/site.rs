@@ -11,6 +11,7 @@ use tls::MailClient;
 use crate::accounts::AccountEntry;
 use crate::error::ImportError;
 use crate::files::{FileTarget, Layout};
+use crate::identity::AccountIdentity;
 use crate::imap::{ImapOptions, ImapSource, ImapTarget, Login, Uidls};
 use crate::location::{MailLocation, Url};
 use crate::maildir::MaildirSource;
@@ -147,19 +148,18 @@ impl Site {
     ///
     /// # Errors
     /// Fails if there are no credentials.
-    pub fn target(&self, account: &AccountEntry, state: State) -> Result<Box<dyn Target>, ImportError> {
+    pub fn target(
+        &self,
+        account: &AccountEntry,
+        identity: AccountIdentity,
+        state: State,
+    ) -> Result<Box<dyn Target>, ImportError> {
         let user = account.user.as_str();
         Ok(match &self.location {
-            MailLocation::Maildir(path) => Box::new(FileTarget::new(
-                path.of(user),
-                Layout::Maildir,
-                account.address.clone(),
-            )),
-            MailLocation::Mbox(path, _) => Box::new(FileTarget::new(
-                path.of(user),
-                Layout::Mbox,
-                account.address.clone(),
-            )),
+            MailLocation::Maildir(path) => {
+                Box::new(FileTarget::new(path.of(user), Layout::Maildir, identity))
+            }
+            MailLocation::Mbox(path, _) => Box::new(FileTarget::new(path.of(user), Layout::Mbox, identity)),
             MailLocation::Imap(url) => {
                 let server = url.server(self.tls.as_ref());
                 Box::new(ImapTarget::new(server, self.login(account)?, state))

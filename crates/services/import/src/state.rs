@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::ImportError;
 use crate::extras::{Item, ItemRecord};
+use crate::identity::AccountIdentity;
 use crate::source::SourceCounters;
 use crate::target::Mode;
 use crate::uids;
@@ -36,6 +37,7 @@ struct Lines {
     /// The UIDVALIDITY that the sent UIDs belong to.
     sent_validity: BTreeMap<String, u32>,
     owner: Option<String>,
+    account: Option<String>,
     are_extras_pending: bool,
     items: Option<BTreeMap<Item, ItemRecord>>,
     aliases: BTreeMap<String, String>,
@@ -60,6 +62,8 @@ enum Line {
     SentValidity(String, u32),
     /// The source or target that the file describes.
     Owner(String),
+    /// The ID of the local account.
+    Account(String),
     /// Whether the first import has yet to store scripts, rights and annotations.
     ExtrasPending(bool),
     /// The scripts, rights, annotations and subscriptions that imports found.
@@ -147,6 +151,33 @@ impl State {
         Ok(state)
     }
 
+    /// Like [`open_for`](Self::open_for), and binds the file to the local account.
+    ///
+    /// # Errors
+    /// Also fails if earlier runs were for another account with the same address.
+    pub fn open_bound(
+        path: &Path,
+        owner: &str,
+        account: &AccountIdentity,
+        mode: Mode,
+    ) -> Result<Self, ImportError> {
+        // Opening it for writing may change its modification time.
+        let earlier = Self::open_for(path, owner, Mode::DryRun)?;
+        let earlier = earlier.0.lock();
+        if let Some(accounts) = account.conflict(earlier.account.as_deref(), &earlier.path) {
+            return Err(ImportError::OtherAccount {
+                path: earlier.path.clone(),
+                accounts,
+                remedy: "if both are the same person's, delete this state file and run again",
+            });
+        }
+        let (state, id) = (Self::open_for(path, owner, mode)?, account.id.to_string());
+        if earlier.account.as_ref() != Some(&id) {
+            state.0.lock().add(&Line::Account(id))?;
+        }
+        Ok(state)
+    }
+
     /// Reads an account's state file if it exists, and keeps all changes in memory.
     ///
     /// # Errors
@@ -164,6 +195,7 @@ impl State {
             sent: BTreeMap::new(),
             sent_validity: BTreeMap::new(),
             owner: None,
+            account: None,
             are_extras_pending: false,
             items: None,
             aliases: BTreeMap::new(),
@@ -183,6 +215,7 @@ impl State {
                 Ok(Line::Unsent(name)) => drop(lines.clear_sent(&name)),
                 Ok(Line::SentValidity(name, validity)) => lines.set_sent_validity(name, validity),
                 Ok(Line::Owner(owner)) => lines.owner = Some(owner),
+                Ok(Line::Account(id)) => lines.account = Some(id),
                 Ok(Line::ExtrasPending(is_pending)) => lines.are_extras_pending = is_pending,
                 Ok(Line::Items(items)) => lines.items = Some(items.into_iter().collect()),
                 Ok(Line::ImportedAs(key, name)) => drop(lines.imported_names.insert(key, name)),

@@ -39,7 +39,8 @@ impl AccountList {
                     format!("{}: lists no account", file.display()),
                 ));
             }
-            let finding = |line| Finding::skipped(format!("{}:{line}", file.display()), "not an account");
+            let reason = "not an account: expected NAME [PASSWORD] ADDRESS, separated by spaces";
+            let finding = |line| Finding::skipped(format!("{}:{line}", file.display()), reason);
             let findings = invalid.into_iter().map(finding).collect();
             return Ok(Self {
                 accounts,

@@ -1,8 +1,13 @@
 //! Writes one account. A second run only adds messages: the node that it reads may be behind the one that the first read.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
-use import::{FileTarget, Finding, FoundMailbox, ImportError, Mode, Report, SourceCounters, Target, Writer};
+use import::{
+    AccountIdentity, FileTarget, Finding, FoundMailbox, ImportError, Layout, Mode, Report, SourceCounters,
+    Target, Writer,
+};
+use mailstore::account::AccountState;
 use mailstore::import::ImportedMailbox;
 use mailstore::name::MailboxName;
 use mailstore::ports::{AccountExtras, MessageWithContent};
@@ -13,8 +18,38 @@ use storage_node::{Node, StoredMailbox};
 /// Size of a write batch, in bytes.
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
 
+/// Writes an account to its directory in `root`, and returns that directory. An import finds a directory by address, so
+/// an account that may have lost its address gets another name.
+pub(super) async fn salvage(node: &Node, info: &AccountInfo, root: &Path, mode: Mode) -> (PathBuf, Report) {
+    let account = &info.account;
+    let target = |directory: &Path| {
+        FileTarget::new(
+            directory.to_owned(),
+            Layout::NestedMaildir,
+            AccountIdentity::new(account, None),
+        )
+    };
+    let mut directory = root.join(import::file_name(account.address.as_str()));
+    let finding = match account.state {
+        AccountState::Removed { .. } => Some(Finding::notice(account.id, "a removed account")),
+        AccountState::Active | AccountState::Suspended => {
+            target(&directory).is_of_other_account().then(|| {
+                let reason =
+                    "holds another account with this address; choose one of the two before importing";
+                Finding::skipped(directory.display(), reason)
+            })
+        }
+    };
+    if finding.is_some() {
+        directory = root.join(import::file_name(&format!("{}~{}", account.address, account.id)));
+    }
+    let mut report = write(node, info, &target(&directory), mode).await;
+    report.record(finding);
+    (directory, report)
+}
+
 /// Writes what can be read of an account, and reports the rest.
-pub(super) async fn write(node: &Node, info: &AccountInfo, target: &FileTarget, mode: Mode) -> Report {
+async fn write(node: &Node, info: &AccountInfo, target: &FileTarget, mode: Mode) -> Report {
     let (account, mut report) = (info.account.id, Report::default());
     let stored = match node.stored_mailboxes(account).await {
         Ok(stored) => stored,

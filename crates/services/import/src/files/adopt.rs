@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use mailstore::ports::AccountExtras;
 use mailstore::{BlobId, Uid, UidSet, UidValidity};
@@ -17,7 +17,6 @@ use crate::files::target::refuse;
 use crate::files::{blocking, walk};
 use crate::maildir::legacy_files;
 use crate::mbox::legacy;
-use crate::report::Finding;
 use crate::source::{AccountInventory, Reader, Source, read_each};
 use crate::state::digest;
 use crate::uids;
@@ -36,8 +35,8 @@ struct Exported {
 /// Returns the manifest that the directory would have.
 ///
 /// A mailbox is adopted if it has the UIDVALIDITY of the account's and nothing but exported messages. Accounts can share
-/// a UIDVALIDITY, so every message that both sides have must be equal, and unless the directory has no mail, at least half
-/// of the adopted messages must be on both sides. The rest is recorded as unverified.
+/// a UIDVALIDITY and some messages, so
+/// the account must have every message, if only in undelete, and at least one still in its mailbox.
 pub(super) async fn adopt(
     root: &Path,
     mut manifest: Manifest,
@@ -52,7 +51,7 @@ pub(super) async fn adopt(
         );
         refuse(root, reason)
     };
-    let (mut equal, mut unverified) = (0, 0);
+    let (mut equal, mut current, mut all) = (0, 0, 0);
     for found in &inventory.mailboxes {
         let key = layout.path(&found.name);
         let path = root.join(&key);
@@ -61,6 +60,7 @@ pub(super) async fn adopt(
         let mut reader = source.open(found).await?;
         let numbers = reader.numbers();
         let is_blank = exported.messages.is_empty();
+        all += exported.messages.len() as u64;
         if exported.uid_validity != numbers.uid_validity && !is_blank {
             continue;
         }
@@ -72,40 +72,51 @@ pub(super) async fn adopt(
                 found.name
             )));
         }
-        let unmatched: UidSet = exported
-            .messages
-            .keys()
-            .copied()
-            .filter(|uid| !same.contains(*uid))
-            .collect();
+        let listed = reader.list(None).await?.messages;
+        current += listed.iter().filter(|(uid, _)| same.contains(*uid)).count();
         equal += same.len();
-        unverified += unmatched.len();
         let record = MailboxRecord {
             name: found.name.to_string(),
             uid_validity: numbers.uid_validity.map(UidValidity::get),
             is_adopted: !is_blank,
-            unverified: uids::written(&unmatched),
             ..MailboxRecord::default()
         };
         manifest.mailboxes.insert(key, record);
     }
-    if equal > 0 && unverified > equal {
+    if current > 0 && equal < all {
         return Err(refusal(format!(
-            "the account has only {equal} of its {} messages",
-            equal + unverified
+            "the account has only {equal} of its {all} messages"
         )));
     }
-    // Scripts cannot be verified, so they are claimed only if all mail is.
-    let extras = (equal > 0 && unverified == 0).then(|| inventory.extras.clone());
-    let directory = root.to_owned();
-    let record = blocking(move || {
-        let is_safe = equal > 0 || holds_no_mail(&directory).map_err(ImportError::file(&directory))?;
-        Ok(is_safe.then(|| extras_record(&directory, layout, extras.as_ref())))
-    });
-    let record = record.await?.filter(|_| !manifest.mailboxes.is_empty());
-    manifest.extras =
-        record.ok_or_else(|| refusal("it has no exported message in common with the account".to_owned()))?;
-    Ok(manifest)
+    // Scripts cannot be verified, so they are claimed only along with mail.
+    let extras = (current > 0).then(|| inventory.extras.clone());
+    let path = root.to_owned();
+    blocking(move || claim(&path, manifest, extras.as_ref()).map_err(ImportError::file(&path)))
+        .await?
+        .map_err(refusal)
+}
+
+/// Completes the manifest, or says why not. `extras` is given if the directory has mail of the account.
+fn claim(
+    root: &Path,
+    mut manifest: Manifest,
+    extras: Option<&AccountExtras>,
+) -> io::Result<Result<Manifest, String>> {
+    if manifest.mailboxes.is_empty() || (extras.is_none() && !holds_no_mail(root)?) {
+        return Ok(Err(
+            "it has no exported message in common with the account".to_owned()
+        ));
+    }
+    for path in leftovers(root, root, &manifest) {
+        if path.is_file() || !holds_no_mail(&path)? {
+            return Ok(Err(format!(
+                "{} is no exported mailbox of the account",
+                path.display()
+            )));
+        }
+    }
+    manifest.extras = extras_record(root, manifest.layout, extras);
+    Ok(Ok(manifest))
 }
 
 /// Reads a mailbox; `None` if it does not exist or holds anything that those versions did not write.
@@ -154,9 +165,9 @@ async fn compare(exported: &Exported, reader: &mut dyn Reader) -> Result<(UidSet
     Ok((equal, different))
 }
 
-/// Reports the mailboxes in or below `directory` that the manifest does not have, such as those renamed before the adoption.
-pub(super) fn leftovers(root: &Path, directory: &Path, manifest: &Manifest) -> Vec<Finding> {
-    let mut findings = Vec::new();
+/// Lists the mailboxes in or below `directory` that the manifest does not have.
+pub(super) fn leftovers(root: &Path, directory: &Path, manifest: &Manifest) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         let (name, Ok(found)) = (name.as_encoded_bytes(), entry.metadata()) else {
@@ -174,14 +185,13 @@ pub(super) fn leftovers(root: &Path, directory: &Path, manifest: &Manifest) -> V
         };
         let key = path.strip_prefix(root).ok().and_then(Path::to_str);
         if is_mailbox && key.is_none_or(|key| !manifest.mailboxes.contains_key(key)) {
-            let reason = "not part of this export; kept, and an import of the directory includes it";
-            findings.push(Finding::notice(path.display(), reason));
+            paths.push(path.clone());
         }
         if has_children && found.is_dir() {
-            findings.extend(leftovers(root, &path, manifest));
+            paths.extend(leftovers(root, &path, manifest));
         }
     }
-    findings
+    paths
 }
 
 fn holds_no_mail(directory: &Path) -> io::Result<bool> {

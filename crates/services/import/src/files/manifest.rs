@@ -11,9 +11,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::error::ImportError;
 use crate::files::extras::ExtrasRecord;
 use crate::files::layout::Layout;
 use crate::files::{walk, write};
+use crate::identity::AccountIdentity;
 use crate::report::{Finding, FindingKind};
 
 pub(crate) const MANIFEST: &str = ".facteur-export";
@@ -22,12 +24,29 @@ pub(crate) const MANIFEST: &str = ".facteur-export";
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Manifest {
     pub(crate) account: String,
+    pub(crate) owner: OwnerRecord,
     pub(crate) layout: Layout,
     /// By path below the export's directory.
     pub(crate) mailboxes: BTreeMap<String, MailboxRecord>,
     pub(crate) extras: ExtrasRecord,
     /// Number of complete lines that could not be parsed.
     pub(crate) damaged_lines: usize,
+}
+
+/// The IDs of the exported account and its cluster. Earlier versions recorded neither.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct OwnerRecord {
+    pub(crate) id: Option<String>,
+    pub(crate) cluster: Option<String>,
+}
+
+impl From<&AccountIdentity> for OwnerRecord {
+    fn from(account: &AccountIdentity) -> Self {
+        Self {
+            id: Some(account.id.to_string()),
+            cluster: account.cluster.map(|cluster| cluster.to_string()),
+        }
+    }
 }
 
 /// An exported mailbox.
@@ -44,7 +63,7 @@ pub(crate) struct MailboxRecord {
     /// Whether the mailbox may hold messages in the form of the versions that wrote no manifest.
     #[serde(default)]
     pub(crate) is_adopted: bool,
-    /// UIDs of adopted messages that could not be compared with the account's, as a sequence set. They may be another
+    /// UIDs of messages that an earlier version adopted without comparing them, as a sequence set. They may be another
     /// account's, so no export changes or removes them.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) unverified: String,
@@ -56,6 +75,8 @@ pub(super) enum Line {
     Export {
         account: String,
         layout: Layout,
+        #[serde(default)]
+        owner: OwnerRecord,
     },
     /// `None` removes the record.
     Mailbox(String, Option<MailboxRecord>),
@@ -70,6 +91,7 @@ impl Manifest {
     pub(super) fn new(account: String, layout: Layout) -> Self {
         Self {
             account,
+            owner: OwnerRecord::default(),
             layout,
             mailboxes: BTreeMap::new(),
             extras: ExtrasRecord::default(),
@@ -83,12 +105,20 @@ impl Manifest {
             return Ok(None);
         };
         let mut lines = text.split_inclusive(|byte| *byte == b'\n');
-        let Some(Ok(Line::Export { account, layout })) = lines.next().map(serde_json::from_slice) else {
+        let Some(Ok(Line::Export {
+            account,
+            layout,
+            owner,
+        })) = lines.next().map(serde_json::from_slice)
+        else {
             return Err(io::Error::other(
                 "the manifest is damaged or was written by a newer version",
             ));
         };
-        let mut manifest = Self::new(account, layout);
+        let mut manifest = Self {
+            owner,
+            ..Self::new(account, layout)
+        };
         for line in lines {
             match serde_json::from_slice(line) {
                 Ok(line) => manifest.apply(line),
@@ -99,13 +129,35 @@ impl Manifest {
         Ok(Some(manifest))
     }
 
+    /// Fails with `remedy` if the export in `root` is that of another account with the same address.
+    pub(crate) fn check_owner(
+        &self,
+        root: &Path,
+        account: &AccountIdentity,
+        remedy: &'static str,
+    ) -> Result<(), ImportError> {
+        let conflict = account.conflict(self.owner.id.as_deref(), &root.join(MANIFEST));
+        match conflict.filter(|_| self.account == account.address.as_str()) {
+            Some(accounts) => Err(ImportError::OtherAccount {
+                path: root.to_owned(),
+                accounts,
+                remedy,
+            }),
+            None => Ok(()),
+        }
+    }
+
     /// Rewrites the file without superseded lines.
     pub(super) fn rewrite(&self, root: &Path) -> io::Result<()> {
         let (account, layout) = (self.account.clone(), self.layout);
         let mailboxes = self.mailboxes.iter();
         let mailboxes = mailboxes.map(|(path, record)| Line::Mailbox(path.clone(), Some(record.clone())));
         let lines = [
-            Line::Export { account, layout },
+            Line::Export {
+                account,
+                layout,
+                owner: self.owner.clone(),
+            },
             Line::Extras(self.extras.clone()),
         ];
         write::replace_with(&root.join(MANIFEST), |file| {

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use mailstore::address::Address;
 use mailstore::flags::NamedFlags;
 use mailstore::import::ImportedMailbox;
 use mailstore::name::MailboxName;
@@ -22,6 +21,7 @@ use crate::files::extras::ExtrasWriter;
 use crate::files::layout::Layout;
 use crate::files::manifest::{Line, MANIFEST, MailboxRecord, Manifest};
 use crate::files::write::{MailboxFiles, is_temporary, make_private};
+use crate::identity::AccountIdentity;
 use crate::maildir::MaildirFiles;
 use crate::mbox::MboxFile;
 use crate::report::Finding;
@@ -40,7 +40,7 @@ pub struct FileTarget(Arc<Export>);
 struct Export {
     root: PathBuf,
     layout: Layout,
-    account: Address,
+    account: AccountIdentity,
     manifest: Mutex<Manifest>,
     /// The manifest for a directory that has none but was recognized as this account's.
     adopted: Mutex<Option<Manifest>>,
@@ -51,9 +51,9 @@ struct Export {
 impl FileTarget {
     /// Returns a target that writes `account` to `root`, which must be missing, empty, or an earlier export of the account.
     #[must_use]
-    pub fn new(root: PathBuf, layout: Layout, account: Address) -> Self {
+    pub fn new(root: PathBuf, layout: Layout, account: AccountIdentity) -> Self {
         Self(Arc::new(Export {
-            manifest: Mutex::new(Manifest::new(account.to_string(), layout)),
+            manifest: Mutex::new(Manifest::new(account.address.to_string(), layout)),
             adopted: Mutex::default(),
             lock: Mutex::default(),
             root,
@@ -66,6 +66,12 @@ impl FileTarget {
     #[must_use]
     pub fn layout_of(root: &Path) -> Option<Layout> {
         Some(Manifest::read(root).ok()??.layout)
+    }
+
+    /// Returns whether the directory holds the export of another account with the same address.
+    #[must_use]
+    pub fn is_of_other_account(&self) -> bool {
+        matches!(self.0.read_manifest(), Err(ImportError::OtherAccount { .. }))
     }
 
     async fn with<T: Send + 'static>(
@@ -88,7 +94,7 @@ impl Target for FileTarget {
             return Ok(false);
         }
         self.with(Export::check_ancestors).await?;
-        let manifest = Manifest::new(self.0.account.to_string(), self.0.layout);
+        let manifest = Manifest::new(self.0.account.address.to_string(), self.0.layout);
         let manifest = adopt(&self.0.root, manifest, source, inventory).await?;
         *self.0.adopted.lock() = Some(manifest);
         Ok(true)
@@ -152,6 +158,7 @@ impl Export {
             self.lock()?;
         }
         let mut manifest = self.read_manifest()?;
+        manifest.owner = (&self.account).into();
         let paths: BTreeSet<_> = mailboxes
             .iter()
             .map(|found| self.layout.path(&found.name))
@@ -177,12 +184,14 @@ impl Export {
         if self.adopted.lock().is_some() {
             let reason = format!(
                 "has no {MANIFEST} file; adopted as an earlier export of {}",
-                self.account
+                self.account.address
             );
             findings.push(Finding::notice(self.root.display(), reason));
         }
         if manifest.mailboxes.values().any(|record| record.is_adopted) {
-            findings.extend(leftovers(&self.root, &self.root, &manifest));
+            let reason = "not part of this export; kept, and an import of the directory includes it";
+            let paths = leftovers(&self.root, &self.root, &manifest);
+            findings.extend(paths.iter().map(|path| Finding::notice(path.display(), reason)));
         }
         *self.manifest.lock() = manifest;
         Ok(findings)
@@ -230,16 +239,23 @@ impl Export {
         let manifest = Manifest::read(&self.root).map_err(ImportError::file(&self.root.join(MANIFEST)))?;
         let manifest = manifest.or_else(|| self.adopted.lock().clone());
         let reason = match manifest {
-            Some(manifest) if manifest.account != self.account.as_str() => format!(
+            Some(manifest) if manifest.account != self.account.address.as_str() => format!(
                 "it holds an export of {}; give each account a directory of its own, for example with %u",
                 manifest.account
             ),
             Some(manifest) if manifest.layout != self.layout => {
                 format!("it holds an export in {} format", manifest.layout)
             }
-            Some(manifest) => return Ok(manifest),
+            Some(manifest) => {
+                manifest.check_owner(
+                    &self.root,
+                    &self.account,
+                    "move it away, or choose another directory",
+                )?;
+                return Ok(manifest);
+            }
             None if is_empty(&self.root).map_err(ImportError::file(&self.root))? => {
-                return Ok(Manifest::new(self.account.to_string(), self.layout));
+                return Ok(Manifest::new(self.account.address.to_string(), self.layout));
             }
             None => format!(
                 "it is not empty and has no {MANIFEST} file that names its account; export to an empty directory"
@@ -319,7 +335,7 @@ impl Export {
                 MboxFile::open(&path, validity, is_adopted).map(|file| Some(Box::new(file?) as _))
             }
             Layout::Maildir | Layout::NestedMaildir => {
-                let owner = digest(format!("{} {} {name}", self.account, validity.get()).as_bytes());
+                let owner = digest(format!("{} {} {name}", self.account.address, validity.get()).as_bytes());
                 MaildirFiles::open(&path, validity, owner, is_adopted)
                     .map(|files| Some(Box::new(files?) as _))
             }

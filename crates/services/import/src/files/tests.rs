@@ -23,8 +23,9 @@ use tokio::sync::Semaphore;
 use crate::flags::named;
 use crate::testing::MemoryTarget;
 use crate::{
-    AccountInventory, Batches, FileTarget, FoundMailbox, ImportError, Layout, Listing, MaildirSource,
-    MboxSource, MoveOptions, Mover, Progress, Reader, Report, Source, SourceCounters, State, Target,
+    AccountIdentity, AccountInventory, Batches, FileTarget, FoundMailbox, ImportError, Layout, Listing,
+    MaildirSource, MboxSource, MoveOptions, Mover, Progress, Reader, Report, Source, SourceCounters, State,
+    Target,
 };
 
 const LAYOUTS: [Layout; 3] = [Layout::Maildir, Layout::NestedMaildir, Layout::Mbox];
@@ -241,11 +242,7 @@ impl Tree {
         account: &str,
         options: &MoveOptions,
     ) -> Result<Report, ImportError> {
-        let target = FileTarget::new(
-            self.path("out"),
-            layout,
-            Address::parse(account).expect("an address"),
-        );
+        let target = FileTarget::new(self.path("out"), layout, AccountIdentity::example(account, 1));
         self.run(model, &target, options).await
     }
 

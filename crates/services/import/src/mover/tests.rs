@@ -72,7 +72,7 @@ async fn maildir_survives_conversion_through_all_formats() {
     write(&root.join("old"), &DOVECOT);
     let options = MoveOptions::default();
     let old = MaildirSource::new(root.join("old"), state(root, "a"));
-    let account = mailstore::address::Address::parse("anna@example.org").expect("an address");
+    let account = crate::AccountIdentity::example("anna@example.org", 1);
     let maildir = FileTarget::new(root.join("maildir"), Layout::Maildir, account.clone());
     assert_eq!(
         run(&old, &maildir, &state(root, "b"), &options)

@@ -125,27 +125,27 @@ async fn earlier_export_that_may_be_of_another_account_is_refused() {
 }
 
 #[tokio::test]
-async fn adoption_keeps_foreign_mail_and_the_mail_of_an_emptied_mailbox() {
-    for (layout, foreign) in [(Layout::Maildir, "out/.Work/new/1.x"), (Layout::Mbox, "out/Work")] {
-        let (tree, text) = (
-            legacy(layout, &["one"]),
+async fn directory_with_mail_in_another_mailbox_is_refused() {
+    let model = Model::of(&[("INBOX", &["one"]), ("Work", &["two"])]);
+    for (layout, foreign) in [
+        (Layout::Maildir, "out/.Work/new/1.x"),
+        (Layout::Maildir, "out/.Private/cur/1.x"),
+        (Layout::Mbox, "out/Work"),
+        (Layout::Mbox, "out/Private"),
+    ] {
+        let tree = legacy(layout, &["one"]);
+        tree.write(
+            foreign,
             "From x Mon Mar  2 11:00:00 2026\nSubject: foreign\n\nx\n\n",
         );
-        tree.write(foreign, text);
-        let report = tree
-            .export(&Model::of(&[("INBOX", &["one"]), ("Work", &["two"])]), layout)
+        let before = tree.snapshot();
+        let refused = tree
+            .export_with(&model, layout, "a@one.example", &MoveOptions::default())
             .await;
-        assert_eq!((report.balance.found, report.balance.failed), (2, 1));
-        assert_eq!(fs::read_to_string(tree.path(foreign)).expect("a file"), text);
+        let refused = refused.expect_err(foreign).to_string();
+        assert!(refused.contains("is no exported mailbox"), "{refused}");
+        assert_eq!(tree.snapshot(), before);
     }
-    let tree = legacy(Layout::Mbox, &["one"]);
-    fs::copy(tree.path("out/INBOX"), tree.path("out/Work")).expect("copied");
-    tree.export(&Model::of(&[("INBOX", &["one"]), ("Work", &[])]), Layout::Mbox)
-        .await;
-    assert_eq!(
-        tree.import(Layout::Mbox, "out").await.model(),
-        Model::of(&[("INBOX", &["one"]), ("Work", &["one"])])
-    );
 }
 
 #[tokio::test]
@@ -161,12 +161,12 @@ async fn earlier_export_without_mail_is_updated() {
 #[tokio::test]
 async fn one_common_message_does_not_prove_a_larger_export() {
     for layout in FORMATS {
-        let tree = legacy(layout, &["welcome", "two", "three"]);
+        let tree = legacy(layout, &["welcome", "two"]);
         let (before, model) = (tree.snapshot(), Model::of(&[("INBOX", &["welcome"])]));
         let options = MoveOptions::default();
         let refused = tree.export_with(&model, layout, "a@one.example", &options).await;
         let refused = refused.expect_err("refused").to_string();
-        assert!(refused.contains("only 1 of its 3 messages"), "{refused}");
+        assert!(refused.contains("only 1 of its 2 messages"), "{refused}");
         assert_eq!(tree.snapshot(), before);
     }
 }
@@ -185,6 +185,15 @@ async fn unverified_messages_are_listed_and_never_removed_or_overwritten() {
     ];
     for layout in FORMATS {
         let tree = legacy(layout, &["welcome", "two"]);
+        tree.export(&Model::of(&[("INBOX", &["welcome", "two"])]), layout)
+            .await;
+        // As an earlier version recorded it.
+        let manifest = fs::read_to_string(tree.path("out/.facteur-export")).expect("a manifest");
+        let adopted = r#""is_adopted":true"#;
+        tree.write(
+            "out/.facteur-export",
+            manifest.replace(adopted, &format!(r#"{adopted},"unverified":"2""#)),
+        );
         for (model, reason) in &runs {
             let report = tree.export_with(model, layout, "a@one.example", &follow).await;
             let report = report.expect("a report");
@@ -210,9 +219,10 @@ async fn mailbox_left_by_an_earlier_export_is_listed_by_every_run() {
         (Layout::Mbox, "out/Work.sbd/%cur", "out/Work.sbd/%cur"),
     ] {
         let tree = legacy(layout, &["one"]);
+        let model = Model::of(&[("INBOX", &["one"]), ("Work", &[])]);
+        tree.export(&model, layout).await;
         tree.write(file, "x");
         for _ in 0..2 {
-            let model = Model::of(&[("INBOX", &["one"]), ("Work", &[])]);
             let mut findings = tree.export(&model, layout).await.findings;
             findings.retain(|finding| finding.reason.starts_with("not part of this export"));
             assert_eq!(findings.len(), 1, "{findings:?}");

@@ -78,7 +78,7 @@ async fn concurrent_export_to_the_same_directory_is_refused() {
     let first = FileTarget::new(
         tree.path("out"),
         Layout::Mbox,
-        Address::parse("a@one.example").expect("an address"),
+        AccountIdentity::example("a@one.example", 1),
     );
     first.prepare(&[], Mode::Write).await.expect("prepared");
     let second = tree
@@ -212,5 +212,42 @@ async fn exported_mail_is_private() {
             let mode = fs::metadata(path).expect("exists").permissions().mode();
             assert_eq!(mode & 0o077, 0, "{}", path.display());
         }
+    }
+}
+
+#[tokio::test]
+async fn export_belongs_to_the_account_and_not_to_its_address() {
+    for layout in LAYOUTS {
+        let tree = Tree::of(&[]);
+        let export = async |identity: &AccountIdentity| {
+            let target = FileTarget::new(tree.path("out"), layout, identity.clone());
+            tree.run(&account(), &target, &MoveOptions::default()).await
+        };
+        let [first, mut next] = [1, 2].map(|id| AccountIdentity::example("a@one.example", id));
+        export(&first).await.expect("exported");
+        let before = tree.snapshot();
+        let refused = export(&next).await.expect_err("refused").to_string();
+        assert!(
+            [first.id, next.id]
+                .iter()
+                .all(|id| refused.contains(&id.to_string())),
+            "{refused}"
+        );
+        assert_eq!(tree.snapshot(), before);
+
+        // Earlier versions recorded no owner.
+        let path = tree.path("out/.facteur-export");
+        let manifest = fs::read_to_string(&path).expect("a manifest");
+        fs::write(&path, manifest.replace("\"owner\"", "\"unknown\"")).expect("written");
+        let written = path.metadata().and_then(|file| file.modified()).expect("a time");
+        next.created = written + std::time::Duration::from_secs(60);
+        assert!(matches!(
+            export(&next).await,
+            Err(ImportError::OtherAccount { .. })
+        ));
+        assert_eq!(counts(&export(&first).await.expect("updated")), [0, 3, 0, 0]);
+
+        next.restored_from = Some(first.id);
+        assert_eq!(counts(&export(&next).await.expect("updated")), [0, 3, 0, 0]);
     }
 }
