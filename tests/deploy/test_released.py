@@ -2,7 +2,7 @@
 
 `tests/released/13232bd.tar.xz` holds a data directory and, in `old.json`, its IMAP responses at the time.
 `tests/released/ed42646.tar.xz` holds an encrypted data directory, its encrypted backup, both keys (for these test
-data only) and `expected.json`.
+data only) and `expected.json`. `tests/released/f63cc04.tar.xz` holds the same in format 3, with backup manifests.
 """
 
 import contextlib
@@ -154,10 +154,16 @@ def check_extras(server: Server, extras: dict[str, Any]) -> None:
     client.logout()
 
 
+@pytest.fixture(params=["ed42646", "f63cc04"])
+def release(request: pytest.FixtureRequest) -> str:
+    """A release that wrote backups."""
+    return str(request.param)
+
+
 @pytest.fixture
-def site(tmp_path: Path) -> tuple[Path, dict[str, Any]]:
-    """The files of a site that ran `ed42646`, and the expected responses."""
-    extract("ed42646", tmp_path)
+def site(release: str, tmp_path: Path) -> tuple[Path, dict[str, Any]]:
+    """The files of a site that ran the release, and the expected responses."""
+    extract(release, tmp_path)
     return tmp_path / "site", json.loads((tmp_path / "site/expected.json").read_text())
 
 
@@ -168,13 +174,14 @@ def test_format_1_opens_unchanged(facteur: Path, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("finalized", [False, True])
-def test_format_2_opens_unchanged(facteur: Path, site: tuple[Path, dict[str, Any]], finalized: bool) -> None:
+def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dict[str, Any]], finalized: bool) -> None:
     root, expected = site
     settings = {"encryption.keys_file": root / "encryption.key", "undelete.retention": "3650d"}
     settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
     with Server(facteur, root / "data", settings).running() as server:
         if finalized:
-            assert "Raised the feature level from 6" in server.run("cluster", "finalize-upgrade")
+            report = server.run("cluster", "finalize-upgrade")
+            assert ("Raised the feature level from 6" in report) == (release == "ed42646")
         check_mail(server.port, expected["mail"])
         check_extras(server, expected["extras"])
         assert json.loads(server.run("undelete", "list", ANNA, "-o", "json"))["messages"] == expected["deleted"]
@@ -182,11 +189,11 @@ def test_format_2_opens_unchanged(facteur: Path, site: tuple[Path, dict[str, Any
         server.run("backup", "verify")
 
 
-def test_backup_of_format_2_restores_into_a_new_cluster(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
     settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
     with Server(facteur, root / "new", settings).running() as server:
         report = server.run("restore", "--all", "--from", expected["cluster"], "-o", "json")
-        assert "not checked: whether a run has been lost" in report
+        assert ("not checked: whether a run has been lost" in report) == (release == "ed42646")
         check_mail(server.port, expected["mail"], restored=True)
         check_extras(server, expected["extras"])
