@@ -88,7 +88,7 @@ pub struct PointInTimeArgument {
 pub struct RestoreArguments {
     #[command(flatten)]
     pub(crate) common: CommonArguments,
-    /// Account ID, or the account's address at the time of the backup
+    /// Account ID or address; an address that is in use means the account that has it now
     #[arg(value_parser = account, required_unless_present = "all")]
     account: Option<AccountSelector>,
     /// Restore every account that is in the backup but missing from the cluster
@@ -104,7 +104,7 @@ pub struct RestoreArguments {
     /// Restore only these UIDs of the mailbox, as listed by `backup show`, e.g. 7 or 4:9; may be repeated
     #[arg(long, value_name = "UID", value_parser = uid_range, requires = "mailbox")]
     uid: Vec<(Uid, Uid)>,
-    /// Destination account, created if missing (default: the original account)
+    /// Destination account, created if missing; required to restore into another account (default: the original account)
     #[arg(long, value_name = "ADDRESS", value_parser = new_address)]
     to: Option<Address>,
     /// Restore into the original mailboxes; otherwise an existing account receives the mail under `Restored`

@@ -12,6 +12,7 @@ mod agent;
 mod error;
 mod flush;
 mod health;
+mod identity;
 mod node_backups;
 mod requests;
 mod restore;

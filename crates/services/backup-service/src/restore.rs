@@ -12,6 +12,7 @@ mod locks;
 mod messages;
 mod parts;
 mod present;
+mod successor;
 mod target;
 
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use parking_lot::Mutex;
 use topology::FeatureLevel;
 
 use crate::error::store_error;
+use crate::identity::Resolution;
 use crate::service::{BackupService, ProgressSender};
 use crate::show::{messages_of, own_mailboxes, uids_of};
 use counterparts::{counterparts, follow_only_local_renames};
@@ -109,16 +111,23 @@ impl Restorer {
         }
     }
 
-    async fn restore_one(&self, account: &AccountSelector, to: Option<&Address>) -> Result<(), StoreError> {
-        let (id, mut state, group) = self.service.find(&self.repository, account, self.at).await?;
+    async fn restore_one(&self, selector: &AccountSelector, to: Option<&Address>) -> Result<(), StoreError> {
+        let (Resolution { id, former }, mut state, group) =
+            self.service.find(&self.repository, selector, self.at).await?;
         state.damage.extend(self.unrecorded_mail(state.group).await?);
         let account = tables::account(&state.rows)?;
-        let address = to.unwrap_or(&account.address);
+        let address = &match to {
+            Some(to) => to.clone(),
+            None => self.default_address(selector, &account).await?,
+        };
         let mut target = Target::new(Some(address.clone()), state.as_of, self.progress.clone());
+        if let Some(former) = former {
+            target.note(&format!(
+                "the address has also belonged to account {former}; to get that account's mail, restore its ID with --to"
+            ));
+        }
         let _lock = self.lock(address, &mut target).await?;
-        let existing = self
-            .existing_account(AccountSelector::Address(address.clone()))
-            .await?;
+        let existing = self.service.account_with(address).await?;
         let is_in_use = existing
             .as_ref()
             .is_some_and(|existing| !existing.is_being_restored());
@@ -156,6 +165,9 @@ impl Restorer {
             Some(existing) => Some(existing),
             None => self.create_account(saved, address).await?,
         };
+        if let (None, Some(existing)) = (to, &existing) {
+            self.check_related(existing, saved).await?;
+        }
         let outcome = self.restore(&mut target, saved, existing.as_ref(), wanted).await;
         target.finish(outcome.as_ref().err()).await?;
         outcome
@@ -198,13 +210,14 @@ impl Restorer {
         }
     }
 
-    /// Returns an account as it is now, if there is one.
-    async fn existing_account(&self, selector: AccountSelector) -> Result<Option<Account>, StoreError> {
-        match self.service.router.account_show(&selector).await {
-            Ok(info) => Ok(Some(info.account)),
-            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
-            Err(error) => Err(error),
-        }
+    async fn current_rows(&self, id: AccountId) -> Result<MemoryRows, StoreError> {
+        let group = self.service.router.group_of(id);
+        self.service
+            .backups
+            .store
+            .replication()
+            .rows_at_leader(group, id)
+            .await
     }
 
     /// Returns the saved account's ID if the whole account is being restored.
@@ -372,11 +385,7 @@ impl Restorer {
         existing: &Account,
         mode: Mode,
     ) -> Result<(), StoreError> {
-        let (replication, group) = (
-            self.service.backups.store.replication(),
-            self.service.router.group_of(existing.id),
-        );
-        (target.id, target.rows) = (existing.id, replication.rows_at_leader(group, existing.id).await?);
+        (target.id, target.rows) = (existing.id, self.current_rows(existing.id).await?);
         if existing
             .restoration
             .is_none_or(|earlier| earlier.of != self.whole(saved.id))

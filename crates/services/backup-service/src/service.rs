@@ -14,11 +14,12 @@ use mailstore::ports::backup::{
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
-use mailstore::{AccountId, ClusterId, GroupId, StoreError};
+use mailstore::{ClusterId, GroupId, StoreError};
 use router::Router;
 use topology::Epoch;
 
 use crate::error::store_error;
+use crate::identity::Resolution;
 use crate::node_backups::NodeBackups;
 use crate::restore::Restorer;
 use crate::show;
@@ -97,44 +98,19 @@ impl BackupService {
         at.map(|at| at.as_of(self.backups.store.steady_now()))
     }
 
-    /// Resolves a selector to the account that had the address at that time.
-    async fn resolve_account(
-        &self,
-        repository: &Repository,
-        account: &AccountSelector,
-        at: Option<Timestamp>,
-    ) -> Result<AccountId, StoreError> {
-        let address = match account {
-            AccountSelector::Id(account) => return Ok(*account),
-            AccountSelector::Address(address) => address,
-        };
-        if let Some(saved) = repository.account_named(address, at).await.map_err(store_error)? {
-            return Ok(saved);
-        }
-        // The account is newer than the runs. Usually it still exists, which avoids reading the logs of all groups.
-        let is_own = self.repository(None).await?.cluster() == repository.cluster();
-        if is_own
-            && let Ok(existing) = self.router.account_show(account).await
-            && at.is_none_or(|at| existing.account.created <= at)
-        {
-            return Ok(existing.account.id);
-        }
-        repository
-            .new_account_named(address, at)
-            .await
-            .map_err(store_error)
-    }
-
     /// Returns an account's state at a point in time.
     pub(crate) async fn find(
         &self,
         repository: &Repository,
         account: &AccountSelector,
         at: Option<Timestamp>,
-    ) -> Result<(AccountId, AccountState, GroupState), StoreError> {
-        let id = self.resolve_account(repository, account, at).await?;
-        let (found, group) = repository.account_at(id, at).await.map_err(store_error)?;
-        Ok((id, found, group))
+    ) -> Result<(Resolution, AccountState, GroupState), StoreError> {
+        let resolved = self.resolve_account(repository, account, at).await?;
+        let (found, group) = repository
+            .account_at(resolved.id, at)
+            .await
+            .map_err(store_error)?;
+        Ok((resolved, found, group))
     }
 }
 

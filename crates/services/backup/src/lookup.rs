@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures::future::try_join_all;
 use mailstore::AccountId;
+use mailstore::account::AccountState::Removed;
 use mailstore::address::Address;
+use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::time::Timestamp;
 use mailstore_engine::read;
 
 use crate::error::{Error, Result};
 use crate::names::{RunName, Timeline};
 use crate::reader::GroupReader;
-use crate::repository::{GroupFiles, Repository};
+use crate::repository::{GroupFiles, REQUESTS_MAX, Repository};
 use crate::run::Run;
 use crate::state::{AccountState, Accounts, GroupState, StateQuery};
 
@@ -44,8 +47,35 @@ impl Repository {
         at: Option<Timestamp>,
     ) -> Result<(AccountState, GroupState)> {
         let readers = self.readers().await?;
+        match Self::newest_state(&readers, id, at).await? {
+            Some(found) => Ok(found),
+            None => self.account_last_seen(&readers, id, at).await,
+        }
+    }
+
+    /// Returns the login address of an account at a point in time; `None` if it did not exist then, or cannot be read.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn address_at(&self, id: AccountId, at: Option<Timestamp>) -> Result<Option<Address>> {
+        match Self::newest_state(&self.readers().await?, id, at).await {
+            Ok(Some((found, _))) => Ok(read::account(&found.rows)?
+                .filter(
+                    |account| !matches!(account.state, Removed { purge_after } if purge_after <= found.as_of),
+                )
+                .map(|account| account.address)),
+            Ok(None) | Err(Error::Unrestorable(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn newest_state(
+        readers: &[Arc<GroupReader>],
+        id: AccountId,
+        at: Option<Timestamp>,
+    ) -> Result<Option<(AccountState, GroupState)>> {
         let mut candidates = Vec::new();
-        for reader in &readers {
+        for reader in readers {
             let mut runs = runs_before(std::slice::from_ref(reader), at).into_iter();
             let newest = match runs.find(|(_, _, run)| run.is_complete) {
                 Some(newest) => readable(&newest).await?,
@@ -66,10 +96,7 @@ impl Repository {
                 newest = Some(found);
             }
         }
-        match newest {
-            Some(found) => Ok(found),
-            None => self.account_last_seen(&readers, id, at).await,
-        }
+        Ok(newest)
     }
 
     async fn account_last_seen(
@@ -115,27 +142,38 @@ impl Repository {
         Ok(removed)
     }
 
-    /// Returns the account that had an address at a point in time and that no run had saved by then. Reads all entries after
-    /// the newest runs.
+    /// Returns the accounts that have had a login address up to a point in time, the latest first; at least one. Reads all
+    /// runs, and all entries after the newest ones.
     ///
     /// # Errors
     /// As [`account_at`](Self::account_at).
-    pub async fn new_account_named(&self, address: &Address, at: Option<Timestamp>) -> Result<AccountId> {
-        let coverage = self.coverage(at, None).await?;
-        for group in &coverage.groups {
-            let Some(state) = self.group(*group).state_at(at).await? else {
-                continue;
-            };
-            for id in state.accounts() {
-                if state.address_of(id).is_none()
-                    && let Some(found) = state.account(id).await?
-                    && read::account(&found.rows)?.is_some_and(|account| account.address == *address)
-                {
-                    return Ok(id);
-                }
+    pub async fn owners_of(&self, address: &Address, at: Option<Timestamp>) -> Result<Vec<AccountId>> {
+        let mut seen = Vec::new();
+        for runs in runs_before(&self.readers().await?, at).chunks(REQUESTS_MAX) {
+            let reads: Vec<_> = runs.iter().map(readable).collect();
+            for ((_, _, name), run) in runs.iter().zip(try_join_all(reads).await?) {
+                let accounts = run.unwrap_or_default().accounts.into_iter();
+                let owners = accounts.filter(|account| account.address == *address);
+                seen.extend(owners.map(|account| (name.ended, account.id)));
             }
         }
-        Err(not_found(coverage.damage))
+        let coverage = self.coverage(at, None).await?;
+        for group in &coverage.groups {
+            if let Some(state) = self.group(*group).state_at(at).await? {
+                seen.extend(assignments(&state, address)?);
+            }
+        }
+        seen.sort_unstable();
+        let mut owners = Vec::new();
+        for (_, id) in seen.into_iter().rev() {
+            if !owners.contains(&id) {
+                owners.push(id);
+            }
+        }
+        match owners.is_empty() {
+            true => Err(not_found(coverage.damage)),
+            false => Ok(owners),
+        }
     }
 
     async fn readers(&self) -> Result<Vec<Arc<GroupReader>>> {
@@ -145,6 +183,22 @@ impl Repository {
         }
         Ok(readers)
     }
+}
+
+/// Returns when the log after a run gave a login address to which account.
+fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, AccountId)>> {
+    let mut found = Vec::new();
+    for id in state.accounts() {
+        for saved in state.entries_of(&Subject::Account(id)) {
+            let assigned = match saved.entry()?.command {
+                Command::Account(AccountCommand::Create(new)) => new.address,
+                Command::Account(AccountCommand::SetAddress(new)) => new,
+                _ => continue,
+            };
+            found.extend((assigned == *address).then_some((saved.time, id)));
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the runs that had ended by a point in time, the newest first.

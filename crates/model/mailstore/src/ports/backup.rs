@@ -17,6 +17,9 @@ pub const NO_BACKUPS: &str = "`backup.place` names no place for backups";
 /// The reason when the named cluster has no backups at the destination. Also part of the wire format.
 pub const NO_SUCH_CLUSTER: &str =
     "no cluster of that id has saved there; `facteur backup list` names those that have";
+/// Starts the text of a [`StoreError::Internal`] that lists the accounts an address may mean. Also part of the wire format,
+/// which has no rejection with a text.
+pub const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
 
 /// A request to back up one or all accounts of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

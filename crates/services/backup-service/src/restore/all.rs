@@ -9,7 +9,6 @@ use account_store::tables;
 use backup::{Coverage, Damage, GroupState};
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::{Account, AccountState};
-use mailstore::ports::AccountSelector;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
@@ -47,10 +46,6 @@ struct SavedGroup {
     /// The groups that the backup may lack without a trace.
     unchecked: Option<Damage>,
 }
-
-/// The message for an address that now belongs to another account.
-const TAKEN: &str = "another account has this address and is left alone; restore this one by its address to add its mail \
-                     there, or with --to";
 
 impl Restorer {
     /// Restores all missing accounts. Damage does not stop the rest from being restored.
@@ -154,7 +149,9 @@ impl Restorer {
             (Pass::Mail, Ok(false)) => Ok(()),
             (Pass::Mail, Err(StoreError::Rejected(Rejection::AddressTaken))) => {
                 target.step.skipped = std::mem::take(&mut target.step.waiting);
-                target.fail(TAKEN.to_owned());
+                target.fail(format!(
+                    "another account has this address and is left alone; restore account {id} with --to"
+                ));
                 target.finish(None).await
             }
             (Pass::Mail, outcome) => target.finish(outcome.as_ref().err()).await,
@@ -179,7 +176,7 @@ impl Restorer {
         };
         let _lock = self.lock(&account.address, target).await?;
         // The same account may exist under another address.
-        let same = self.existing_account(AccountSelector::Id(account.id)).await?;
+        let same = self.service.existing_account(account.id).await?;
         if same.is_some_and(|same| same.address != account.address) {
             return Ok(false);
         }
@@ -195,10 +192,7 @@ impl Restorer {
             group: &group.then,
             known: self.known(state, latest.as_ref()),
         };
-        let existing = match self
-            .existing_account(AccountSelector::Address(account.address.clone()))
-            .await?
-        {
+        let existing = match self.service.account_with(&account.address).await? {
             Some(existing) if lacks_mail(&existing, account.id)? => Some(existing),
             Some(_) => return Ok(false),
             None => self.create_account(saved, &account.address).await?,

@@ -71,6 +71,20 @@ pub(super) fn follow_only_local_renames(target: &mut Target, saved: &MemoryRows)
     Ok(())
 }
 
+/// Returns whether an account has a message that was restored from the saved one under its UID.
+pub(super) fn shares_message(saved: &MemoryRows, target: &MemoryRows) -> Result<bool, StoreError> {
+    let mut restored = BTreeSet::new();
+    for (mailbox, _) in own_mailboxes(target)? {
+        restored.append(&mut fingerprints(target, &mailbox)?);
+    }
+    for (mailbox, _) in own_mailboxes(saved)? {
+        if !restored.is_disjoint(&fingerprints(saved, &mailbox)?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 fn fingerprints(rows: &MemoryRows, mailbox: &Mailbox) -> Result<BTreeSet<Fingerprint>, StoreError> {
     let fingerprint = |record: &MessageRecord| {
         (

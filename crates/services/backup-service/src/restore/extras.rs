@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use account_store::tables;
+use mailstore::address::Address;
 use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::login::AppPasswordError;
-use mailstore::ports::{AccountExtras, AccountSelector, Administration, Import, ImportedGrant};
+use mailstore::ports::{AccountExtras, Administration, Import, ImportedGrant};
+use mailstore::rights::Grantee;
 use mailstore::time::Timestamp;
-use mailstore::{Rejection, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
@@ -29,6 +31,7 @@ impl Restorer {
     /// # Errors
     /// When the storage does not respond, so that the restore has to be repeated.
     pub(super) async fn add_extras(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
+        self.find_grantees(target, saved).await?;
         let (rows, is_copy) = (&saved.state.rows, is_copy(target, saved));
         let tracking_records = read::tracking_records(rows)?;
         if !tracking_records.is_empty() {
@@ -54,6 +57,7 @@ impl Restorer {
     /// Brings the parts of a partially restored account up to date, by a three-way merge with the state that was restored.
     /// It overwrites no change that was made here, and removes nothing.
     pub(super) async fn merge_extras(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
+        self.find_grantees(target, saved).await?;
         let (id, is_copy) = (target.id, is_copy(target, saved));
         let by_name = |rows, counterparts| parts_of(rows, id, is_copy, counterparts).map(BTreeMap::from_iter);
         let unchanged = Counterparts::new();
@@ -98,9 +102,7 @@ impl Restorer {
         let Part::Grant(ImportedGrant { to: Some(to), .. }) = part else {
             return Ok(false);
         };
-        let grantee = self
-            .existing_account(AccountSelector::Address(to.clone()))
-            .await?;
+        let grantee = self.service.account_with(to).await?;
         // If there is none, adding the grant fails with that reason.
         Ok(grantee.is_none_or(|grantee| grantee.restoration.is_some() && grantee.created >= self.began))
     }
@@ -121,6 +123,9 @@ impl Restorer {
                 target.is_partial |= rejection == Rejection::NoSuchAccount;
                 let hint = match rejection {
                     Rejection::AddressTaken => "; once it is free, add it with `facteur alias add`",
+                    Rejection::NoSuchAccount => {
+                        "; rights do not pass to another account with that address: restore the grantee, or grant them again"
+                    }
                     _ => "",
                 };
                 target.fail(format!("{what}: {rejection}{hint}"));
@@ -153,10 +158,48 @@ impl Restorer {
                 return Ok(());
             }
             Part::Annotation(annotation) => extras.annotations.push(annotation),
-            Part::Grant(grant) => extras.rights.push(grant),
+            Part::Grant(mut grant) => {
+                if let Some(to) = &mut grant.to {
+                    *to = target.grantees.get(to).ok_or(Rejection::NoSuchAccount)?.clone();
+                }
+                extras.rights.push(grant);
+            }
         }
         router.import_extras(&target.selector(), extras).await
     }
+
+    /// Finds the addresses that the saved account's grantees have here.
+    async fn find_grantees(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
+        if self.request.is_dry_run || is_copy(target, saved) {
+            return Ok(());
+        }
+        for (address, id) in grantees(saved)? {
+            if let Some(id) = id
+                && let Some(successor) = self.successor_of(id, Some(&address)).await?
+            {
+                target.grantees.insert(address, successor.address);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the accounts that a saved account's ACLs list under each address; `None` if they list several.
+fn grantees(saved: Saved<'_>) -> Result<BTreeMap<Address, Option<AccountId>>, StoreError> {
+    let (rows, mut grantees) = (&saved.state.rows, BTreeMap::new());
+    for entry in read::mailbox_tree(rows)?.entries {
+        let access = read::access(rows, saved.id, Some(&entry.name))?.into_iter();
+        for grant in access
+            .flat_map(|access| access.mailboxes)
+            .flat_map(|mailbox| mailbox.grants)
+        {
+            if let Grantee::Account { account, address } = grant.to {
+                let known = grantees.entry(address).or_insert(Some(account));
+                *known = known.filter(|known| *known == account);
+            }
+        }
+    }
+    Ok(grantees)
 }
 
 fn is_copy(target: &Target, saved: Saved<'_>) -> bool {

@@ -1,6 +1,6 @@
 //! The target account of a restore, and its progress report.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use backup::AccountState;
@@ -32,6 +32,8 @@ pub(super) struct Target {
     pub(super) base: Option<MemoryRows>,
     /// The mailboxes that an earlier restore of the same account created.
     pub(super) counterparts: Counterparts,
+    /// The current address of each grantee that has an account here, by its address in the saved ACLs.
+    pub(super) grantees: BTreeMap<Address, Address>,
     /// The messages of all mailboxes, if a finished restore is repeated.
     pub(super) present: Option<Arc<Mutex<Present>>>,
     /// Whether `base` is older than the one that is being restored.
@@ -56,6 +58,7 @@ impl Target {
             rows: MemoryRows::new(),
             base: None,
             counterparts: Counterparts::new(),
+            grantees: BTreeMap::new(),
             present: None,
             is_outdated: false,
             is_partial: false,

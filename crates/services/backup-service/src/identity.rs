@@ -1,0 +1,134 @@
+//! Decides which saved account an address means. Mail belongs to an account, and addresses are reused.
+
+use backup::Repository;
+use mailstore::account::Account;
+use mailstore::address::Address;
+use mailstore::ports::backup::AMBIGUOUS_ADDRESS;
+use mailstore::ports::{AccountSelector, Administration};
+use mailstore::time::Timestamp;
+use mailstore::{AccountId, Rejection, StoreError};
+
+use crate::error::store_error;
+use crate::service::BackupService;
+
+/// The account that a selector means.
+pub(crate) struct Resolution {
+    pub(crate) id: AccountId,
+    /// Another account, which had the address in the last backup run.
+    pub(crate) former: Option<AccountId>,
+}
+
+impl BackupService {
+    /// Resolves an address to the account that has it now, if the backup can contain that. Otherwise it means the account
+    /// that had it at the requested time, or else its only former owner.
+    pub(crate) async fn resolve_account(
+        &self,
+        repository: &Repository,
+        account: &AccountSelector,
+        at: Option<Timestamp>,
+    ) -> Result<Resolution, StoreError> {
+        let address = match account {
+            AccountSelector::Id(id) => {
+                return Ok(Resolution {
+                    id: *id,
+                    former: None,
+                });
+            }
+            AccountSelector::Address(address) => address,
+        };
+        let listed = repository.account_named(address, at).await.map_err(store_error)?;
+        let is_own = self.last_group(repository).is_some();
+        let id = match (self.account_with(address).await?, listed) {
+            (Some(holder), Some(listed)) if continues(&holder, listed) && listed != holder.id => listed,
+            (Some(holder), _) if is_own && is_meant(&holder, listed, at) => holder.id,
+            (holder, _) => {
+                // A restore resumes from its source, not from a backup of its own partial result.
+                let excluded = holder.map(|holder| holder.id);
+                owner_in_backup(repository, address, at, listed, excluded).await?
+            }
+        };
+        let former = listed.filter(|listed| *listed != id);
+        Ok(Resolution { id, former })
+    }
+
+    /// Returns an account as it is now, if there is one.
+    pub(crate) async fn existing_account(&self, id: AccountId) -> Result<Option<Account>, StoreError> {
+        match self.router.account_show(&AccountSelector::Id(id)).await {
+            Ok(info) => Ok(Some(info.account)),
+            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the account that has a login address now, unless it is still being created.
+    pub(crate) async fn account_with(&self, address: &Address) -> Result<Option<Account>, StoreError> {
+        let Some(id) = self.router.address_holder(address).await? else {
+            return Ok(None);
+        };
+        let is_login = |account: &Account| {
+            account.address == *address
+                || address
+                    .other_spellings()
+                    .into_iter()
+                    .any(|other| other == account.address)
+        };
+        Ok(self.existing_account(id).await?.filter(is_login))
+    }
+}
+
+/// Returns whether an account is a saved one, or was restored from it.
+pub(crate) fn continues(account: &Account, saved: AccountId) -> bool {
+    account.id == saved
+        || account
+            .restoration
+            .is_some_and(|restoration| restoration.of == Some(saved))
+}
+
+/// Returns the error for an address that may mean several accounts.
+pub(crate) fn ambiguous(detail: &str) -> StoreError {
+    StoreError::Internal(format!("{AMBIGUOUS_ADDRESS}{detail}"))
+}
+
+/// Returns whether an address in this cluster's backup means its current holder, given the account in the last run.
+fn is_meant(holder: &Account, listed: Option<AccountId>, at: Option<Timestamp>) -> bool {
+    // The restore of a single mailbox does not record its source, which may be the listed account.
+    let may_be_excerpt = holder
+        .restoration
+        .is_some_and(|restoration| restoration.of.is_none())
+        && listed.is_some_and(|listed| listed != holder.id);
+    at.is_none_or(|at| holder.created <= at) && !holder.is_being_restored() && !may_be_excerpt
+}
+
+async fn owner_in_backup(
+    repository: &Repository,
+    address: &Address,
+    at: Option<Timestamp>,
+    listed: Option<AccountId>,
+    excluded: Option<AccountId>,
+) -> Result<AccountId, StoreError> {
+    let has_address = |id| async move {
+        let saved = repository.address_at(id, at).await.map_err(store_error)?;
+        Ok::<_, StoreError>(saved.as_ref() == Some(address))
+    };
+    // This usual case avoids reading the logs of all groups.
+    if let Some(listed) = listed.filter(|_| listed != excluded)
+        && has_address(listed).await?
+    {
+        return Ok(listed);
+    }
+    let mut owners = repository.owners_of(address, at).await.map_err(store_error)?;
+    owners.retain(|owner| Some(*owner) != excluded);
+    if owners.len() < 2 {
+        return owners.pop().or(excluded).ok_or(Rejection::NoSuchAccount.into());
+    }
+    for owner in &owners {
+        if has_address(*owner).await? {
+            return Ok(*owner);
+        }
+    }
+    let owners: Vec<String> = owners.iter().map(ToString::to_string).collect();
+    Err(ambiguous(&format!(
+        "{address} has belonged to the accounts {}, the latest first; give an ID instead of the address, or a time with --at",
+        owners.join(", ")
+    )))
+}

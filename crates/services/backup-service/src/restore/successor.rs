@@ -1,0 +1,94 @@
+//! Finds the account in this cluster that a saved one has become. Having its address is not enough.
+
+use mailstore::account::{Account, AccountState};
+use mailstore::address::Address;
+use mailstore::ports::AccountSelector;
+use mailstore::{AccountId, StoreError};
+
+use super::counterparts::shares_message;
+use super::{Restorer, Saved};
+use crate::error::store_error;
+use crate::identity::{ambiguous, continues};
+
+impl Restorer {
+    /// Returns the address that a saved account is restored to without `--to`: its current one, if it still exists.
+    pub(super) async fn default_address(
+        &self,
+        selector: &AccountSelector,
+        saved: &Account,
+    ) -> Result<Address, StoreError> {
+        let named = match selector {
+            AccountSelector::Address(address) => self.service.account_with(address).await?,
+            AccountSelector::Id(_) => None,
+        };
+        let current = match named {
+            Some(named) if continues(&named, saved.id) => Some(named),
+            Some(named) if named.restoration.is_none() => return Err(other_account(&named, saved.id)),
+            Some(_) | None => self.service.existing_account(saved.id).await?.filter(is_served),
+        };
+        Ok(current.map_or_else(|| saved.address.clone(), |current| current.address))
+    }
+
+    /// Refuses to restore into an account that is unrelated to the saved one.
+    pub(super) async fn check_related(&self, existing: &Account, saved: Saved<'_>) -> Result<(), StoreError> {
+        // The restore of a single mailbox does not record its source, so its result is recognized by its mail.
+        let is_related = match existing
+            .restoration
+            .filter(|restoration| restoration.of.is_none())
+        {
+            _ if continues(existing, saved.id) => true,
+            Some(excerpt) if !excerpt.is_complete && existing.usage.messages == 0 => true,
+            Some(_) => shares_message(&saved.state.rows, &self.current_rows(existing.id).await?)?,
+            None => false,
+        };
+        is_related
+            .then_some(())
+            .ok_or_else(|| other_account(existing, saved.id))
+    }
+
+    /// Returns the account that another user of the saved cluster has here. `hint` is an address that they once had.
+    pub(super) async fn successor_of(
+        &self,
+        id: AccountId,
+        hint: Option<&Address>,
+    ) -> Result<Option<Account>, StoreError> {
+        if let Some(same) = self.service.existing_account(id).await?.filter(is_served) {
+            return Ok(Some(same));
+        }
+        if let Some(restored) = self.successor_at(hint, id).await? {
+            return Ok(Some(restored));
+        }
+        let address = self
+            .repository
+            .address_at(id, self.at)
+            .await
+            .map_err(store_error)?;
+        self.successor_at(address.as_ref(), id).await
+    }
+
+    async fn successor_at(
+        &self,
+        address: Option<&Address>,
+        id: AccountId,
+    ) -> Result<Option<Account>, StoreError> {
+        let Some(address) = address else { return Ok(None) };
+        Ok(self
+            .service
+            .account_with(address)
+            .await?
+            .filter(|holder| continues(holder, id)))
+    }
+}
+
+/// Returns whether an account has not been removed.
+pub(super) fn is_served(account: &Account) -> bool {
+    !matches!(account.state, AccountState::Removed { .. })
+}
+
+fn other_account(holder: &Account, saved: AccountId) -> StoreError {
+    let (address, id) = (&holder.address, holder.id);
+    ambiguous(&format!(
+        "{address} is account {id} now, and account {saved} in the backup; add `--to {address}` if both are the same user's, \
+         or --to with a new address"
+    ))
+}
