@@ -16,7 +16,6 @@ use tokio::sync::Notify;
 
 use crate::health::{DestinationState, Failures};
 use crate::requests::BackupRequests;
-use crate::restore::RestoreLocks;
 
 /// Number of threads that read bodies for backups, and the capacity of their queue, which is never exceeded.
 const READERS: usize = 2;
@@ -83,7 +82,6 @@ pub(crate) struct BackupAgent {
     pub(crate) groups: Mutex<BTreeMap<GroupId, Arc<GroupBackup>>>,
     pub(crate) requested: Notify,
     pub(crate) counters: Mutex<Counters>,
-    pub(crate) restores: RestoreLocks,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -140,7 +138,6 @@ impl BackupAgent {
             groups: Mutex::default(),
             requested: Notify::new(),
             counters: Mutex::default(),
-            restores: RestoreLocks::default(),
             options,
             store,
         }

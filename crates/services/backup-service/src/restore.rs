@@ -8,7 +8,7 @@ mod all;
 mod counterparts;
 mod counters;
 mod extras;
-mod locks;
+mod lease;
 mod messages;
 mod parts;
 mod present;
@@ -38,12 +38,11 @@ use crate::service::{BackupService, ProgressSender};
 use crate::show::{messages_of, own_mailboxes, uids_of};
 use counterparts::{counterparts, follow_only_local_renames};
 use counters::ClientKnowledge;
-use locks::RestoreLock;
+use lease::RestoreLease;
 use messages::Messages;
-use present::Present;
+use present::{Present, partition};
+use successor::is_served;
 use target::{Target, uid_list};
-
-pub(crate) use locks::RestoreLocks;
 
 const REMOVED: &str = "the account has been removed; run `facteur account restore` first, or use --to";
 
@@ -126,7 +125,6 @@ impl Restorer {
                 "the address has also belonged to account {former}; to get that account's mail, restore its ID with --to"
             ));
         }
-        let _lock = self.lock(address, &mut target).await?;
         let existing = self.service.account_with(address).await?;
         let is_in_use = existing
             .as_ref()
@@ -171,25 +169,6 @@ impl Restorer {
         let outcome = self.restore(&mut target, saved, existing.as_ref(), wanted).await;
         target.finish(outcome.as_ref().err()).await?;
         outcome
-    }
-
-    /// Keeps other restores through this node away from an address. A dry run needs no lock.
-    async fn lock(
-        &self,
-        address: &Address,
-        target: &mut Target,
-    ) -> Result<Option<RestoreLock<'_>>, StoreError> {
-        match self.request.is_dry_run {
-            true => Ok(None),
-            false => self
-                .service
-                .backups
-                .agent()?
-                .restores
-                .lock(address, target)
-                .await
-                .map(Some),
-        }
     }
 
     /// Returns the traces of a lost last run or log file in another cluster's backup without manifests.
@@ -244,8 +223,27 @@ impl Restorer {
             mailboxes: Vec::new(),
         };
         let (router, rules) = (&self.service.router, read::login_rules(&saved.state.rows)?);
-        let id = router.begin_restoration(self.whole(saved.id), new, rules).await?;
-        Ok(Some(router.account_show(&AccountSelector::Id(id)).await?.account))
+        // If a concurrent restore reserves the address first, the second attempt joins in creating its account.
+        for _ in 0..2 {
+            match router
+                .begin_restoration(self.whole(saved.id), new.clone(), rules.clone())
+                .await
+            {
+                Err(StoreError::Rejected(Rejection::AddressTaken)) => {}
+                created => {
+                    return Ok(Some(
+                        router.account_show(&AccountSelector::Id(created?)).await?.account,
+                    ));
+                }
+            }
+        }
+        let holder = self.service.account_with(address).await?;
+        let is_same = |holder: &Account| {
+            holder
+                .restoration
+                .is_some_and(|other| other.of == self.whole(saved.id))
+        };
+        Ok(Some(holder.filter(is_same).ok_or(Rejection::AddressTaken)?))
     }
 
     /// Returns the requested mailboxes and messages, and adds them to the pending count.
@@ -317,12 +315,36 @@ impl Restorer {
         existing: Option<&Account>,
         wanted: Vec<WantedMailbox>,
     ) -> Result<(), StoreError> {
-        if existing.is_some_and(|existing| {
-            matches!(existing.state, mailstore::account::AccountState::Removed { .. })
-        }) {
+        if existing.is_some_and(|existing| !is_served(existing)) {
             target.fail(REMOVED.to_owned());
             return Ok(());
         }
+        let Some(id) = existing
+            .filter(|_| !self.request.is_dry_run)
+            .map(|existing| existing.id)
+        else {
+            return self.restore_content(target, saved, existing, wanted).await;
+        };
+        let lease = RestoreLease::acquire(self, id, target).await?;
+        let work = Box::pin(async {
+            // Another restore may have finished the account meanwhile.
+            let existing = self
+                .service
+                .existing_account(id)
+                .await?
+                .ok_or(Rejection::NoSuchAccount)?;
+            self.restore_content(target, saved, Some(&existing), wanted).await
+        });
+        lease.hold(work).await
+    }
+
+    async fn restore_content(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        existing: Option<&Account>,
+        wanted: Vec<WantedMailbox>,
+    ) -> Result<(), StoreError> {
         let mode = self.mode(saved, existing)?;
         target.record_damage(saved.state, saved.account);
         if let Some(unchecked) = saved.group.unchecked() {
@@ -398,12 +420,9 @@ impl Restorer {
                 target.counterparts = counterparts(&saved.state.rows, &target.rows)?;
             }
             Mode::Add(RestoreDestination::Separate) => {
-                let mut all = Messages::new();
-                for (mailbox, _) in own_mailboxes(&target.rows)? {
-                    all.append(&mut messages_of(&target.rows, &mailbox)?);
-                }
-                let present = Present::new(target.id, read::body_keys(&target.rows)?, &all);
-                target.present = Some(Arc::new(Mutex::new(present)));
+                let (unmoved, others) = partition(&saved.state.rows, &target.rows)?;
+                let others = Present::new(target.id, read::body_keys(&target.rows)?, &others);
+                (target.unmoved, target.elsewhere) = (unmoved, Some(Arc::new(Mutex::new(others))));
             }
         }
         Ok(())

@@ -174,7 +174,6 @@ impl Restorer {
             Pass::Accounts => Vec::new(),
             Pass::Mail => self.wanted(&state.rows, target)?,
         };
-        let _lock = self.lock(&account.address, target).await?;
         // The same account may exist under another address.
         let same = self.service.existing_account(account.id).await?;
         if same.is_some_and(|same| same.address != account.address) {

@@ -14,6 +14,7 @@ use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
 use super::counterparts::Counterparts;
+use super::lease::LEASE_KEY;
 use super::parts::{Part, parts_of};
 use super::target::Target;
 use super::{Restorer, Saved};
@@ -33,7 +34,8 @@ impl Restorer {
     pub(super) async fn add_extras(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
         self.find_grantees(target, saved).await?;
         let (rows, is_copy) = (&saved.state.rows, is_copy(target, saved));
-        let tracking_records = read::tracking_records(rows)?;
+        let mut tracking_records = read::tracking_records(rows)?;
+        tracking_records.retain(|record| record.key != LEASE_KEY);
         if !tracking_records.is_empty() {
             let remember = MessageCommand::Deliver(NewDelivery {
                 tracking_records,
@@ -76,7 +78,11 @@ impl Restorer {
                 .as_ref()
                 .is_some_and(|restored| restored.as_ref() == current);
             let is_missing_grant = current.is_none() && matches!(part, Part::Grant(_));
-            if is_untouched || (is_missing_grant && self.has_new_grantee(&part).await?) {
+            // An alias that the first restore could not add looks the same as one that was removed here.
+            if is_untouched
+                || matches!(part, Part::Alias(_))
+                || (is_missing_grant && self.has_new_grantee(&part).await?)
+            {
                 self.add_part(target, &what, part).await?;
             } else if is_missing_grant || restored.flatten() != Some(part) {
                 target.fail(format!(
@@ -119,10 +125,12 @@ impl Restorer {
     async fn add_part(&self, target: &mut Target, what: &str, part: Part) -> Result<(), StoreError> {
         match self.store_part(target, part).await {
             Err(StoreError::Rejected(rejection)) => {
-                // A grantee may be in the part of the backup that cannot be read.
-                target.is_partial |= rejection == Rejection::NoSuchAccount;
+                // A grantee may be in the part of the backup that cannot be read, and an alias may be freed.
+                target.is_partial |= matches!(rejection, Rejection::NoSuchAccount | Rejection::AddressTaken);
                 let hint = match rejection {
-                    Rejection::AddressTaken => "; once it is free, add it with `facteur alias add`",
+                    Rejection::AddressTaken => {
+                        "; once it is free, repeat the restore or run `facteur alias add`"
+                    }
                     Rejection::NoSuchAccount => {
                         "; rights do not pass to another account with that address: restore the grantee, or grant them again"
                     }

@@ -1,7 +1,6 @@
 //! Restores the messages of one mailbox.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -33,7 +32,7 @@ const BATCH_MESSAGES: usize = 1_000;
 const BATCHES_AT_ONCE: usize = 4;
 
 /// The parent mailbox for mail that is restored alongside the user's existing mail.
-const RESTORED_MAILBOX: &str = "Restored";
+pub(super) const RESTORED_MAILBOX: &str = "Restored";
 
 /// Message records with their state.
 pub(super) type Messages = Vec<(MessageRecord, MessageState)>;
@@ -171,16 +170,16 @@ impl Restorer {
         if target.is_outdated && !before.difference(&uids_of(&messages)).is_empty() {
             target.note("some messages of the first restore had been moved or deleted by the time of this state; they are kept");
         }
-        let present = Present::new(target.id, read::body_keys(&target.rows)?, &present);
-        let present = target
-            .present
-            .clone()
-            .unwrap_or_else(|| Arc::new(Mutex::new(present)));
-        let all = messages.len();
-        messages.retain(|(record, _)| !present.lock().take_named(record) && !before.contains(record.uid));
+        let present = target.unmoved.remove(&mailbox.id).unwrap_or(present);
+        let present = Mutex::new(Present::new(target.id, read::body_keys(&target.rows)?, &present));
+        let (all, elsewhere) = (messages.len(), target.elsewhere.clone());
+        let places = || std::iter::once(&present).chain(elsewhere.as_deref());
+        messages.retain(|(record, _)| {
+            !places().any(|place| place.lock().take_named(record)) && !before.contains(record.uid)
+        });
         target.count_present(all - messages.len());
         let unnumbered = |message: &(MessageRecord, MessageState), content: Bytes| {
-            let is_present = present.lock().take_same(&content);
+            let is_present = places().any(|place| place.lock().take_same(&content));
             (!is_present).then(|| unnumbered(message, &mailbox, content))
         };
         let transfer = Transfer {

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use mailstore::body_key::BodyKey;
 use mailstore::message::MessageRecord;
-use mailstore::{AccountId, BlobId};
+use mailstore::{AccountId, BlobId, MailboxId, StoreError};
+use mailstore_engine::rows::MemoryRows;
 use replicas::body_blob_ids;
 
-use super::messages::Messages;
+use super::counterparts::counterparts;
+use super::messages::{Messages, RESTORED_MAILBOX};
+use crate::show::{messages_of, own_mailboxes};
 
 /// Existing messages that have not been matched yet.
 pub(super) struct Present {
@@ -51,12 +54,40 @@ impl Present {
     }
 }
 
-fn take(bodies: &mut BTreeMap<BlobId, usize>, name: BlobId) -> bool {
-    let Some(count) = bodies.remove(&name) else {
+/// Splits the messages of a restored account into those that are still where a restore put them, by saved mailbox, and the
+/// others. Only the others can be a message that the user has moved.
+pub(super) fn partition(
+    saved: &MemoryRows,
+    target: &MemoryRows,
+) -> Result<(BTreeMap<MailboxId, Messages>, Messages), StoreError> {
+    let key = |record: &MessageRecord| (record.size, record.internal_date.seconds, record.saved);
+    let (counterparts, mut unmoved, mut others) =
+        (counterparts(saved, target)?, BTreeMap::new(), BTreeMap::new());
+    for (mailbox, _) in own_mailboxes(target)? {
+        others.insert(mailbox.name.to_string(), messages_of(target, &mailbox)?);
+    }
+    for (mailbox, _) in own_mailboxes(saved)? {
+        let (mut expected, mut found) = (BTreeMap::new(), Messages::new());
+        for (record, _) in messages_of(saved, &mailbox)? {
+            *expected.entry(key(&record)).or_default() += 1;
+        }
+        let original = counterparts.get(&mailbox.id).unwrap_or(&mailbox).name.to_string();
+        for name in [original, format!("{RESTORED_MAILBOX}/{}", mailbox.name)] {
+            let messages = others.entry(name).or_default();
+            found.extend(messages.extract_if(.., |(record, _)| take(&mut expected, key(record))));
+        }
+        unmoved.insert(mailbox.id, found);
+    }
+    Ok((unmoved, others.into_values().flatten().collect()))
+}
+
+/// Removes one occurrence from a multiset. Returns whether there was one.
+fn take<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) -> bool {
+    let Some(count) = counts.remove(&key) else {
         return false;
     };
     if count > 1 {
-        bodies.insert(name, count - 1);
+        counts.insert(key, count - 1);
     }
     true
 }

@@ -9,11 +9,12 @@ use mailstore::address::Address;
 use mailstore::ports::AccountSelector;
 use mailstore::ports::backup::RestoreProgress;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, StoreError, UidSet};
+use mailstore::{AccountId, MailboxId, StoreError, UidSet};
 use mailstore_engine::rows::MemoryRows;
 use parking_lot::Mutex;
 
 use super::counterparts::Counterparts;
+use super::messages::Messages;
 use super::present::Present;
 use crate::service::{ProgressSender, send_progress};
 use crate::show::SAVED_WHILE_RESTORING;
@@ -34,8 +35,10 @@ pub(super) struct Target {
     pub(super) counterparts: Counterparts,
     /// The current address of each grantee that has an account here, by its address in the saved ACLs.
     pub(super) grantees: BTreeMap<Address, Address>,
-    /// The messages of all mailboxes, if a finished restore is repeated.
-    pub(super) present: Option<Arc<Mutex<Present>>>,
+    /// If a finished restore is repeated: the messages that are still where it put them, by saved mailbox.
+    pub(super) unmoved: BTreeMap<MailboxId, Messages>,
+    /// All other messages, in that case.
+    pub(super) elsewhere: Option<Arc<Mutex<Present>>>,
     /// Whether `base` is older than the one that is being restored.
     pub(super) is_outdated: bool,
     /// Whether something is left out that repeating the restore may add.
@@ -59,7 +62,8 @@ impl Target {
             base: None,
             counterparts: Counterparts::new(),
             grantees: BTreeMap::new(),
-            present: None,
+            unmoved: BTreeMap::new(),
+            elsewhere: None,
             is_outdated: false,
             is_partial: false,
             step: RestoreProgress {
