@@ -45,6 +45,21 @@ impl S3 {
         }
     }
 
+    /// Creates the destination's folder as a console does: as an empty object whose key ends in a slash.
+    pub fn create_folder(&self) {
+        let folder = format!("http://{}/{BUCKET}/of/us/", self.address);
+        let arguments = [
+            "--silent",
+            "--fail",
+            "--request",
+            "PUT",
+            "--header",
+            "Content-Length: 0",
+            &folder,
+        ];
+        let _response = Program::new("curl").arguments(arguments).succeed();
+    }
+
     /// Configures a storage node to use it as its backup destination.
     #[must_use]
     pub fn configure_backups(&self, options: ServerOptions) -> ServerOptions {

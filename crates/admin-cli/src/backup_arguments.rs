@@ -37,7 +37,12 @@ pub enum BackupCommand {
     /// Show an account's contents in a backup
     Show(ShowArguments),
     /// Verify that every account can be restored to every point that `backup list` shows
-    Verify(ClusterArgument),
+    Verify {
+        #[command(flatten)]
+        cluster: ClusterArgument,
+        #[command(flatten)]
+        groups: GroupsArgument,
+    },
 }
 
 /// Arguments of `backup show`.
@@ -74,6 +79,14 @@ pub struct ClusterArgument {
     pub(crate) from: Option<ClusterId>,
 }
 
+/// States how many groups a backup should have.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct GroupsArgument {
+    /// Number of groups that the other cluster had; needed only for some backups without manifests
+    #[arg(long = "groups", value_name = "COUNT", requires = "from", value_parser = clap::value_parser!(u32).range(1..=1024))]
+    pub(crate) count: Option<u32>,
+}
+
 /// A point in time.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct PointInTimeArgument {
@@ -98,6 +111,8 @@ pub struct RestoreArguments {
     point_in_time: PointInTimeArgument,
     #[command(flatten)]
     pub(crate) cluster: ClusterArgument,
+    #[command(flatten)]
+    groups: GroupsArgument,
     /// Restore only this mailbox
     #[arg(long, value_name = "NAME", value_parser = MailboxName::parse)]
     mailbox: Option<MailboxName>,
@@ -124,6 +139,7 @@ impl RestoreArguments {
         }
         RestoreRequest {
             from: self.cluster.from,
+            groups: self.groups.count,
             accounts: match &self.account {
                 Some(account) => RestoreSelection::One(account.clone(), self.to.clone()),
                 None => RestoreSelection::Missing,

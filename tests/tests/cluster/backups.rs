@@ -314,6 +314,7 @@ fn metadata(client: &mut Imap) -> Vec<String> {
 #[test]
 fn new_cluster_replaces_lost_cluster() {
     let (scratch, s3, sieve) = (Scratch::new(), S3::start(), free_address());
+    s3.create_folder();
     let key = Program::new(binary::path())
         .arguments(["encryption", "key"])
         .succeed();

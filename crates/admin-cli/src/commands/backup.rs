@@ -87,8 +87,8 @@ pub(crate) async fn run(
                 .then_some(())
                 .ok_or(CliError::BackupIncomplete)
         }
-        Some(BackupCommand::Verify(cluster)) => {
-            let (bytes, faults) = verify(cluster.from, service, console).await?;
+        Some(BackupCommand::Verify { cluster, groups }) => {
+            let (bytes, faults) = verify(cluster.from, groups.count, service, console).await?;
             print_verified(bytes, &faults, format, console)
         }
     }
@@ -151,8 +151,7 @@ fn print_saved(saved: &BackupProgress, format: Format, console: &mut Console<'_>
 }
 
 fn list_value(list: &BackupList) -> Value {
-    let other =
-        |other: &ClusterBackups| json!({ "cluster": other.cluster.to_string(), "saved": time(other.saved) });
+    let other = |other: &ClusterBackups| json!({ "cluster": other.cluster.to_string(), "saved": restore_point(other.saved) });
     json!({
         "cluster": list.cluster.to_string(),
         "groups": list.groups.iter().map(group_value).collect::<Vec<_>>(),
@@ -176,7 +175,7 @@ fn list_clusters(list: &BackupList, console: &mut Console<'_>) -> Result<(), Cli
     )?;
     let mut table = TableWriter::begin(console.output, CLUSTER_COLUMNS);
     for other in &list.others {
-        table.push([other.cluster.to_string(), time(other.saved)])?;
+        table.push([other.cluster.to_string(), restore_point(other.saved)])?;
     }
     Ok(table.finish()?)
 }
@@ -217,13 +216,20 @@ fn list_groups(groups: &[GroupBackups], console: &mut Console<'_>) -> Result<(),
     let newest: Option<Vec<_>> = groups.iter().map(|group| spans_of(group).pop()).collect();
     let newest = newest.unwrap_or_default();
     let since = newest.iter().map(|(since, _)| *since).max();
-    let until = newest.iter().map(|(_, until)| *until).min();
-    if let Some(span) = since.zip(until).filter(|(since, until)| since <= until) {
+    // An idle group writes nothing, so its last state also holds at later times.
+    let until = newest.iter().map(|(_, until)| *until).max();
+    if let Some(span) = since.zip(until) {
         let [since, until] = span_cells(span);
         writeln!(
             console.output,
             "\nAll accounts can be restored to any point in time from {since} to {until}."
         )?;
+        if newest.iter().any(|(_, end)| restore_point(*end) != until) {
+            writeln!(
+                console.output,
+                "A group with an earlier UNTIL has saved no change since then."
+            )?;
+        }
     }
     Ok(())
 }
@@ -237,9 +243,9 @@ fn spans_of(group: &GroupBackups) -> Vec<(Timestamp, Timestamp)> {
     spans
 }
 
-/// Formats a span. Its start is rounded up to the second, and its end is never shown as earlier than that.
+/// Formats a span. Restoring to its end includes its last change.
 fn span_cells((since, until): (Timestamp, Timestamp)) -> [String; 2] {
-    [restore_point(since), time(until).max(restore_point(since))]
+    [restore_point(since), restore_point(until)]
 }
 
 /// Lists the restore points of one account.
@@ -320,10 +326,11 @@ fn show_account(account: &BackedUpAccount, console: &mut Console<'_>) -> Result<
 
 async fn verify(
     from: Option<ClusterId>,
+    groups: Option<u32>,
     service: &dyn Backups,
     console: &mut Console<'_>,
 ) -> Result<(u64, Vec<BackupFault>), CliError> {
-    let mut steps = service.backup_verify(from).await?;
+    let mut steps = service.backup_verify(from, groups).await?;
     let mut line = StatusLine::begin(console);
     let (mut bytes, mut faults) = (0, Vec::new());
     while let Some(step) = steps.next().await {

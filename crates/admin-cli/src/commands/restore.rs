@@ -15,7 +15,6 @@ use crate::console::Console;
 use crate::error::CliError;
 use crate::status_line::StatusLine;
 use crate::table::{Align, Column, TableWriter};
-use crate::views::time;
 
 const COLUMNS: [Column; 7] = [
     ("ACCOUNT", Align::Left),
@@ -66,7 +65,7 @@ fn verdict(restored: &[RestoreProgress]) -> Result<(), CliError> {
 /// Lists the other clusters at the destination, for an operator who finds no backups in a new cluster.
 async fn name_other_clusters(service: &dyn Backups, console: &mut Console<'_>) -> Result<(), CliError> {
     for other in service.backup_list(None, None).await?.others {
-        let (cluster, saved) = (other.cluster, time(other.saved));
+        let (cluster, saved) = (other.cluster, restore_point(other.saved));
         writeln!(
             console.errors,
             "another cluster has backups at this destination, the latest from {saved}: add --from {cluster}"

@@ -196,8 +196,9 @@ impl Backups for BackupService {
     async fn backup_verify(
         &self,
         from: Option<ClusterId>,
+        groups: Option<u32>,
     ) -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError> {
-        let repository = self.repository(from).await?;
+        let repository = self.repository(from).await?.with_groups(groups);
         let last_group = self.last_group(&repository);
         Ok(progress_stream(|mut sender| async move {
             let progress = Progress::default();
@@ -220,7 +221,7 @@ impl Backups for BackupService {
         &self,
         request: RestoreRequest,
     ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
-        let repository = self.repository(request.from).await?;
+        let repository = self.repository(request.from).await?.with_groups(request.groups);
         let service = self.clone();
         Ok(progress_stream(|sender| async move {
             let restorer = Restorer::new(service, repository, request, sender);

@@ -47,12 +47,23 @@ struct Claim {
 }
 
 impl Repository {
+    /// Sets the cluster's number of groups, which a backup without manifests does not record. Evidence of more groups
+    /// overrides it.
+    #[must_use]
+    pub fn with_groups(mut self, groups: Option<u32>) -> Self {
+        self.stated_groups = groups;
+        self
+    }
+
     /// Returns the groups that should be in the backup. `last_group` is the highest one that the caller knows of.
     ///
     /// # Errors
     /// When the destination does not respond.
     pub async fn expected_groups(&self, last_group: Option<GroupId>) -> Result<Vec<GroupId>> {
-        let mut last = last_group.map_or(1, |group| group.0);
+        let mut last = last_group
+            .map(|group| group.0)
+            .max(self.stated_groups)
+            .unwrap_or(1);
         for group in self.groups().await? {
             let recorded = match self.group(group).manifest().await {
                 Err(error) if error.is_loss() => 0,
@@ -114,10 +125,11 @@ impl Repository {
                         .damage
                         .extend(missing.map(|files| unsaved(&files, "is missing")));
                 }
+                GroupCount::Ambiguous(_) if self.stated_groups == Some(last) => {}
                 GroupCount::Ambiguous(count) => {
                     let detail = format!(
-                        "not checked: the backup has {last} groups and no manifest, and its accounts also fit {count} groups; \
-                         it is incomplete if the cluster's `storage.groups` was greater than {last}"
+                        "may be missing: the backup has {last} groups and no manifest, and its accounts also fit {count} groups; \
+                         give the cluster's number of groups (`storage.groups`, plus any added later) with --groups"
                     );
                     coverage.unchecked_groups = Some(self.group(GroupId(last + 1)).damage("", detail));
                 }

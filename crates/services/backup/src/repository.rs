@@ -47,6 +47,8 @@ pub struct Repository {
     files: Arc<dyn ObjectStore>,
     key: Option<BackupKey>,
     cluster: ClusterId,
+    /// The cluster's number of groups according to the operator.
+    pub(crate) stated_groups: Option<u32>,
     /// Serialize updates of manifests within this process. Groups share them by number.
     manifest_locks: Arc<[Mutex<()>; MANIFEST_LOCKS]>,
     /// The marker of the node that writes through this handle.
@@ -92,6 +94,7 @@ impl Repository {
             files,
             key,
             cluster,
+            stated_groups: None,
             manifest_locks: Arc::default(),
             node_marker: None,
         }
@@ -192,7 +195,11 @@ impl Repository {
             }
             self.check_other(mark)?;
         }
-        let mut names = self.files.list(None);
+        // S3 consoles represent a folder as an empty object.
+        let mut names = self
+            .files
+            .list(None)
+            .try_filter(|file| std::future::ready(file.size > 0));
         let first = names.try_next().await.map_err(|source| unreachable("", source))?;
         let mut saved = self.files.list(Some(&Path::from(CLUSTERS)));
         let saved = saved

@@ -69,7 +69,7 @@ impl Repository {
         }
         let coverage = self.coverage(None, last_group).await?;
         faults.extend(coverage.damage.into_iter().map(Fault::File));
-        faults.extend(coverage.unchecked_groups.map(Fault::Harmless));
+        faults.extend(coverage.unchecked_groups.map(Fault::File));
         Ok(faults)
     }
 }

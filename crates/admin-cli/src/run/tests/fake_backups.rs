@@ -106,6 +106,11 @@ impl Backups for FakeBackups {
             groups.truncate(1);
             (groups[0].pitr_windows, groups[0].states) = (Vec::new(), vec![Timestamp(CREATED.0 + 500)]);
         }
+        // The first group of this cluster is idle, and the second has saved mail since.
+        if from == Some(ClusterId([0x30; 16])) {
+            groups[0].pitr_windows = vec![(CREATED, CREATED)];
+            groups[1].pitr_windows = vec![(CREATED, Timestamp(CREATED.after(HOUR).0 + 500))];
+        }
         let lost = ClusterBackups {
             cluster: ClusterId([0x10; 16]),
             saved: CREATED,
@@ -144,6 +149,7 @@ impl Backups for FakeBackups {
     async fn backup_verify(
         &self,
         _: Option<ClusterId>,
+        _: Option<u32>,
     ) -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError> {
         let file = BackupFault::File {
             name: "groups/1/packs/00/7".to_owned(),

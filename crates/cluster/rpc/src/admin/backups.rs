@@ -36,8 +36,9 @@ calls! {
         = backup::LIST_BACKUPS(ListBackupsRequest { cluster, account }) for Admin via inspections;
     fn backup_show(query: &BackupQuery) -> BackedUpAccount
         = backup::SHOW_BACKUP(query) for Admin via inspections;
-    fn backup_verify(cluster: Option<ClusterId>) -> BoxStream<Result<VerifyStep, StoreError>> as Items
-        = backup::VERIFY_BACKUPS(VerifyBackupsRequest { cluster }) for Admin via backups;
+    fn backup_verify(cluster: Option<ClusterId>, groups: Option<u32>)
+        -> BoxStream<Result<VerifyStep, StoreError>> as Items
+        = backup::VERIFY_BACKUPS(VerifyBackupsRequest { cluster, groups }) for Admin via backups;
 
     client {
         async fn restore(
@@ -197,6 +198,7 @@ impl Wire<proto::RestoreRequest> for RestoreRequest {
         proto::RestoreRequest {
             account: account.into_wire(),
             cluster: self.from.into_wire(),
+            groups: self.groups,
             to: to.into_wire(),
             at: self.at.into_wire(),
             mailbox: self.mailbox.into_wire(),
@@ -206,9 +208,10 @@ impl Wire<proto::RestoreRequest> for RestoreRequest {
     }
 
     fn from_wire(wire: proto::RestoreRequest) -> Result<Self, DecodeError> {
-        decode!(wire => RestoreRequest { to as Option<NewAddress>, from => cluster, account, at, mailbox, uids, original });
+        decode!(wire => RestoreRequest { to as Option<NewAddress>, from => cluster, account, at, mailbox, uids, original, groups });
         Ok(Self {
             from,
+            groups,
             accounts: match account {
                 Some(account) => RestoreSelection::One(account, to),
                 None => RestoreSelection::Missing,

@@ -189,6 +189,8 @@ pub enum RestoreDestination {
 pub struct RestoreRequest {
     /// The cluster whose backups are read; `None` for this one.
     pub from: Option<ClusterId>,
+    /// That cluster's number of groups, for a backup that does not record it.
+    pub groups: Option<u32>,
     /// The accounts to restore.
     pub accounts: RestoreSelection,
     /// The point in time; `None` for the latest.
@@ -261,13 +263,15 @@ pub trait Backups: Send + Sync {
     /// [`back_up`](Self::back_up).
     async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError>;
 
-    /// Reads all backups of this or another cluster and reports the problems found.
+    /// Reads all backups of this or another cluster and reports the problems found. For `groups`, see
+    /// [`RestoreRequest::groups`].
     ///
     /// # Errors
     /// As [`back_up`](Self::back_up).
     async fn backup_verify(
         &self,
         from: Option<ClusterId>,
+        groups: Option<u32>,
     ) -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError>;
 
     /// Restores mail. A failure in one account does not stop the others.

@@ -43,8 +43,6 @@ struct SavedGroup {
     latest: Option<GroupState>,
     /// Mail that a lost last run or log file named, and whose accounts are unknown.
     unrecorded: Vec<Damage>,
-    /// The groups that the backup may lack without a trace.
-    unchecked: Option<Damage>,
 }
 
 impl Restorer {
@@ -60,6 +58,7 @@ impl Restorer {
         coverage
             .damage
             .iter()
+            .chain(&coverage.unchecked_groups)
             .for_each(|damage| unattributed.fail(damage.to_string()));
         let mut unrecorded = BTreeMap::new();
         for id in &coverage.groups {
@@ -78,7 +77,6 @@ impl Restorer {
                         then,
                         latest,
                         unrecorded: unrecorded.get(id).cloned().unwrap_or_default(),
-                        unchecked: coverage.unchecked_groups.clone(),
                     },
                     Ok(None) => continue,
                     Err(error) if error.is_loss() => {
@@ -126,9 +124,6 @@ impl Restorer {
     async fn visit(&self, group: &SavedGroup, id: AccountId, pass: Pass) -> Result<(), StoreError> {
         let address = group.then.address_of(id).cloned();
         let mut target = Target::new(address, group.then.as_of(), self.progress.clone());
-        if let Some(unchecked) = &group.unchecked {
-            target.note(&unchecked.to_string());
-        }
         let outcome = match group.then.account(id).await {
             Ok(None) => return Ok(()),
             Ok(Some(mut state)) => {

@@ -107,6 +107,8 @@ impl Fixture {
         let mut report = Report::default();
         for fault in self
             .repository
+            .clone()
+            .with_groups(Some(GROUPS))
             .verify(None, &Progress::default())
             .await
             .expect("read")

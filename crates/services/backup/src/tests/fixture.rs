@@ -79,6 +79,7 @@ fn all_repository_formats_stay_readable() {
             }
             let repository = Repository::open(&location, key, CLUSTER).await.expect("opened");
             assert_eq!(listed(&repository).await, EXPECTED, "{name}");
+            let repository = repository.with_groups(Some(1));
             let faults = repository.verify(None, &Progress::default()).await.expect("read");
             // The fixtures predate manifests.
             let is_warning = |fault: &Fault| matches!(fault, Fault::Harmless(damage) if damage.detail.contains("not checked"));

@@ -42,8 +42,11 @@ async fn reported_groups(repository: &Repository) -> (Vec<u32>, Option<u32>) {
     let number = |file: &str| file.strip_suffix('/')?.rsplit('/').next()?.parse().ok();
     for fault in repository.verify(None, &Progress::default()).await.expect("read") {
         match fault {
+            Fault::File(damage) if damage.detail.starts_with("may be missing") => {
+                unchecked = number(&damage.file)
+            }
             Fault::File(damage) => missing.push(number(&damage.file).expect("a group")),
-            Fault::Harmless(damage) => unchecked = unchecked.or(number(&damage.file)),
+            Fault::Harmless(_) => {}
             Fault::Account { .. } => unreachable!("no account is damaged"),
         }
     }
@@ -63,6 +66,12 @@ fn missing_last_groups_are_inferred_from_the_slots_of_accounts() {
             }
             let (missing, unchecked) = reported_groups(&repository).await;
             assert_eq!((&missing[..], unchecked), expected, "{saved} of {groups}");
+            let stated = reported_groups(&repository.with_groups(Some(groups))).await;
+            assert_eq!(
+                stated,
+                ((saved + 1..=groups).collect(), None),
+                "{saved} of {groups}"
+            );
         });
     };
     check(1, 1, 35, (&[], None));

@@ -137,8 +137,9 @@ impl Backups for Recorder {
     async fn backup_verify(
         &self,
         from: Option<ClusterId>,
+        groups: Option<u32>,
     ) -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError> {
-        self.record(format!("{from:?}")).await;
+        self.record(format!("{from:?} {groups:?}")).await;
         Ok(stream::iter(verified()).boxed())
     }
 
@@ -173,9 +174,9 @@ async fn backup_calls_round_trip() {
     };
     assert_eq!(client.backup_show(&query).await, Ok(saved()));
     served.assert_called(&format!("{query:?}")).await;
-    let steps = client.backup_verify(None).await.expect("a stream");
+    let steps = client.backup_verify(None, Some(4)).await.expect("a stream");
     assert_eq!(steps.collect::<Vec<_>>().await, verified());
-    served.assert_called("None").await;
+    served.assert_called("None Some(4)").await;
     served.finish().await;
 }
 
@@ -184,6 +185,7 @@ async fn restore_calls_round_trip() {
     let served = Fixture::start();
     let one = RestoreRequest {
         from: Some(LOST),
+        groups: Some(4),
         accounts: RestoreSelection::One(demo(), Some(address("ann@example.org"))),
         at: Some(PointInTime::Ago(Duration::from_mins(2))),
         mailbox: Some(name("a/b")),
@@ -199,6 +201,7 @@ async fn restore_calls_round_trip() {
     served.assert_called(&format!("{one:?}")).await;
     let all = RestoreRequest {
         from: None,
+        groups: None,
         accounts: RestoreSelection::Missing,
         at: None,
         mailbox: None,
