@@ -103,7 +103,7 @@ pub struct RestoreArguments {
     pub(crate) common: CommonArguments,
     /// Account ID or address; an address that is in use means the account that has it now
     #[arg(value_parser = account, required_unless_present = "all")]
-    account: Option<AccountSelector>,
+    pub(crate) account: Option<AccountSelector>,
     /// Restore every account that is in the backup but missing from the cluster
     #[arg(long, conflicts_with_all = ["account", "to", "mailbox", "in_place"])]
     all: bool,

@@ -4,6 +4,7 @@ pub(crate) mod account;
 mod account_file;
 pub(crate) mod alias;
 pub(crate) mod backup;
+mod backup_error;
 pub(crate) mod backup_health;
 pub(crate) mod cluster;
 pub(crate) mod group;

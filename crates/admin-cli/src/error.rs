@@ -152,8 +152,16 @@ pub enum CliError {
     #[error("the list is incomplete: the storage nodes do not share one backup destination")]
     BackupSplit,
     /// The account may exist, but not in a backup of that time.
-    #[error("no backup contains this account at the requested time")]
-    NotInBackup,
+    #[error("no backup contains {0} at the requested time; `facteur backup list` shows the saved times")]
+    NotInBackup(String),
+    /// A request for saved or deleted mail cannot be met.
+    #[error("{message}")]
+    Recovery {
+        /// The object, the cause and the remedy.
+        message: String,
+        /// The exit code.
+        exit: Exit,
+    },
     /// Files or accounts of a backup are damaged.
     #[error("damaged items in the backup: {0}; everything else can be restored")]
     BackupDamaged(usize),
@@ -272,7 +280,8 @@ impl CliError {
             Self::NodesUnreachable(_) | Self::ListIncomplete(_) | Self::MovesLeft { .. } => {
                 Exit::TemporaryFailure
             }
-            Self::NotInBackup => Exit::NoUser,
+            Self::NotInBackup(_) => Exit::NoUser,
+            Self::Recovery { exit, .. } => *exit,
             Self::BackupDamaged(_) | Self::PartiallyRestored(_) | Self::BackupIncomplete => Exit::Internal,
             Self::BackupFailed(_)
             | Self::BackupSplit

@@ -8,9 +8,10 @@ use mailstore::ports::backup::{
     GroupBackups, VerifyStep,
 };
 use mailstore::time::Timestamp;
-use mailstore::{ClusterId, Rejection, StoreError};
+use mailstore::{ClusterId, StoreError};
 use serde_json::{Value, json};
 
+use super::backup_error::{account_error, backup_error};
 use super::cell;
 use crate::arguments::Format;
 use crate::backup_arguments::{BackupArguments, BackupCommand};
@@ -62,7 +63,7 @@ pub(crate) async fn run(
             let list = service
                 .backup_list(cluster.from, account)
                 .await
-                .map_err(backup_error)?;
+                .map_err(|error| backup_error(error, account, None))?;
             match (format, account) {
                 (Format::Json, _) => Ok(json::write_value(console.output, &list_value(&list))?),
                 (Format::Table, None) => {
@@ -73,7 +74,9 @@ pub(crate) async fn run(
             }
         }
         Some(BackupCommand::Show(show)) => {
-            let account = service.backup_show(&show.query()).await.map_err(backup_error)?;
+            let query = show.query();
+            let explain = |error| backup_error(error, Some(&query.account), query.mailbox.as_ref());
+            let account = service.backup_show(&query).await.map_err(explain)?;
             match format {
                 Format::Table => show_account(&account, console)?,
                 Format::Json => json::write_value(console.output, &account_value(&account))?,
@@ -94,14 +97,6 @@ pub(crate) async fn run(
     }
 }
 
-/// Maps "no such account" to its own error: an account that is missing from backups may still exist.
-pub(super) fn backup_error(error: StoreError) -> CliError {
-    match error {
-        StoreError::Rejected(Rejection::NoSuchAccount) => CliError::NotInBackup,
-        error => error.into(),
-    }
-}
-
 /// Formats a backup's timestamp in RFC 3339, such that restoring to it includes that backup.
 pub(super) fn restore_point(saved: Timestamp) -> String {
     // Round up: times are shown in whole seconds, and the backup did not exist yet at the start of its second.
@@ -113,7 +108,10 @@ async fn save(
     service: &dyn Backups,
     console: &mut Console<'_>,
 ) -> Result<BackupProgress, CliError> {
-    let mut steps = service.back_up(account).await?;
+    let mut steps = service
+        .back_up(account)
+        .await
+        .map_err(|error| account_error(error, account))?;
     let mut line = StatusLine::begin(console);
     while let Some(step) = steps.next().await {
         let step = step?;

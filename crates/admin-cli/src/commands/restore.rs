@@ -7,7 +7,8 @@ use mailstore::plural::counted;
 use mailstore::ports::backup::{Backups, RestoreProgress};
 use serde_json::{Value, json};
 
-use super::backup::{backup_error, restore_point};
+use super::backup::restore_point;
+use super::backup_error::backup_error;
 use super::list::write_array;
 use crate::arguments::Format;
 use crate::backup_arguments::RestoreArguments;
@@ -42,7 +43,10 @@ pub(crate) async fn run(
     }
     let outcome = outcome.and_then(|()| verdict(&restored));
     let found_nothing = restored.iter().all(|step| step.address.is_none())
-        && matches!(outcome, Err(CliError::NotInBackup | CliError::BackupIncomplete));
+        && matches!(
+            outcome,
+            Err(CliError::NotInBackup(_) | CliError::BackupIncomplete)
+        );
     if found_nothing && arguments.cluster.from.is_none() {
         name_other_clusters(service, console).await?;
     }
@@ -81,10 +85,12 @@ async fn restore(
     service: &dyn Backups,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let mut steps = service.restore(arguments.request()).await.map_err(backup_error)?;
+    let request = arguments.request();
+    let explain = |error| backup_error(error, arguments.account.as_ref(), request.mailbox.as_ref());
+    let mut steps = service.restore(request.clone()).await.map_err(explain)?;
     let mut line = StatusLine::begin(console);
     while let Some(step) = steps.next().await {
-        let step = step.map_err(|error| match backup_error(error) {
+        let step = step.map_err(|error| match explain(error) {
             CliError::Store(error @ (StoreError::OutcomeUnknown | StoreError::Unavailable(_))) => {
                 CliError::RestoreInterrupted(error)
             }

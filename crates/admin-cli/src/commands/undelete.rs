@@ -1,16 +1,18 @@
 //! `facteur undelete`.
 
 use mailstore::plural::counted;
-use mailstore::ports::Administration;
+use mailstore::ports::{AccountSelector, Administration};
 use mailstore::reply::Restored;
 use mailstore::undelete::{DeletedMail, DeletedQuery};
+use mailstore::{Rejection, StoreError};
 use serde_json::json;
 
+use super::backup_error::account_error;
 use super::{cell, named};
 use crate::arguments::{Format, UndeleteCommand};
 use crate::consent::Answer;
 use crate::console::Console;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::json;
 use crate::size::human;
 use crate::table::{Align, Column, TableWriter};
@@ -37,7 +39,8 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     match command {
         UndeleteCommand::List { account, deleted } => {
-            let found = service.deleted_list(&account.account, &deleted.query()).await?;
+            let found = service.deleted_list(&account.account, &deleted.query()).await;
+            let found = found.map_err(|error| account_error(error, Some(&account.account)))?;
             list(&found, format, console)
         }
         UndeleteCommand::Restore { account, deleted } => {
@@ -45,14 +48,26 @@ pub(crate) async fn run(
             if query == DeletedQuery::default() {
                 return Err(CliError::NoFilter);
             }
-            let restored = service.deleted_restore(&account.account, &query).await?;
-            print_restored(&restored, format, console)
+            let restored = service.deleted_restore(&account.account, &query).await;
+            let restored = restored.map_err(|error| restore_error(error, &account.account))?;
+            print_restored(&restored, format, console)?;
+            if restored.messages > 0 || !restored.mailboxes.is_empty() {
+                return Ok(());
+            }
+            let owner = named(&account.account);
+            Err(CliError::Recovery {
+                message: format!(
+                    "no deleted mail of {owner} matches; `facteur undelete list {owner}` shows what can be restored"
+                ),
+                exit: Exit::Data,
+            })
         }
         UndeleteCommand::Purge { account, consent } => {
             let owner = named(&account.account);
             let loss = format!("All deleted mail of {owner} will be permanently removed.");
             consent.obtain(console.prompt, &loss, Answer::Open(&owner))?;
-            let messages = service.deleted_purge(&account.account).await?;
+            let messages = service.deleted_purge(&account.account).await;
+            let messages = messages.map_err(|error| account_error(error, Some(&account.account)))?;
             match format {
                 Format::Table => writeln!(
                     console.output,
@@ -63,6 +78,19 @@ pub(crate) async fn run(
             }
             Ok(())
         }
+    }
+}
+
+fn restore_error(error: StoreError, account: &AccountSelector) -> CliError {
+    match error {
+        StoreError::Rejected(Rejection::OverQuota) => CliError::Recovery {
+            message: format!(
+                "nothing was restored: {} would exceed its quota; select less mail, or raise it with `facteur quota set`",
+                named(account)
+            ),
+            exit: Exit::CannotCreate,
+        },
+        error => account_error(error, Some(account)),
     }
 }
 
@@ -114,9 +142,7 @@ fn print_restored(restored: &Restored, format: Format, console: &mut Console<'_>
     let count = counted(messages, "message");
     let names: Vec<_> = restored.mailboxes.iter().map(ToString::to_string).collect();
     match format {
-        Format::Table if names.is_empty() && messages == 0 => {
-            writeln!(console.output, "No deleted mail matches; nothing was restored.")?;
-        }
+        Format::Table if names.is_empty() && messages == 0 => {}
         Format::Table if names.is_empty() => writeln!(console.output, "Restored {count}.")?,
         Format::Table => {
             let names = names.join(", ");

@@ -7,8 +7,9 @@ use futures::{StreamExt, stream};
 use mailstore::address::Address;
 use mailstore::name::MailboxName;
 use mailstore::ports::backup::{
-    BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
-    Backups, ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, RestoreSelection, VerifyStep,
+    AMBIGUOUS_ADDRESS, BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList,
+    BackupProgress, BackupQuery, Backups, ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest,
+    RestoreSelection, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
@@ -28,6 +29,12 @@ fn known(account: &AccountSelector) -> Result<Address, StoreError> {
     match account {
         AccountSelector::Address(address) if address.as_str().starts_with("nobody") => {
             Err(Rejection::NoSuchAccount.into())
+        }
+        AccountSelector::Address(address) if address.as_str().starts_with("reused") => {
+            Err(StoreError::Internal(format!("{AMBIGUOUS_ADDRESS}two accounts")))
+        }
+        AccountSelector::Address(address) if address.as_str().starts_with("empty") => {
+            Err(Rejection::NoSuchMailbox.into())
         }
         AccountSelector::Address(address) => Ok(address.clone()),
         AccountSelector::Id(_) => Ok(address("demo@example.org")),

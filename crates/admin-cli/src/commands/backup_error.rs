@@ -1,0 +1,62 @@
+//! Names the object and the remedy in the errors of `backup` and `restore`.
+
+use mailstore::name::MailboxName;
+use mailstore::ports::AccountSelector;
+use mailstore::ports::backup::AMBIGUOUS_ADDRESS;
+use mailstore::{Rejection, StoreError};
+
+use super::named;
+use crate::error::{CliError, Exit};
+
+/// Explains why an account, or all accounts, could not be read from a backup.
+pub(super) fn backup_error(
+    error: StoreError,
+    account: Option<&AccountSelector>,
+    mailbox: Option<&MailboxName>,
+) -> CliError {
+    let account = account.map_or_else(|| "any account".to_owned(), named);
+    let (message, exit) = match (error, mailbox) {
+        (StoreError::Rejected(Rejection::NoSuchAccount), _) => return CliError::NotInBackup(account),
+        (StoreError::Rejected(Rejection::NoSuchMailbox), Some(mailbox)) => (
+            format!(
+                "the backup of {account} has no mailbox {mailbox} at the requested time; `facteur backup show` lists its mailboxes"
+            ),
+            Exit::Data,
+        ),
+        (StoreError::Rejected(Rejection::NoSuchMessage), Some(mailbox)) => (
+            format!(
+                "the backup of {account} has no such UID in {mailbox}; `facteur backup show` with --mailbox lists the UIDs"
+            ),
+            Exit::Data,
+        ),
+        (StoreError::Rejected(Rejection::AddressTaken), _) => (
+            format!(
+                "cannot restore {account}: the target address is in use, as an alias or by a new account; choose another with --to"
+            ),
+            Exit::CannotCreate,
+        ),
+        (StoreError::Rejected(Rejection::BeingRestored), _) => (
+            format!(
+                "cannot restore {account}: a different restore into the target is unfinished; repeat that one first, or use --to"
+            ),
+            Exit::TemporaryFailure,
+        ),
+        (StoreError::Internal(text), _) if text.starts_with(AMBIGUOUS_ADDRESS) => (text, Exit::Data),
+        (error, _) => return error.into(),
+    };
+    CliError::Recovery { message, exit }
+}
+
+/// Names the account in an error that says only that it does not exist.
+pub(super) fn account_error(error: StoreError, account: Option<&AccountSelector>) -> CliError {
+    match (error, account) {
+        (StoreError::Rejected(Rejection::NoSuchAccount), Some(account)) => CliError::Recovery {
+            message: format!(
+                "no such account: {}; `facteur account list` shows the accounts",
+                named(account)
+            ),
+            exit: Exit::NoUser,
+        },
+        (error, _) => error.into(),
+    }
+}
