@@ -27,7 +27,7 @@ pub(crate) use account::aliases;
 pub use account::{
     account, account_info, address_record, applied_index, body_keys, check_append, quota, quota_warning,
 };
-pub use annotation::annotations;
+pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
 pub use expiry::expired_mailboxes;

@@ -8,6 +8,7 @@ mod memory;
 
 use bytes::Bytes;
 
+pub use crate::layout::key::kind::ROW_KINDS;
 pub use chunks::into_chunks;
 pub use mailstore::error::RowsError;
 pub use memory::MemoryRows;

@@ -10,6 +10,7 @@ mod counters;
 mod extras;
 mod lease;
 mod messages;
+mod origins;
 mod parts;
 mod present;
 mod successor;
@@ -386,6 +387,7 @@ impl Restorer {
         match mode {
             Mode::Create => {
                 if self.request.mailbox.is_none() {
+                    self.add_origins(target, saved).await?;
                     self.add_extras(target, saved).await?;
                 }
                 self.release(target, saved, index).await

@@ -3,10 +3,11 @@
 use std::fs;
 use std::time::SystemTime;
 
+use cluster_tests::cluster::Cluster;
 use cluster_tests::{Imap, Program, Scratch, Server, damage, mail};
 use serde_json::Value;
 
-use super::{ALICE, BOB, await_saved, expunge, json, restore, saving_to};
+use super::{ALICE, BOB, await_saved, expunge, json, patient, restore, saving_to};
 
 fn cluster_of(server: &Server) -> String {
     let list = json(server, &["backup", "list"]);
@@ -82,6 +83,67 @@ fn repeated_and_concurrent_restores_store_each_message_once() {
         assert_eq!(balances, expected);
     }
     assert_eq!(client.count("Restored/Work"), 1);
+}
+
+#[test]
+fn restores_through_different_nodes_store_each_message_once() {
+    let scratch = Scratch::new();
+    let cluster = Cluster::start_with(3, |options| {
+        patient(options).set("storage", "groups", "2").set(
+            "backup",
+            "destination",
+            &format!("{:?}", scratch.join("backups")),
+        )
+    });
+    let mut client = Imap::login(cluster.access());
+    let messages: Vec<_> = (0..50)
+        .map(|number| mail::message(&format!("m{number}"), "text"))
+        .collect();
+    client.append_all("INBOX", &messages);
+    cluster.nodes[0].admin_ok(&["backup"]);
+    for command in [
+        &[ALICE, "--to", "copy@example.org"][..],
+        &[ALICE, "--mailbox", "INBOX"],
+    ] {
+        let mut balances = std::thread::scope(|scope| {
+            let nodes = [0, 1, 2].map(|number| &cluster.nodes[number]);
+            let restores = nodes.map(|node| scope.spawn(move || restore(node, command)));
+            restores.map(|restore| restore.join().expect("no panic"))
+        });
+        balances.sort_unstable();
+        assert_eq!(balances, [(0, 50), (0, 50), (50, 0)]);
+    }
+    assert_eq!(client.count("Restored/INBOX"), 50);
+}
+
+#[test]
+fn import_after_restore_brings_back_no_deleted_or_filed_mail() {
+    let scratch = Scratch::new();
+    for directory in ["cur", "new", "tmp"] {
+        fs::create_dir_all(scratch.join("maildir").join(directory)).expect("created");
+    }
+    for number in 1..=3 {
+        let file = scratch.join("maildir").join(format!("cur/{number}.host:2,"));
+        fs::write(file, mail::message(&format!("m{number}"), "text")).expect("written");
+    }
+    let [source, state] = ["maildir", "state"].map(|name| scratch.join(name).display().to_string());
+    let source = format!("maildir:{source}");
+    let import = ["import", ALICE, "--from", &source, "--state", &state];
+    let mut old = Server::start_with(saving_to(&scratch));
+    old.admin_ok(&import);
+    let mut client = Imap::login(old.access());
+    client.ok("SELECT INBOX");
+    expunge(&mut client, 1);
+    client.ok("UID MOVE 2 Sent");
+    old.admin_ok(&["backup"]);
+    let from = cluster_of(&old);
+    old.kill();
+
+    let server = Server::start_process(saving_to(&scratch));
+    assert_eq!(restore(&server, &["--all", "--from", &from]), (2, 0));
+    server.admin_ok(&import);
+    let mut client = Imap::login(server.access());
+    assert_eq!(["INBOX", "Sent"].map(|mailbox| client.count(mailbox)), [1, 1]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Row keys, relative to their subject.
 
 mod import;
+pub(crate) mod kind;
 mod request;
 mod script;
 mod undelete;
@@ -23,52 +24,6 @@ pub(crate) use script::{
     outgoing_due, outgoing_due_in, script, tracking, tracking_expiry, tracking_expiry_in,
 };
 pub(crate) use undelete::{deleted_mailbox, deleted_mailboxes, deleted_messages, origins};
-
-/// Row kinds. These numbers are persisted in tables and snapshots.
-mod kind {
-    pub(super) const COUNTERS: u8 = 1;
-    pub(super) const PROFILE: u8 = 2;
-    pub(super) const NAME: u8 = 3;
-    pub(super) const MAILBOX: u8 = 4;
-    pub(super) const HOT: u8 = 6;
-    pub(super) const FIXED: u8 = 7;
-    pub(super) const EXPUNGE_LOG: u8 = 8;
-    pub(super) const EXPUNGED: u8 = 9;
-    pub(super) const EXPIRY: u8 = 10;
-    pub(super) const REQUEST: u8 = 11;
-    pub(super) const ADDRESS: u8 = 12;
-    pub(super) const ARRIVAL: u8 = 13;
-    pub(super) const TRANSFER: u8 = 14;
-    pub(super) const OUTCOME: u8 = 15;
-    pub(super) const RECEIPT: u8 = 16;
-    // Group header only.
-    pub(super) const HEADER: u8 = 32;
-    pub(super) const SLOT: u8 = 33;
-    // More account rows.
-    pub(super) const ANNOTATION: u8 = 37;
-    pub(super) const GRANTS: u8 = 38;
-    pub(super) const SHARING: u8 = 39;
-    pub(super) const SHARER: u8 = 40;
-    pub(super) const ACCESS_KEY: u8 = 47;
-    pub(super) const VIRTUAL: u8 = 60;
-    pub(super) const SOURCE_REFS: u8 = 61;
-    pub(super) const BACK_REFS: u8 = 62;
-    pub(super) const SCRIPTS: u8 = 70;
-    pub(super) const SCRIPT: u8 = 71;
-    pub(super) const TRACKING: u8 = 72;
-    pub(super) const TRACKING_EXPIRY: u8 = 73;
-    pub(super) const OUTGOING: u8 = 74;
-    pub(super) const OUTGOING_DUE: u8 = 75;
-    pub(super) const ALIASES: u8 = 76;
-    pub(super) const IMAPSIEVE_EVENT: u8 = 77;
-    pub(super) const IMPORTED: u8 = 80;
-    pub(super) const UIDLS: u8 = 81;
-    pub(super) const IMPORT_ORIGIN: u8 = 82;
-    pub(super) const DELETED: u8 = 85;
-    pub(super) const LOGIN_RULES: u8 = 90;
-    pub(super) const APP_PASSWORDS: u8 = 91;
-    pub(super) const BODY_KEYS: u8 = 92;
-}
 
 /// A range of keys: start included, end excluded.
 pub(crate) type KeyRange = Range<Vec<u8>>;
@@ -327,7 +282,7 @@ pub(crate) fn annotations_of_mailboxes() -> KeyRange {
 /// A decoded annotation key.
 pub(crate) struct AnnotationKey {
     pub(crate) mailbox: Option<MailboxId>,
-    user: AccountId,
+    pub(crate) user: AccountId,
     pub(crate) entry: EntryName,
 }
 

@@ -1,5 +1,7 @@
 //! Annotations as one user sees them.
 
+use std::collections::BTreeMap;
+
 use super::ReadError;
 use super::changes::{mailbox, scan};
 use crate::layout::key::AnnotationKey;
@@ -8,6 +10,7 @@ use crate::rows::ReadRows;
 use mailstore::annotation::{Annotation, AnnotationQuery, AnnotationScope, EntryDepth};
 use mailstore::error::Rejection;
 use mailstore::ids::AccountId;
+use mailstore::ports::ImportedAnnotation;
 use mailstore::query::MailboxRef;
 
 /// Returns the requested annotations that exist and are shared or private to this user, grouped by mailbox.
@@ -54,4 +57,32 @@ pub fn annotations(
         Ok(true)
     })?;
     Ok(Ok(found))
+}
+
+/// Returns the private annotations that users other than the owner have on its mailboxes, by user.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn annotations_of_others(
+    rows: &dyn ReadRows,
+    owner: AccountId,
+) -> Result<BTreeMap<AccountId, Vec<ImportedAnnotation>>, ReadError> {
+    let mut stored = Vec::new();
+    scan(rows, &key::annotations_of_mailboxes(), &mut |key, row| {
+        stored.push((AnnotationKey::read(key)?, raw_value::decode(row)?));
+        Ok(true)
+    })?;
+    let mut found = BTreeMap::<_, Vec<_>>::new();
+    for (key, value) in stored {
+        if let Some(id) = key.mailbox.filter(|_| !key.is_for(owner))
+            && let Some(mailbox) = mailbox(rows, &MailboxRef::Id(id))?
+        {
+            found.entry(key.user).or_default().push(ImportedAnnotation {
+                mailbox: Some(mailbox.name),
+                entry: key.entry,
+                value,
+            });
+        }
+    }
+    Ok(found)
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use account_store::tables;
 use mailstore::address::Address;
-use mailstore::command::{Command, MessageCommand, NewDelivery};
+use mailstore::annotation::{Annotate, AnnotationChange};
+use mailstore::command::{Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::login::AppPasswordError;
-use mailstore::ports::{AccountExtras, Administration, Import, ImportedGrant};
+use mailstore::ports::{AccountExtras, Administration, Import, ImportedAnnotation, ImportedGrant};
 use mailstore::rights::Grantee;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -52,8 +53,40 @@ impl Restorer {
         }
         if is_copy {
             target.note("a copy under another address gets no aliases, access rights or outgoing queue");
+        } else if !self.request.is_dry_run {
+            self.add_annotations_of_others(target, saved).await?;
         }
         list_omissions(target, rows, is_copy)
+    }
+
+    /// Restores the private annotations that other users have on the account's shared mailboxes.
+    async fn add_annotations_of_others(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+    ) -> Result<(), StoreError> {
+        for (author, annotations) in read::annotations_of_others(&saved.state.rows, saved.id)? {
+            let Some(author) = self.successor_of(author, None).await? else {
+                target.note("private annotations of users who have no account here are left out");
+                continue;
+            };
+            let annotate = |annotation: ImportedAnnotation| {
+                Command::Mailbox(MailboxCommand::Annotate(Annotate {
+                    mailbox: annotation.mailbox,
+                    user: author.id,
+                    changes: vec![AnnotationChange {
+                        entry: annotation.entry,
+                        value: Some(annotation.value),
+                    }],
+                    special_use: None,
+                    search: None,
+                }))
+            };
+            let part = Part::Commands(annotations.into_iter().map(annotate).collect());
+            self.add_part(target, &format!("annotations of {}", author.address), part)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Brings the parts of a partially restored account up to date, by a three-way merge with the state that was restored.
@@ -221,6 +254,15 @@ fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Resu
         target.fail(format!(
             "{waiting} queued outgoing messages not restored: they may have been sent already"
         ));
+    }
+    if let Some(transfer) = read::next_transfer(rows)?.filter(|_| !is_copy) {
+        let to = transfer.to;
+        target.fail(format!(
+            "queued transfers not restored, the first to account {to}: they may have arrived already"
+        ));
+    }
+    if read::has_imapsieve_events(rows)? {
+        target.note("IMAPSIEVE scripts do not run for the changes that were still waiting for them");
     }
     let deleted = read::deleted(rows, None, (Timestamp(0), Timestamp(u64::MAX)))?
         .messages

@@ -28,6 +28,7 @@ mod readiness;
 mod refiltering;
 mod replica_moves;
 mod restart;
+mod restore;
 mod script_failures;
 mod scripts;
 mod search;

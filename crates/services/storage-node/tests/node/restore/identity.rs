@@ -1,0 +1,166 @@
+//! Mail and rights belong to an account, not to its address.
+
+use mailstore::AccountId;
+use mailstore::ports::backup::{AMBIGUOUS_ADDRESS, RestoreRequest};
+use mailstore::ports::{AccountSelector, Administration, Mail};
+use mailstore::undelete::{DeletedQuery, PointInTime};
+use replicas::Environment;
+
+use super::history::grant;
+use super::{Site, account, account_to, all_accounts};
+use crate::support::{DEMO, address, by_address, inbox, name};
+
+const BOSS: &str = "boss@example.org";
+const OTHER: &str = "other@example.org";
+
+async fn assert_refused(site: &Site, request: RestoreRequest, candidates: [AccountId; 2]) {
+    let error = site.restore(request).await.expect_err("refused").to_string();
+    assert!(error.contains(AMBIGUOUS_ADDRESS), "{error}");
+    assert!(
+        candidates.iter().all(|id| error.contains(&id.to_string())),
+        "{error}"
+    );
+}
+
+async fn rename(site: &Site, from: &str, to: &str) {
+    site.world
+        .router()
+        .account_rename(&by_address(from), address(to))
+        .await
+        .expect("renamed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_owner_of_an_address_gets_only_their_own_mail() {
+    let site = Site::new().await;
+    let former = site.add(BOSS, &["Sent", "Trash"]).await;
+    site.expunge(BOSS, "Trash").await;
+    site.back_up().await;
+    let at = Some(PointInTime::At(site.world.clock().now()));
+    tokio::time::advance(std::time::Duration::from_secs(1)).await;
+    site.purge(BOSS).await;
+    let current = site.add(BOSS, &["INBOX"]).await;
+    site.back_up().await;
+
+    let steps = site.restore(account(BOSS)).await.expect("restored");
+    assert!(steps[0].notes.concat().contains(&former.to_string()), "{steps:?}");
+    assert_refused(&site, RestoreRequest { at, ..account(BOSS) }, [former, current]).await;
+    assert_refused(
+        &site,
+        account_to(AccountSelector::Id(former), None),
+        [former, current],
+    )
+    .await;
+    let undeleted = site
+        .world
+        .router()
+        .deleted_restore(&by_address(BOSS), &DeletedQuery::default())
+        .await;
+    assert_eq!(undeleted.map(|restored| restored.messages), Ok(0));
+    assert_eq!(site.places(BOSS).await, ["INBOX", "Restored/INBOX"]);
+
+    // Only the log tells a new cluster that the address has changed hands.
+    let new = Site::start(2, site.directory.clone()).await;
+    new.stored_by(account(BOSS)).await;
+    assert_eq!(new.places(BOSS).await, ["INBOX"]);
+
+    site.stored_by(account_to(AccountSelector::Id(former), Some(BOSS)))
+        .await;
+    assert_eq!(
+        site.places(BOSS).await,
+        ["INBOX", "Restored/INBOX", "Restored/Sent"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn address_with_several_former_owners_is_refused() {
+    let (site, mut owners) = (Site::new().await, [AccountId([0; 16]); 2]);
+    for owner in &mut owners {
+        *owner = site.add(BOSS, &["INBOX"]).await;
+        site.back_up().await;
+        site.purge(BOSS).await;
+    }
+    site.back_up().await;
+    assert_refused(&site, account(BOSS), owners).await;
+    assert_eq!(
+        site.stored_by(account_to(AccountSelector::Id(owners[0]), None))
+            .await,
+        1
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn mail_follows_a_renamed_account() {
+    let site = Site::new().await;
+    site.add(BOSS, &["Sent"]).await;
+    site.back_up().await;
+    rename(&site, BOSS, OTHER).await;
+    site.add(BOSS, &["INBOX"]).await;
+    site.stored_by(account(OTHER)).await;
+    assert_eq!(site.places(OTHER).await, ["Restored/Sent", "Sent"]);
+    assert_eq!(site.places(BOSS).await, ["INBOX"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn account_created_for_one_mailbox_accepts_only_its_own_mail() {
+    let old = Site::new().await;
+    old.add(DEMO, &["INBOX", "Sent"]).await;
+    let boss = old.add(BOSS, &["INBOX"]).await;
+    let site = old.replace().await;
+    let only = |mailbox, request| RestoreRequest {
+        mailbox: Some(name(mailbox)),
+        ..request
+    };
+    for (mailbox, stored) in [("INBOX", 1), ("INBOX", 0)] {
+        assert_eq!(site.stored_by(only(mailbox, account(DEMO))).await, stored);
+    }
+    site.stored_by(only("Sent", account_to(by_address(DEMO), Some(BOSS))))
+        .await;
+    assert_refused(
+        &site,
+        account(BOSS),
+        [boss, site.session(BOSS).await.caller.actor],
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn rights_follow_the_grantee_and_not_its_address() {
+    let old = Site::new().await;
+    old.add(DEMO, &[]).await;
+    let grantee = old.add(BOSS, &[]).await;
+    old.session(DEMO)
+        .await
+        .mailbox(grant(inbox(), grantee, BOSS))
+        .await
+        .expect("granted");
+    rename(&old, BOSS, OTHER).await;
+    old.add(BOSS, &[]).await;
+    let site = old.replace().await;
+    let grantees = async || {
+        let session = site.session(DEMO).await;
+        let access = session
+            .router
+            .access(&session.caller, Some(&inbox()))
+            .await
+            .expect("an ACL");
+        Vec::from_iter(
+            access.mailboxes[0]
+                .grants
+                .iter()
+                .filter_map(|grant| grant.to.account()),
+        )
+    };
+
+    site.stored_by(account(BOSS)).await;
+    let steps = site.restore(account(DEMO)).await.expect("restored");
+    assert!(
+        steps[0].failures.concat().contains("access rights of"),
+        "{steps:?}"
+    );
+    assert_eq!(grantees().await, []);
+
+    site.purge(DEMO).await;
+    site.stored_by(all_accounts()).await;
+    assert_eq!(grantees().await, [site.session(OTHER).await.caller.actor]);
+}
