@@ -10,6 +10,7 @@ import hashlib
 import imaplib
 import json
 import re
+import shutil
 import signal
 import smtplib
 import socket
@@ -197,3 +198,16 @@ def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: t
         assert ("not checked: whether a run has been lost" in report) == (release == "ed42646")
         check_mail(server.port, expected["mail"], restored=True)
         check_extras(server, expected["extras"])
+
+
+def test_backup_of_format_2_without_its_last_groups_fails(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    root, expected = site
+    for group in ["15", "16"]:
+        shutil.rmtree(root / "backup/clusters" / expected["cluster"] / "groups" / group)
+    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    with Server(facteur, root / "new", settings).running() as server:
+        for command in [["backup", "verify"], ["restore", "--all"]]:
+            for options, finding in [([], "may be missing"), (["--groups", "16"], "group 16 is missing")]:
+                arguments = [*command, "--from", expected["cluster"], *options, *server.options]
+                result = subprocess.run([facteur, *arguments], capture_output=True, text=True)
+                assert result.returncode == 70 and finding in result.stdout + result.stderr, result
