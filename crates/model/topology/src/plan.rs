@@ -242,7 +242,10 @@ impl<'a> Planner<'a> {
                 self.load(**node),
             )
         })?;
-        Some(PlannedChange {
+        // The smaller group needs a quorum too, or the change would stop it halfway.
+        let staying = group.replicas.iter().filter(|(replica, _)| *replica != remove);
+        let answering = staying.filter(|(_, node)| !self.is_lost_or_unreachable(**node));
+        (answering.count() * 2 >= group.replicas.len()).then_some(PlannedChange {
             group: id,
             add_on: None,
             remove: Some(*remove),

@@ -69,6 +69,20 @@ fn groups_grow_to_three_voters() {
 }
 
 #[test]
+fn group_does_not_shrink_to_voters_without_a_quorum() {
+    let mut topology = cluster(3, 2);
+    converge(&mut topology, &NodeLiveness::default());
+    apply_ok(
+        &mut topology,
+        Command::SetNodeState(NodeId(3), NodeState::Leaving),
+    );
+    let unreachable = [(NodeId(2), Duration::from_secs(5))].into();
+    assert_eq!(converge(&mut topology, &NodeLiveness { unreachable }), 0);
+    converge(&mut topology, &NodeLiveness::default());
+    assert_eq!(loads(&topology), [3, 3, 0]);
+}
+
+#[test]
 fn new_node_gets_replicas_only_on_rebalance() {
     let mut topology = cluster(3, 16);
     converge(&mut topology, &NodeLiveness::default());
