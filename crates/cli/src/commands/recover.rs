@@ -28,8 +28,8 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     confirm(&placement, recover)?;
     let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement)))?;
     output::print(&format!(
-        "{} is now a single-node cluster with {}; start it as usual.\nNever restart the \
-         other nodes with their old data. New nodes must start with empty data directories.\n",
+        "{} is now a single-node cluster with {}. Stop the other storage nodes, then start it as usual.\nNever \
+         restart them with their old data. New nodes must start with empty data directories.\n",
         context.name.as_str(),
         counted(renewed, "account")
     ))
@@ -44,7 +44,7 @@ fn check_complete(placement: &Placement) -> Result<(), Failure> {
     let missing = missing.join(", ");
     let line = format!("this node has no replica of groups {missing}: their mail would be lost");
     Err(Failure::new(Exit::Data, line)
-        .advise("use `facteur salvage` to export the mail from each surviving node"))
+        .advise("use `facteur salvage --to DIR` to export the mail from each surviving node"))
 }
 
 fn confirm(placement: &Placement, recover: &RecoverArguments) -> Result<(), Failure> {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, TopologyMachine};
+use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, TopologyMachine};
 use mailstore::GroupId;
-use topology::{Command, Topology};
+use topology::{Command, NodeState, Rejection, Topology};
 
-use super::{Placement, Replicas, StartError};
+use super::{Placement, Replicas, StartError, TOPOLOGY};
 
 impl Replicas {
     /// Makes every local replica the only voter of its group, and returns the entries that were skipped; see
@@ -42,7 +42,7 @@ impl Replicas {
         policy: GapPolicy,
     ) -> Result<Option<LogGap>, Error> {
         let inner = &self.inner;
-        match replica.0 == super::TOPOLOGY {
+        match replica.0 == TOPOLOGY {
             true => {
                 inner
                     .topology
@@ -64,24 +64,80 @@ impl Replicas {
     /// When a local replica is not the leader, or the disk fails.
     pub async fn force_single_voter(&self) -> Result<(), StartError> {
         let this = self.placement().this;
-        let topology = self.without_others(this).await?;
+        let is_lost = |topology: &Topology| {
+            let node = topology.nodes.get(&this);
+            node.is_some_and(|node| node.state == NodeState::Lost)
+        };
+        let persisted = self.inner.known.get().filter(|known| is_lost(known));
+        let forced = self.commit_forced(&Command::ForceSingleNode(this)).await;
+        let mut topology = match (forced, persisted) {
+            // `reinstate` was interrupted, so group 0 is behind the persisted topology.
+            (Ok(forced), Some(persisted)) if persisted.epoch >= forced.epoch => (*persisted).clone(),
+            (Err(StartError::Refused(Rejection::NotFounded)), Some(persisted)) => (*persisted).clone(),
+            (forced, _) => forced?,
+        };
+        if is_lost(&topology) {
+            self.persist_topology(&topology).await?;
+            topology = self.reinstate(topology, this).await?;
+        }
         self.persist_topology(&topology).await?;
         self.adopt(Placement::of(&topology, this)).await.map(drop)
     }
 
-    async fn without_others(&self, this: NodeId) -> Result<Topology, StartError> {
-        let failed = |detail: String| StartError::Replica {
-            group: super::TOPOLOGY,
-            source: Error::Failed { detail },
-        };
-        let changed = self.change_topology(&Command::ForceSingleNode(this)).await;
-        changed
-            .map_err(|error| failed(error.to_string()))?
-            .map_err(StartError::Refused)?;
-        let topology = self
-            .read_topology()
-            .await
-            .map_err(|error| failed(error.to_string()))?;
-        topology.ok_or_else(|| failed("the cluster has not been bootstrapped".to_owned()))
+    /// Makes this node a member again after it was declared lost.
+    ///
+    /// No command does that, and a cluster without a quorum cannot raise its feature level for a new one. So group 0 is
+    /// bootstrapped again on a new replica, with entries that every version applies alike.
+    async fn reinstate(&self, lost: Topology, this: NodeId) -> Result<Topology, StartError> {
+        tracing::info!("this node was declared lost; bootstrapping the topology group again");
+        let current = self.placement().replica_here(TOPOLOGY).unwrap_or_default();
+        let replica = lost.next_replica.max(ReplicaId(current.0 + 1));
+        let initial = reinstated(lost, this, replica)?;
+        let mut placement = Placement::of(&initial, this);
+        placement.groups.entry(TOPOLOGY).or_default().founder = Some(replica);
+        self.adopt(placement).await?;
+        let mut watch = self.inner.topology.get(TOPOLOGY).map_err(failed)?.watch();
+        let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
+        elected.await.map(drop).map_err(failed)?;
+        let (epoch, balancing) = (initial.epoch, initial.balancing);
+        let mut topology = self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
+        // A bootstrap starts at epoch 1, but proxies and slot moves rely on epochs that only increase.
+        while topology.epoch <= epoch || topology.balancing != balancing {
+            topology = self
+                .commit_forced(&Command::SetBalancing(!topology.balancing))
+                .await?;
+        }
+        Ok(topology)
+    }
+
+    /// Commits a command as the only voter, and returns the resulting topology.
+    async fn commit_forced(&self, command: &Command) -> Result<Topology, StartError> {
+        let changed = self.change_topology(command).await;
+        changed.map_err(failed)?.map_err(StartError::Refused)?;
+        let topology = self.read_topology().await.map_err(failed)?;
+        topology.ok_or(StartError::Refused(Rejection::NotFounded))
+    }
+}
+
+/// Returns the topology in which `this` is the only active node, and `replica` the only one of group 0.
+fn reinstated(lost: Topology, this: NodeId, replica: ReplicaId) -> Result<Topology, StartError> {
+    let mut forced = Some(lost);
+    topology::apply(&mut forced, Command::ForceSingleNode(this)).map_err(StartError::Refused)?;
+    let mut topology = forced.ok_or(StartError::Refused(Rejection::NotFounded))?;
+    if let Some(node) = topology.nodes.get_mut(&this) {
+        node.state = NodeState::Active;
+        topology.blocked_nodes.remove(&node.name);
+    }
+    topology.groups.entry(TOPOLOGY).or_default().replicas = [(replica, this)].into();
+    topology.next_replica = ReplicaId(replica.0 + 1);
+    Ok(topology)
+}
+
+fn failed(error: impl std::fmt::Display) -> StartError {
+    StartError::Replica {
+        group: TOPOLOGY,
+        source: Error::Failed {
+            detail: error.to_string(),
+        },
     }
 }
