@@ -213,14 +213,7 @@ impl Certificates {
             chain: own.chain,
             key: own.key,
         };
-        let cluster = ClusterTls::load(files, inner.clock.clone()).or_exit(Exit::Config, &identity);
-        let cluster = cluster.map_err(|failure| {
-            failure.advise(format!(
-                "its certificate must be in `tls.ca_dir`; issue it with `facteur pki issue {role} \
-                 {node}`, or `facteur pki secret` for Kubernetes"
-            ))
-        })?;
-        let cluster = Arc::new(cluster);
+        let cluster = Arc::new(load_cluster_certificate(files, &identity, inner.clock.clone())?);
         in_use.cluster.push((identity, Arc::clone(&cluster)));
         Ok(cluster)
     }
@@ -272,6 +265,35 @@ impl Certificates {
             is_overdue: lifetime.is_overdue(now),
         })
     }
+}
+
+/// Loads the certificate with which a process acts as `identity`.
+///
+/// # Errors
+///
+/// Fails if it cannot be read, or if peers would reject it.
+pub fn load_cluster_certificate(
+    files: ClusterFiles,
+    identity: &PeerIdentity,
+    clock: Clock,
+) -> Result<ClusterTls, Failure> {
+    let (PeerIdentity { role, node }, file) = (identity, files.chain.clone());
+    let loaded = ClusterTls::load(files, clock).and_then(|cluster| {
+        cluster.check_own_certificate()?;
+        let (expected, found) = (identity.clone(), cluster.identity());
+        // Peers check only the names of storage nodes.
+        match *role == Role::Storage && found != expected {
+            true => Err(TlsError::OtherIdentity { expected, found }),
+            false => Ok(cluster),
+        }
+    });
+    let loaded = loaded.or_exit(Exit::Config, format!("{identity} ({})", file.display()));
+    loaded.map_err(|failure| {
+        failure.advise(format!(
+            "its certificate must be in `tls.ca_dir`; run `facteur pki issue {role} {node} --directory .` in the \
+             directory that has the cluster's ca.key, or `facteur pki secret` for Kubernetes"
+        ))
+    })
 }
 
 /// Describes why the client-facing certificate is unusable, with its settings, files and a hint.

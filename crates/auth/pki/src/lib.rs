@@ -11,4 +11,4 @@ mod certificates;
 pub mod cluster_keys;
 pub mod diagnostics;
 
-pub use certificates::Certificates;
+pub use certificates::{Certificates, load_cluster_certificate};

@@ -74,6 +74,11 @@ fn issue(directory: &Path, holder: CertificateSubject, name: &NodeName) -> Resul
         CertificateSubject::MailServer => authority.server_certificate(&[name.to_string()], host::now()),
     };
     let stored = stored.or_exit(Exit::CannotCreate, name)?;
+    if !stored.renewed {
+        output::print_error(
+            "kept the existing certificate, which is not due for renewal; delete it to get a new one",
+        );
+    }
     let (chain, key) = (stored.files.chain, stored.files.key);
     output::print(&format!(
         "certificate: {}\nkey: {}\n",
@@ -83,7 +88,19 @@ fn issue(directory: &Path, holder: CertificateSubject, name: &NodeName) -> Resul
 }
 
 fn open(directory: &Path) -> Result<LocalCa, Failure> {
-    LocalCa::open(directory, host::now()).or_exit(Exit::CannotCreate, directory.display())
+    let (shown, is_new) = (directory.display(), !directory.join("ca.pem").exists());
+    let authority = LocalCa::open(directory, host::now()).or_exit(Exit::CannotCreate, &shown);
+    let authority = authority.map_err(|failure| match is_new {
+        true => failure,
+        false => failure.advise("pass the directory that has the cluster's ca.key with --directory"),
+    })?;
+    if is_new {
+        output::print_error(&format!(
+            "created a new CA in {shown}; to issue certificates for an existing cluster, pass the directory that has \
+             its ca.key with --directory"
+        ));
+    }
+    Ok(authority)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -137,6 +137,16 @@ impl ClusterTls {
             });
         }
         new.own.check_can_replace(&current.own, self.clock.now())?;
+        new.check_accepts(&new.own, self.clock.now())?;
+        if !new
+            .authorities
+            .iter()
+            .any(|one| current.authorities.contains(one))
+        {
+            // Every step of a rotation keeps a CA. Without one, the peers probably trust only the current CAs.
+            let accepted = current.check_accepts(&new.own, self.clock.now());
+            accepted.map_err(|_| TlsError::UnrelatedAuthority)?;
+        }
         *known = stamps;
         let same_authorities = new.authorities.len() == current.authorities.len()
             && new
@@ -166,6 +176,13 @@ impl ClusterTls {
         }
         drop(source);
         self.reload_if_changed()
+    }
+
+    /// Fails if a peer that trusts the same CAs would reject this process's certificate, other than for its validity
+    /// period.
+    pub fn check_own_certificate(&self) -> Result<(), TlsError> {
+        let current = self.current.load();
+        current.check_accepts(&current.own, self.clock.now())
     }
 
     /// Returns this process's identity.
@@ -329,6 +346,21 @@ impl Snapshot {
             client_verifier: client_verifier.build().map_err(TlsError::CertificateAuthority)?,
             server_verifier: Arc::new(PeerVerifier::new(roots, provider())),
         })
+    }
+
+    /// Verifies a certificate as a handshake would, at the time closest to `now` at which it is valid.
+    fn check_accepts(&self, own: &ServedCertificate, now: SystemTime) -> Result<(), TlsError> {
+        let at = now.max(own.lifetime.begins).min(own.lifetime.ends);
+        let at = UnixTime::since_unix_epoch(at.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let (leaf, intermediates) = own.certified.cert.split_first().ok_or(TlsError::NoCertificate)?;
+        let as_client = self.client_verifier.verify_client_cert(leaf, intermediates, at);
+        as_client.map_err(TlsError::Untrusted)?;
+        // Only storage nodes accept connections.
+        if self.identity.role == Role::Storage {
+            let as_server = self.server_verifier.verify(leaf, intermediates, at);
+            as_server.map_err(TlsError::Untrusted)?;
+        }
+        Ok(())
     }
 
     /// Returns whether a previously admitted peer is still trusted.

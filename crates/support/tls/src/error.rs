@@ -98,6 +98,15 @@ pub enum TlsError {
     /// A new certificate is outside its validity period, unlike the current one.
     #[error("the new certificate is expired or not yet valid, unlike the one in use")]
     ReplacementNotValid,
+    /// A process's own certificate fails the verification that its peers perform.
+    #[error("peers would reject the certificate: it does not verify against ca.pem")]
+    Untrusted(#[source] rustls::Error),
+    /// The certificate and all trusted CAs were replaced at once.
+    #[error(
+        "peers would reject the certificate: the new ca.pem has none of the CAs in use; rotate the CA in steps, or \
+         restart every process"
+    )]
+    UnrelatedAuthority,
     /// None of the CA's certificates matches its key.
     #[error("no CA certificate matches the CA key")]
     CaKeyMismatch,
@@ -144,6 +153,8 @@ impl TlsError {
             | Self::Issue(_)
             | Self::OtherIdentity { .. }
             | Self::ReplacementNotValid
+            | Self::Untrusted(_)
+            | Self::UnrelatedAuthority
             | Self::CaKeyMismatch
             | Self::NoSuccessor
             | Self::SuccessorPending

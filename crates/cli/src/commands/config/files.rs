@@ -14,7 +14,7 @@ use server::compose::static_topology::StaticTopology;
 use server::compose::{host_name, name_in_cluster};
 use server::options::{self, user_sources};
 use settings::{Role, Settings, SmarthostTls};
-use tls::CertificateFiles;
+use tls::{CertificateFiles, Clock, ClusterFiles, PeerIdentity};
 
 /// Directories that systemd creates for `deploy/facteur.service` at each start, so they need not exist yet.
 const SERVICE_DIRECTORIES: [&str; 4] = [
@@ -74,6 +74,7 @@ impl FileCheck<'_> {
                 found,
             );
         } else if has("ca.pem") {
+            let before = found.len();
             for name in self.names() {
                 self.pair(
                     &named(&directory, &name),
@@ -81,12 +82,35 @@ impl FileCheck<'_> {
                     found,
                 );
             }
+            if found.len() == before {
+                self.cluster_certificates(&directory, found);
+            }
             self.secret(&directory, found);
         } else if self.roles().is_ok_and(|roles| !roles.is_empty()) {
             let problem = "no cluster CA found";
             let hint = "create one with `facteur pki init`, then a certificate for each process with `facteur \
                  pki issue`";
             found.push(file_diagnostics::line(key, &directory, problem, hint));
+        }
+    }
+
+    /// Checks that peers would accept the process's cluster certificates.
+    fn cluster_certificates(&self, directory: &Path, found: &mut Vec<String>) {
+        for name in self.roles().unwrap_or_default() {
+            let Ok(identity) = format!("facteur://{}", name.replacen('-', "/", 1)).parse::<PeerIdentity>()
+            else {
+                continue;
+            };
+            let CertificateFiles { chain, key } = named(directory, &name);
+            let authorities = directory.join("ca.pem");
+            let files = ClusterFiles {
+                authorities,
+                chain,
+                key,
+            };
+            if let Err(failure) = pki::load_cluster_certificate(files, &identity, Clock::system()) {
+                found.push(failure.lines().join("; "));
+            }
         }
     }
 

@@ -28,16 +28,16 @@ fn authority(directory: &Path, step: RotationStep) -> Result<String, Failure> {
     };
     taken.or_exit(Exit::CannotCreate, directory.display())?;
     let file = directory.join("ca.pem");
-    let file = file.display();
+    let (file, option) = (file.display(), directory_option(directory));
     Ok(match step {
         RotationStep::Prepare => format!(
             "Prepared a new CA. {file} now holds both CA certificates.\nCopy it to every process, and to \
-             any clients that trust this CA.\nThen run: facteur pki replace authority activate\n"
+             any clients that trust this CA.\nThen run: facteur pki replace authority activate {option}\n"
         ),
         RotationStep::Activate => format!(
             "The new CA now issues certificates; {file} still holds both.\nReissue every certificate \
              (`facteur pki issue`, `facteur pki secret`) and copy it to its process.\nA process that has \
-             ca.key reissues its own automatically.\nThen run: facteur pki replace authority retire\n"
+             ca.key reissues its own automatically.\nThen run: facteur pki replace authority retire {option}\n"
         ),
         RotationStep::Retire => format!(
             "{file} now holds only the new CA. Copy it to every process; certificates from the old CA \
@@ -53,21 +53,29 @@ fn secret(directory: &Path, step: RotationStep) -> Result<String, Failure> {
         RotationStep::Retire => rotation::retire(directory),
     }?;
     let file = ClusterKeys::path(directory);
-    let file = file.display();
+    let (file, option) = (file.display(), directory_option(directory));
     Ok(match step {
         RotationStep::Prepare => format!(
             "Prepared a new secret as the second entry of {file}.\nCopy the file to every storage node, \
-             one at a time.\nThen run: facteur pki replace secret activate\n"
+             one at a time.\nThen run: facteur pki replace secret activate {option}\n"
         ),
         RotationStep::Activate => format!(
             "The new secret is now first in {file}; nodes that have this file sign with it.\nCopy it to \
              every storage node, one at a time, and wait ten minutes for session tokens to be \
-             renewed.\nThen run: facteur pki replace secret retire\n"
+             renewed.\nThen run: facteur pki replace secret retire {option}\n"
         ),
         RotationStep::Retire => {
             format!("{file} now holds only the new secret. Copy it to every storage node.\n")
         }
     })
+}
+
+/// Returns the option that selects `directory`, quoted for a shell.
+fn directory_option(directory: &Path) -> String {
+    format!(
+        "--directory '{}'",
+        directory.to_string_lossy().replace('\'', r"'\''")
+    )
 }
 
 #[cfg(test)]
@@ -85,10 +93,10 @@ mod tests {
             let take = |step| run(directory, subject, step);
             assert!(take(RotationStep::Activate).is_err());
             let instructions = take(RotationStep::Prepare).expect("prepared");
-            assert!(instructions.contains(" activate\n"), "{instructions}");
+            assert!(instructions.contains(" activate --directory "), "{instructions}");
             assert!(take(RotationStep::Retire).is_err());
             let instructions = take(RotationStep::Activate).expect("activated");
-            assert!(instructions.contains(" retire\n"), "{instructions}");
+            assert!(instructions.contains(" retire --directory "), "{instructions}");
             take(RotationStep::Retire).expect("retired");
             take(RotationStep::Retire).expect("retiring is idempotent");
         }

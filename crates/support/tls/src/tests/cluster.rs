@@ -215,6 +215,46 @@ fn reload_rejects_expired_or_foreign_certificate() {
     assert_eq!(cluster.reload_if_changed().unwrap(), Reload::Replaced);
 }
 
+#[tokio::test]
+async fn renewal_from_another_ca_is_rejected_and_peers_still_connect() {
+    let directory = tempfile::tempdir().unwrap();
+    let ca = LocalCa::open(directory.path(), today()).unwrap();
+    let who = identity(Role::Storage, "s1");
+    let [proxy, storage] = [&identity(Role::Proxy, "p1"), &who]
+        .map(|who| ClusterTls::load(kept(&ca, who, today()), Clock::fixed(today())).unwrap());
+    let other = authority();
+    write(
+        directory.path(),
+        "storage-s1",
+        &other.issue_role(&who, validity()).unwrap(),
+    );
+    assert!(matches!(storage.reload_if_changed(), Err(TlsError::Untrusted(_))));
+    files::replace(
+        &ca.certificate_path(),
+        other.certificate_pem().as_bytes(),
+        Visibility::World,
+    )
+    .unwrap();
+    assert!(matches!(
+        storage.reload_if_changed(),
+        Err(TlsError::UnrelatedAuthority)
+    ));
+    assert!(matches!(proxy.reload_if_changed(), Err(TlsError::Untrusted(_))));
+    greet(handshake(&proxy, &storage, any(Role::Storage)).await).await;
+}
+
+/// A machine may boot with a wrong clock.
+#[test]
+fn own_certificate_is_verified_regardless_of_the_time() {
+    let (ca, who) = (authority(), identity(Role::Storage, "s1"));
+    for now in [today() - DAY * 9, today(), today() + DAY * 400] {
+        process(&ca, &ca, &who, now).check_own_certificate().unwrap();
+        process(&authority(), &ca, &who, now)
+            .check_own_certificate()
+            .unwrap_err();
+    }
+}
+
 /// Returns whether a byte can still be sent over the connection.
 async fn is_open((near, far): &mut (TlsStream<DuplexStream>, TlsStream<DuplexStream>)) -> bool {
     let sent = far.write_all(b"x").await.is_ok() && far.flush().await.is_ok();
