@@ -134,6 +134,16 @@ impl ClusterSnapshot {
         reports.filter_map(|report| Some((self.name(report.node), report.certificate.as_ref()?)))
     }
 
+    /// Describes how a node's settings differ from those of the oldest node, if they do.
+    pub(crate) fn settings_mismatch(&self, node: NodeId) -> Option<String> {
+        let mismatch = self.reports.get(&node)?.settings_mismatch.as_ref()?;
+        let (name, reference) = (self.name(node), self.name(mismatch.reference));
+        Some(format!(
+            "{name} differs from {reference} in settings that must match: {}",
+            mismatch.names.join(", ")
+        ))
+    }
+
     fn begun(&self, id: GroupId) -> Option<ReplicaChange> {
         let group = self.topology.groups.get(&id)?;
         let change = group.change?;

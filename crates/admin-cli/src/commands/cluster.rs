@@ -90,6 +90,12 @@ fn problems(snapshot: &ClusterSnapshot) -> Vec<String> {
         }
     }
     problems.extend(redundancy::problems(snapshot));
+    problems.extend(
+        snapshot
+            .reports
+            .keys()
+            .filter_map(|node| snapshot.settings_mismatch(*node)),
+    );
     let late = snapshot.certificates().filter(|(_, end)| end.is_overdue);
     problems.extend(late.map(|(node, end)| {
         let (used_for, when) = (&end.used_for, describe_expiry(end));

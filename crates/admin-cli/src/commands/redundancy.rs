@@ -132,6 +132,7 @@ mod tests {
             backup: None,
             node: NodeId(number),
             reachable: true,
+            settings_mismatch: None,
             silent: std::time::Duration::ZERO,
             replicas: vec![ReplicaReport {
                 group: GroupId(1),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use data_dir::DataDir;
 use host::exit::{Exit, Failure, OrExit, chain};
 use parking_lot::Mutex;
-use rpc::CertificateView;
+use rpc::{CertificateView, SettingDigest};
 use rustix::fs::Access;
 use settings::{Settings, TlsVersion};
 use tls::{
@@ -138,6 +138,21 @@ impl Certificates {
         }?;
         self.inner.in_use.lock().keys = Some(keys.fingerprint());
         Ok(keys)
+    }
+
+    /// Returns digests of the settings that storage nodes must share, and of the cluster secret in use.
+    pub fn setting_digests(&self, settings: &Settings) -> Vec<SettingDigest> {
+        let digest = |name: &str, value: &[u8]| SettingDigest {
+            name: name.to_owned(),
+            digest: blake3::hash(value).as_bytes().to_vec().into(),
+        };
+        let fingerprint = self.inner.in_use.lock().keys;
+        let secret = fingerprint.map(|fingerprint| digest("cluster.secret", &fingerprint));
+        let shared = settings.shared().into_iter();
+        shared
+            .map(|(key, value)| digest(key, value.as_bytes()))
+            .chain(secret)
+            .collect()
     }
 
     /// Returns the client-facing TLS server for this host name.

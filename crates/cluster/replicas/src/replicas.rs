@@ -21,6 +21,7 @@ mod readiness;
 mod referenced_blobs;
 mod replication;
 mod report;
+mod shared_settings;
 mod stats;
 mod topology_group;
 
@@ -103,6 +104,7 @@ struct Inner {
     // removed.
     rebuilding: tokio::sync::Mutex<()>,
     slots: SlotMoveCache,
+    settings: shared_settings::SharedSettings,
     step_down: StepDownReasons,
     readiness: Mutex<Option<Readiness>>,
     certificates: OnceLock<CertificateSource>,
@@ -177,6 +179,7 @@ impl Replicas {
                 adopting: tokio::sync::Mutex::default(),
                 rebuilding: tokio::sync::Mutex::default(),
                 slots: SlotMoveCache::default(),
+                settings: shared_settings::SharedSettings::default(),
                 step_down: StepDownReasons::default(),
                 readiness: Mutex::default(),
                 certificates: OnceLock::new(),

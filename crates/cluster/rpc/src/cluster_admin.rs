@@ -27,6 +27,8 @@ pub struct NodeReport {
     pub reachable: bool,
     /// Time since the reporting node last heard from it, in whole seconds; zero while it responds.
     pub silent: Duration,
+    /// `None` if its settings match or were not compared.
+    pub settings_mismatch: Option<crate::SettingsMismatch>,
     /// The replicas that the topology places on it and that responded.
     pub replicas: Vec<ReplicaReport>,
     /// Whether its free disk space is down to the reserve, so that it rejects new mail.
@@ -121,6 +123,7 @@ messages! {
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
+        settings_mismatch,
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
@@ -171,6 +174,10 @@ mod tests {
         let node = |node, reachable, silent, replicas| NodeReport {
             node: NodeId(node),
             reachable,
+            settings_mismatch: reachable.then(|| crate::SettingsMismatch {
+                reference: NodeId(2),
+                names: vec!["identity.sources".to_owned()],
+            }),
             silent: Duration::from_secs(silent),
             disk_at_reserve: reachable,
             disk_stall: Duration::from_secs(9),

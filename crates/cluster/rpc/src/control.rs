@@ -8,6 +8,7 @@ use mailstore::{GroupId, StoreError};
 
 use crate::call::{Channel, calls};
 use crate::generated::node as proto;
+use crate::shared_settings::SettingDigest;
 use crate::transport::{Dialer, Services};
 use crate::wire::{Seconds, messages};
 
@@ -140,6 +141,13 @@ pub trait GroupControl: Send + Sync + 'static {
     ///
     /// [`StoreError::NotLeader`], or [`StoreError::Unavailable`] if the replica is not a voter.
     async fn transfer_leader(&self, group: GroupId, replica: u64) -> Result<(), StoreError>;
+
+    /// Returns digests of the node's settings that must match on all storage nodes.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Internal`] if the node's version does not have this call.
+    async fn shared_settings(&self) -> Result<Vec<SettingDigest>, StoreError>;
 }
 
 impl Services {
@@ -172,6 +180,8 @@ calls! {
         = control::GROUP_STATUS(GroupStatusRequest { group }) for Replication via channel;
     fn replica_progress(group: GroupId, upto: u64) -> ReplicaProgress
         = control::REPLICA_PROGRESS(ReplicaProgressRequest { group, upto => upto_index }) for Replication via channel;
+    fn shared_settings() -> Vec<SettingDigest>
+        = control::SHARED_SETTINGS(SharedSettingsRequest {}) for Replication via channel;
     fn add_learner(group: GroupId, replica: u64, node: u64) -> ()
         = control::ADD_LEARNER(AddLearnerRequest { group, replica, node }) for Replication via channel;
     fn change_voters(group: GroupId, voters: Vec<u64>) -> ()

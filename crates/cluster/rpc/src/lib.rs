@@ -26,6 +26,7 @@ mod generated;
 mod multiplexer;
 mod node;
 mod raft;
+mod shared_settings;
 mod slots;
 mod status;
 mod topology;
@@ -41,6 +42,7 @@ pub use content::{ContentClient, ContentHandler, Replication};
 pub use control::{CertificateView, ControlClient, GroupControl, GroupView, MemberView, ReplicaProgress};
 pub use node::{NodeClient, serve_node};
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
+pub use shared_settings::{SettingDigest, SettingsMismatch};
 pub use slots::{
     ContentProgress, CopyProgress, SlotControl, SlotMove, SlotSubject, SlotsClient, SubjectRows,
 };

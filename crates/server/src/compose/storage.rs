@@ -117,8 +117,7 @@ impl Storage {
         };
         let replicas = or_exit_on_start_error(Replicas::open(parts, assigned).await, "cannot start")?;
         placement.set(&replicas);
-        let certificates = context.certificates.clone();
-        replicas.describe_certificates(move || certificates.first_to_expire());
+        describe_node(context, &replicas);
         let issuer = external_auth::issuer(&context.settings)?;
         let external_verifiers = external_auth::external_verifiers(&context.settings, issuer.as_ref())?;
         let sources = user_sources::sources(&context.settings)?;
@@ -128,7 +127,8 @@ impl Storage {
             sieve::filter(&context.settings, &context.host),
             Arc::clone(&scripts),
         );
-        let authenticators = (user_sources::port(sources.as_ref()), external_verifiers);
+        let identities = user_sources::port(sources.as_ref(), &replicas);
+        let authenticators = (identities, external_verifiers);
         let parts = node_parts(context, &replicas, &content, (events, authenticators, filter))?;
         let node = Node::new(node_options, parts);
         match backups {
@@ -275,6 +275,14 @@ pub fn with_remedy(failure: Failure, replicas: &Replicas) -> Failure {
              on one of them, and start this node with an empty data directory. Otherwise {salvage}"
         )),
     }
+}
+
+/// Supplies what the node reports about its certificates and settings.
+fn describe_node(context: &ProcessContext, replicas: &Replicas) {
+    let certificates = context.certificates.clone();
+    replicas.describe_certificates(move || certificates.first_to_expire());
+    let (certificates, settings) = (context.certificates.clone(), context.settings.clone());
+    replicas.describe_settings(move || certificates.setting_digests(&settings));
 }
 
 /// Returns whether this node leads a group that has other voters.

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use host::exit::{Exit, Failure, OrExit};
-use sasl::{IdentitySource, Secret, StoredAccounts};
-use settings::Settings;
+use mailstore::account::Account;
+use replicas::Replicas;
+use sasl::{AuthError, IdentityQuery, IdentitySource, KnownUser, Secret, StoredAccounts};
+use settings::{Settings, USER_LOOKUP_KEYS};
 use userdb::IdentitySources;
 
 use crate::options::user_sources as options;
@@ -26,9 +29,42 @@ pub fn sources(settings: &Settings) -> Result<Option<Arc<IdentitySources>>, Fail
 }
 
 /// Returns the sources as the storage node's port.
-pub fn port(sources: Option<&Arc<IdentitySources>>) -> Arc<dyn IdentitySource> {
-    match sources {
+pub fn port(sources: Option<&Arc<IdentitySources>>, replicas: &Replicas) -> Arc<dyn IdentitySource> {
+    let local: Arc<dyn IdentitySource> = match sources {
         Some(sources) => Arc::clone(sources) as _,
         None => Arc::new(StoredAccounts),
+    };
+    let replicas = replicas.clone();
+    Arc::new(ClusterSources { local, replicas })
+}
+
+/// This node's sources, which report a user as unknown only if its peers look users up in the same way. Otherwise the
+/// lookup fails temporarily, so that mail is deferred instead of bounced and clients keep their passwords.
+struct ClusterSources {
+    local: Arc<dyn IdentitySource>,
+    replicas: Replicas,
+}
+
+#[async_trait]
+impl IdentitySource for ClusterSources {
+    async fn look_up(
+        &self,
+        query: &IdentityQuery,
+        account: Option<&Account>,
+    ) -> Result<Option<KnownUser>, AuthError> {
+        let user = self.local.look_up(query, account).await?;
+        let is_external = account.is_some_and(|account| sasl::are_at_source(&account.credentials));
+        let is_known = user
+            .as_ref()
+            .is_some_and(|user| !is_external || user.profile.is_some());
+        if !is_known && let Some(key) = self.replicas.differing_setting(&USER_LOOKUP_KEYS).await {
+            let detail = format!("`{key}` differs between storage nodes");
+            return Err(AuthError::SourceUnavailable { detail });
+        }
+        Ok(user)
+    }
+
+    async fn check(&self, query: &IdentityQuery, password: &Secret<String>) -> Result<bool, AuthError> {
+        self.local.check(query, password).await
     }
 }

@@ -30,6 +30,7 @@ mod s3_login;
 mod section;
 mod sections;
 mod settings;
+mod shared;
 mod show;
 mod size;
 mod value;
@@ -52,5 +53,6 @@ pub use sections::{
     Undelete,
 };
 pub use settings::{Settings, options};
+pub use shared::USER_LOOKUP_KEYS;
 pub use show::Effective;
 pub use size::ByteSize;

@@ -160,6 +160,10 @@ impl GroupControl for SimPeerLink {
         self.control().await?.replica_progress(group, upto).await
     }
 
+    async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {
+        self.control().await?.shared_settings().await
+    }
+
     async fn add_learner(&self, group: GroupId, replica: u64, node: u64) -> Result<(), StoreError> {
         self.control().await?.add_learner(group, replica, node).await
     }

@@ -203,6 +203,7 @@ impl ClusterService for FakeCluster {
             NodeReport {
                 node: *node,
                 reachable: !silent,
+                settings_mismatch: None,
                 silent: Duration::from_secs(if silent { 95 } else { 0 }),
                 disk_at_reserve: *node == FULL,
                 disk_stall: Duration::ZERO,

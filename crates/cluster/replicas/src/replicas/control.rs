@@ -124,6 +124,10 @@ impl GroupControl for Replicas {
         })
     }
 
+    async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {
+        Ok(self.inner.settings.own())
+    }
+
     async fn add_learner(&self, id: GroupId, replica: u64, node: u64) -> Result<(), StoreError> {
         let (group, _) = self.require_leader(id)?;
         let admitted = group.admit(ReplicaId(replica), NodeId(node)).await;

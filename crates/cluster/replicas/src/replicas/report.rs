@@ -116,6 +116,7 @@ impl Reporter {
         let silent = |silent| NodeReport {
             node,
             reachable: false,
+            settings_mismatch: None,
             silent,
             replicas: Vec::new(),
             disk_at_reserve: false,
@@ -142,6 +143,7 @@ impl Reporter {
         NodeReport {
             node,
             reachable: true,
+            settings_mismatch: None,
             silent: Duration::ZERO,
             replicas: replicas.collect(),
             disk_at_reserve: views.iter().any(|(_, view)| view.disk_at_reserve),
@@ -207,7 +209,14 @@ impl ClusterAdmin for Reporter {
             let there = groups.filter_map(|(id, group)| Some((*id, group.on(*node)?)));
             self.node_report(*node, there.collect())
         });
-        Ok(join_all(reports).await)
+        let mut reports = join_all(reports).await;
+        let reachable = reports.iter().filter(|report| report.reachable);
+        let reachable: Vec<NodeId> = reachable.map(|report| report.node).collect();
+        let mut mismatches = self.replicas.settings_mismatches(reachable).await;
+        for report in &mut reports {
+            report.settings_mismatch = mismatches.remove(&report.node);
+        }
+        Ok(reports)
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {

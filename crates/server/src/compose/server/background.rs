@@ -90,6 +90,8 @@ impl Server {
         tasks.spawn(maintenance::fill_replicas(replicas.clone(), stop.clone()));
         let watched = replicas.clone();
         tasks.spawn_until_stopped(async move { watched.watch_readiness().await });
+        let watched = replicas.clone();
+        tasks.spawn_until_stopped(async move { watched.watch_settings().await });
         tasks.spawn(maintenance::repair_replicas(replicas, stop.clone()));
         tasks.spawn(maintenance::watch_content(content.clone(), stop.clone()));
         tasks.spawn(maintenance::watch_scripts(scripts, stop.clone()));
