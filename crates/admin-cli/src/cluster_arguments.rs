@@ -39,6 +39,8 @@ pub enum NodeCommand {
         node: NodeArgument,
         #[command(flatten)]
         wait: WaitArguments,
+        #[command(flatten)]
+        force: ForceArguments,
     },
     /// Move a node's replicas to other nodes, then remove it from the cluster
     Decommission {
@@ -50,6 +52,8 @@ pub enum NodeCommand {
         consent: ConsentArguments,
         #[command(flatten)]
         reuse: ReuseArguments,
+        #[command(flatten)]
+        force: ForceArguments,
     },
     /// Declare a node's disk permanently lost, so that its replicas are rebuilt on other nodes
     Replace {
@@ -57,6 +61,8 @@ pub enum NodeCommand {
         node: NodeArgument,
         #[command(flatten)]
         consent: ConsentArguments,
+        #[command(flatten)]
+        force: ForceArguments,
     },
 }
 
@@ -115,6 +121,8 @@ pub enum GroupCommand {
         /// Destination node
         #[arg(long, value_name = "NODE")]
         to: String,
+        #[command(flatten)]
+        force: ForceArguments,
     },
 }
 
@@ -153,6 +161,8 @@ pub enum LayoutCommand {
         consent: ConsentArguments,
         #[command(flatten)]
         wait: WaitArguments,
+        #[command(flatten)]
+        force: ForceArguments,
     },
 }
 
@@ -170,6 +180,14 @@ pub struct WaitArguments {
     /// Start the operation without waiting for it to finish
     #[arg(long)]
     pub(crate) no_wait: bool,
+}
+
+/// Whether to skip the safety check.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct ForceArguments {
+    /// Proceed even if a group would lose its quorum or its last copy, or move to a node with different settings
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 /// Whether the name of a removed node may be reused.

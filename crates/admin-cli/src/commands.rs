@@ -15,6 +15,7 @@ pub(crate) mod mailbox;
 mod migration;
 pub(crate) mod node;
 pub(crate) mod queue;
+mod quorum;
 pub(crate) mod quota;
 mod redundancy;
 pub(crate) mod restore;

@@ -110,8 +110,11 @@ pub enum CliError {
     /// The topology group rejected the change.
     #[error(transparent)]
     Refused(#[from] topology::Rejection),
+    /// A cluster command refused or failed.
+    #[error(transparent)]
+    Cluster(#[from] crate::ClusterError),
     /// The node has no topology yet.
-    #[error("the connected node has not joined a cluster yet")]
+    #[error("the connected node has not joined a cluster yet; its /readyz reports why")]
     NoCluster,
     /// A password hash is invalid.
     #[error(transparent)]
@@ -123,7 +126,7 @@ pub enum CliError {
     #[error("lines rejected: {0}; fix them and rerun the command to add them")]
     LinesRefused(usize),
     /// There is no such node.
-    #[error("no such node: {0}")]
+    #[error("no such node: {0}; `facteur cluster members` lists the nodes")]
     NoSuchNode(String),
     /// These storage nodes did not report their status.
     #[error("no status from {}", .0.join(", "))]
@@ -140,7 +143,7 @@ pub enum CliError {
         causes: Vec<String>,
     },
     /// There is no such group.
-    #[error("no such group: {0}")]
+    #[error("no such group: {0}; `facteur group list` lists the groups")]
     NoSuchGroup(u32),
     /// The cluster's current state does not allow the operation.
     #[error("{0}")]
@@ -275,6 +278,7 @@ impl CliError {
             | Self::File { .. }
             | Self::ScriptRefused => Exit::Data,
             Self::Refused(rejection) => exit_of_topology(*rejection),
+            Self::Cluster(error) => error.exit(),
             Self::NoCluster => Exit::Unavailable,
             Self::NoSuchNode(_) => Exit::NoHost,
             Self::NodesUnreachable(_) | Self::ListIncomplete(_) | Self::MovesLeft { .. } => {

@@ -41,6 +41,7 @@ mod account_file;
 mod arguments;
 mod backup_arguments;
 mod cluster_arguments;
+mod cluster_error;
 mod cluster_service;
 mod commands;
 mod completions;
@@ -66,6 +67,7 @@ mod views;
 mod weak_password;
 
 pub use arguments::{AdminCommand, CommonArguments, Format};
+pub use cluster_error::ClusterError;
 pub use cluster_service::{ClusterService, Services};
 pub use completions::{CompletionsArguments, write_completions};
 pub use connection::{Clients, ConnectionArguments};

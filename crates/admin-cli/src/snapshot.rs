@@ -122,6 +122,11 @@ impl ClusterSnapshot {
             .count()
     }
 
+    /// Returns whether a node responds.
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        self.reports.get(&node).is_some_and(|report| report.reachable)
+    }
+
     /// Returns the unreachable nodes, and how long each has been unreachable.
     pub(crate) fn silent(&self) -> BTreeMap<NodeId, Duration> {
         let reports = self.reports.values().filter(|report| !report.reachable);

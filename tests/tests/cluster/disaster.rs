@@ -256,6 +256,41 @@ fn recover_bootstraps_cluster_from_last_node() {
     assert!(refused.map_or(true, |ended| ended.is_some_and(|status| !status.success())));
 }
 
+#[test]
+fn needed_node_is_replaced_only_by_force_and_can_then_be_recovered() {
+    let mut cluster = Cluster::start_with(3, |options| small(options.slow_elections()));
+    Imap::login(cluster.access()).append_to_inbox(&mail::message("kept", "by each node"));
+    cluster.settle();
+    cluster.nodes[1].kill();
+    let replace = ["node", "replace", "node-3", "--yes", "--force"];
+    let refused = cluster.nodes[0].administer(&replace[..4], "");
+    assert_eq!(refused.status.code(), Some(75), "{refused}");
+    assert!(refused.errors.contains("node-2 does not respond"), "{refused}");
+    Imap::login(cluster.access()).append_to_inbox(&mail::message("kept", "by two nodes"));
+    wait::until("the node to be declared lost", || {
+        let forced = cluster.nodes[2].administer(&replace, "");
+        (forced.status.success() || cluster.nodes[2].output().contains("no longer a cluster member"))
+            .then_some(())
+    });
+    cluster.nodes[0].kill();
+    cluster.nodes[2].kill();
+    for _ in 0..2 {
+        cluster.nodes[2].admin_ok(&["recover", "--yes"]);
+    }
+    cluster.nodes[2].restart();
+    let access = cluster.access().clone();
+    let mut client = wait::until("a login", || Imap::try_login(&access, &access.user).ok());
+    assert_eq!(client.count("INBOX"), 2);
+    for node in &mut cluster.nodes[..2] {
+        std::fs::remove_dir_all(node.data()).expect("removed");
+        node.restart();
+    }
+    wait::until("three voters", || {
+        let status = cluster.nodes[0].administer(&["cluster", "status"], "");
+        status.text().starts_with("All is well.\n").then_some(())
+    });
+}
+
 /// A node serves before its topology group has started, and has no persisted placement then.
 #[test]
 fn node_stopped_right_after_start_is_salvaged() {

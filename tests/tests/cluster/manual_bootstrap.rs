@@ -1,6 +1,8 @@
 //! Bootstraps a cluster manually as `docs/install/cluster.md` describes: with its commands and settings, and with only the
 //! files that it lists for each process.
 
+mod printed_steps;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;

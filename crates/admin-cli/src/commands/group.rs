@@ -1,22 +1,31 @@
 //! `facteur group`.
 
+use std::time::Duration;
+
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use topology::{ChangeReason, Command, Group, NodeState, Topology};
 
 use super::list::write_array;
 use super::node::POLL_INTERVAL;
+use super::quorum::{self, Disruption};
 use super::{confirm, slots, text_index};
 use crate::arguments::Format;
-use crate::cluster_arguments::{GroupCommand, WaitArguments};
+use crate::cluster_arguments::{ForceArguments, GroupCommand, WaitArguments};
+use crate::cluster_error::ClusterError;
 use crate::cluster_service::{ClusterService, Services};
 use crate::console::Console;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::json;
 use crate::size::human;
-use crate::snapshot::{ClusterSnapshot, known, named};
+use crate::snapshot::{ClusterSnapshot, ReplicaChange, known, named};
 use crate::table::{Align, Column, TableWriter, write_fields};
+
+/// How long a node may take to win the election that a leadership transfer starts.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+const TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const COLUMNS: [Column; 7] = [
     ("GROUP", Align::Right),
@@ -52,7 +61,7 @@ pub(crate) async fn run(
         GroupCommand::Show { group } => show(&ClusterSnapshot::take(service).await?, *group, format, console),
         GroupCommand::TransferLeader { group, to } => {
             transfer((*group, to), service).await?;
-            let sentence = format!("Requested a leadership transfer to {to} for group {}.", group.0);
+            let sentence = format!("{to} now leads group {}.", group.0);
             confirm(format, console, &sentence)
         }
         GroupCommand::Add { wait } => add(*wait, format, service, console).await,
@@ -62,8 +71,13 @@ pub(crate) async fn run(
         GroupCommand::RebuildTextIndex { group, on } => {
             text_index::rebuild((*group, on.as_deref()), format, services, console).await
         }
-        GroupCommand::Move { group, from, to } => {
-            begin_move(*group, (from, to), service).await?;
+        GroupCommand::Move {
+            group,
+            from,
+            to,
+            force,
+        } => {
+            begin_move(*group, (from, to), *force, service, console).await?;
             let sentence = format!(
                 "Moving a replica of group {} from {from} to {to}; check progress with `facteur group \
                  show {0}`.",
@@ -221,7 +235,9 @@ async fn add(
     };
     let nodes = topology.nodes.keys().copied().filter(takes_more);
     let on = nodes.min_by_key(|node| topology.replicas_on(*node).count());
-    let on = on.ok_or(CliError::InvalidState("no node accepts new replicas"))?;
+    let on = on.ok_or(CliError::InvalidState(
+        "no node accepts new replicas; `facteur cluster members` shows their states",
+    ))?;
     service.submit(Command::CreateGroup { group, on }).await??;
     let advice = format!(
         "`facteur group move-slots {}` assigns it a share of the slots.",
@@ -251,36 +267,71 @@ fn is_fully_replicated(topology: &Topology, id: GroupId) -> bool {
         .is_some_and(|group| group.founder.is_none() && group.change.is_none() && Some(voters(group)) == most)
 }
 
+/// Transfers a group's leadership, and waits until the node leads.
 async fn transfer((group, to): (GroupId, &str), service: &dyn ClusterService) -> Result<(), CliError> {
+    let failed = |problem| replica_error(to, problem, group, Exit::TemporaryFailure);
     let snapshot = ClusterSnapshot::take(service).await?;
     let node = named(&snapshot.topology, to)?;
     let replica = snapshot.group(group)?.on(node);
     let replica = replica.and_then(|replica| snapshot.replica(node, replica));
     if !replica.is_some_and(|replica| replica.votes) {
-        return Err(CliError::InvalidState(
-            "that node has no reachable voter of this group",
-        ));
+        return Err(failed("has no reachable voter of"));
     }
     if snapshot.leader(group).is_none() {
-        return Err(CliError::InvalidState("the group has no reachable leader"));
+        return Err(failed("cannot take over: there is no reachable leader of"));
     }
-    Ok(service.transfer_leader(group, node).await?)
+    service.transfer_leader(group, node).await?;
+    let deadline = Instant::now() + TRANSFER_TIMEOUT;
+    while Instant::now() < deadline {
+        let now = ClusterSnapshot::take(service).await?;
+        if now.leader(group).is_some_and(|(leader, _)| leader == node) {
+            return Ok(());
+        }
+        tokio::time::sleep(TRANSFER_POLL_INTERVAL).await;
+    }
+    Err(failed("did not become the leader of"))
+}
+
+fn replica_error(node: &str, problem: &'static str, group: GroupId, exit: Exit) -> CliError {
+    let (node, group) = (node.to_owned(), group.0);
+    ClusterError::Replica {
+        node,
+        problem,
+        group,
+        exit,
+    }
+    .into()
 }
 
 async fn begin_move(
     group: GroupId,
-    (from, to): (&str, &str),
+    (source, destination): (&str, &str),
+    force: ForceArguments,
     service: &dyn ClusterService,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let topology = known(service).await?;
-    let (from, to) = (named(&topology, from)?, named(&topology, to)?);
-    let known = topology
-        .groups
-        .get(&group)
-        .ok_or(CliError::NoSuchGroup(group.0))?;
-    let remove = known
+    let snapshot = ClusterSnapshot::take(service).await?;
+    let topology = &snapshot.topology;
+    let (from, to) = (named(topology, source)?, named(topology, destination)?);
+    let placed = snapshot.group(group)?;
+    let invalid = |node, problem| replica_error(node, problem, group, Exit::Data);
+    let remove = placed
         .on(from)
-        .ok_or(CliError::Refused(topology::Rejection::NoSuchReplica))?;
+        .ok_or_else(|| invalid(source, "has no replica of"))?;
+    if placed.on(to).is_some() {
+        return Err(invalid(destination, "already has a replica of"));
+    }
+    if topology.nodes.get(&to).map(|node| node.state) != Some(NodeState::Active) {
+        return Err(invalid(destination, "is not active, so it takes no replica of"));
+    }
+    let step = ReplicaChange {
+        group,
+        from: Some(from),
+        to: Some(to),
+        reason: ChangeReason::Order.as_str(),
+        begun: false,
+    };
+    quorum::require(Disruption::Moves(&[step]), force, service, console).await?;
     let command = Command::BeginChange {
         group,
         add_on: Some(to),

@@ -8,8 +8,9 @@ use topology::{Command, NodeState, Topology};
 
 use super::confirm;
 use super::node::POLL_INTERVAL;
+use super::quorum::{self, Disruption};
 use crate::arguments::Format;
-use crate::cluster_arguments::{LayoutCommand, WaitArguments};
+use crate::cluster_arguments::{ForceArguments, LayoutCommand, WaitArguments};
 use crate::cluster_service::ClusterService;
 use crate::consent::{Answer, ConsentArguments};
 use crate::console::Console;
@@ -55,7 +56,9 @@ pub(crate) async fn run(
             }
             show(&snapshot, &snapshot.rebalance_plan(), format, console)
         }
-        LayoutCommand::Apply { consent, wait } => apply((*consent, *wait), format, service, console).await,
+        LayoutCommand::Apply { consent, wait, force } => {
+            apply((*consent, *wait, *force), format, service, console).await
+        }
     }
 }
 
@@ -143,7 +146,7 @@ fn value(snapshot: &ClusterSnapshot, rebalance_plan: &RebalancePlan) -> Value {
 }
 
 async fn apply(
-    (consent, wait): (ConsentArguments, WaitArguments),
+    (consent, wait, force): (ConsentArguments, WaitArguments, ForceArguments),
     format: Format,
     service: &dyn ClusterService,
     console: &mut Console<'_>,
@@ -156,6 +159,7 @@ async fn apply(
         check_zones(&snapshot.topology)?;
         return confirm(format, console, "Nothing to move.");
     }
+    quorum::require(Disruption::Moves(&rebalance_plan.steps), force, service, console).await?;
     if !consent.yes {
         show(&snapshot, &rebalance_plan, Format::Table, console)?;
         console.output.flush()?;

@@ -8,8 +8,10 @@ use mailstore::plural::counted;
 use topology::{Command, FeatureLevel, Group, NodeState, Rejection, Topology};
 
 use super::confirm;
+use super::quorum::{self, Counting, Disruption};
 use crate::arguments::Format;
-use crate::cluster_arguments::{NodeCommand, ReuseArguments, WaitArguments};
+use crate::cluster_arguments::{ForceArguments, NodeCommand, ReuseArguments, WaitArguments};
+use crate::cluster_error::ClusterError;
 use crate::cluster_service::ClusterService;
 use crate::consent::{Answer, ConsentArguments};
 use crate::console::Console;
@@ -23,22 +25,28 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const JOIN_INSTRUCTIONS: &str = "\
 A storage node joins the cluster when it starts with an empty data directory and the address of a member.
 
-1. On the machine that has the cluster's CA (created by `facteur pki init`), issue the node's certificate. N is
-   a node ID that has never been used:
-     facteur pki issue storage node-N
-   Copy the files that it lists to the new machine, with the CA certificate and the cluster secret.
-2. Configure the new machine:
+1. Change to the directory that has the cluster's ca.key, and issue the node's certificate:
+     facteur pki issue storage node-NUMBER --directory .
+2. Copy /etc/facteur/facteur.toml from an existing storage node to the new machine, with the files that it names, such
+   as a passwd-file, keys and Sieve scripts: storage nodes need the same settings. Copy these into its `tls.ca_dir`:
+     ca.pem cluster.secret storage-node-NUMBER.pem storage-node-NUMBER.key
+3. Change these settings in the copy, and any others that name the old machine:
      [server]
      roles = [\"storage\"]
      [cluster]
-     node_id = N
+     node_id = NUMBER
+     nodes = []
      seeds = [SEEDS]
      advertise = \"HOST:7700\"    # address that the other nodes connect to
      zone = \"RACK\"              # failure domain (optional)
      [listen]
      rpc = [\"0.0.0.0:7700\"]
-3. Start the new node: facteur serve
-4. Here, run `facteur node add --wait node-N`, then `facteur layout apply` to move replicas to the new node.
+4. Start the new node:
+     facteur config check --config /etc/facteur/facteur.toml
+     facteur serve --config /etc/facteur/facteur.toml
+5. Here, with the same options as this command, wait for the node and move replicas to it:
+     facteur node add --wait node-NUMBER
+     facteur layout apply
 ";
 
 pub(crate) async fn run(
@@ -62,8 +70,12 @@ pub(crate) async fn run(
             let sentence = uncordon(&node.name, service).await?;
             confirm(format, console, &sentence)
         }
-        NodeCommand::Drain { node, wait } => {
-            let id = set_state(&node.name, NodeState::Drained, service).await?;
+        NodeCommand::Drain { node, wait, force } => {
+            let id = named(&known(service).await?, &node.name)?;
+            quorum::require(Disruption::Drain(id), *force, service, console).await?;
+            service
+                .submit(Command::SetNodeState(id, NodeState::Drained))
+                .await??;
             drain((id, &node.name), *wait, format, (service, console)).await
         }
         NodeCommand::Decommission {
@@ -71,12 +83,13 @@ pub(crate) async fn run(
             wait,
             consent,
             reuse,
+            force,
         } => {
-            let arguments = (*wait, *consent, *reuse);
+            let arguments = (*wait, *consent, *reuse, *force);
             decommission(&node.name, arguments, format, (service, console)).await
         }
-        NodeCommand::Replace { node, consent } => {
-            replace(&node.name, *consent, format, (service, console)).await
+        NodeCommand::Replace { node, consent, force } => {
+            replace(&node.name, (*consent, *force), format, (service, console)).await
         }
     }
 }
@@ -100,9 +113,22 @@ async fn print_join_instructions(
     write!(
         console.output,
         "{}",
-        JOIN_INSTRUCTIONS.replace("SEEDS", &seeds.join(", "))
+        JOIN_INSTRUCTIONS
+            .replace("NUMBER", &unused_number(&topology).to_string())
+            .replace("SEEDS", &seeds.join(", "))
     )?;
     Ok(())
+}
+
+/// Returns a `cluster.node_id` above those of all members and blocked nodes.
+fn unused_number(topology: &Topology) -> u64 {
+    let names = topology
+        .nodes
+        .values()
+        .map(|node| &node.name)
+        .chain(&topology.blocked_nodes);
+    let numbers = names.filter_map(|name| name.strip_prefix("node-")?.parse::<u64>().ok());
+    numbers.max().unwrap_or(0).saturating_add(1)
 }
 
 async fn await_node(
@@ -115,8 +141,11 @@ async fn await_node(
     loop {
         let snapshot = ClusterSnapshot::take(service).await?;
         if let Some((id, _)) = snapshot.topology.node_named(name)
-            && snapshot.reports.get(&id).is_some_and(|report| report.reachable)
+            && snapshot.is_reachable(id)
         {
+            if let Some(mismatch) = snapshot.settings_mismatch(id) {
+                return Err(ClusterError::Misconfigured { mismatch }.into());
+            }
             return confirm(format, console, &format!("{name} has joined as node {id}."));
         }
         if !announced {
@@ -127,10 +156,10 @@ async fn await_node(
     }
 }
 
-async fn set_state(name: &str, state: NodeState, service: &dyn ClusterService) -> Result<NodeId, CliError> {
+async fn set_state(name: &str, state: NodeState, service: &dyn ClusterService) -> Result<(), CliError> {
     let id = named(&known(service).await?, name)?;
     service.submit(Command::SetNodeState(id, state)).await??;
-    Ok(id)
+    Ok(())
 }
 
 /// Returns a node to service, or allows a removed node's name to rejoin. Returns the message to print.
@@ -179,9 +208,8 @@ async fn drain(
         progress.show(&remaining, console)?;
         if remaining.is_empty() {
             progress.end();
-            if let Some(groups) =
-                super::cluster::format_groups(&super::redundancy::depending_on(&snapshot, id))
-            {
+            let risk = quorum::check(&snapshot, Disruption::Drain(id), Counting::UpToDate);
+            if let Err(ClusterError::QuorumAtRisk { groups, .. }) = risk {
                 writeln!(
                     console.errors,
                     "facteur: do not stop {name} yet: too few other voters of {groups} are up to date (cluster status)"
@@ -218,7 +246,7 @@ fn successor(snapshot: &ClusterSnapshot, id: GroupId, (group, from): (&Group, No
 
 async fn decommission(
     name: &str,
-    (wait, consent, reuse): (WaitArguments, ConsentArguments, ReuseArguments),
+    (wait, consent, reuse, force): (WaitArguments, ConsentArguments, ReuseArguments, ForceArguments),
     format: Format,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
@@ -229,7 +257,9 @@ async fn decommission(
         .filter(|node| **node != id && snapshot.is_usable(**node))
         .count();
     if others == 0 {
-        return Err(CliError::InvalidState("no other node can take its replicas"));
+        return Err(CliError::InvalidState(
+            "no other node can take its replicas; `facteur node add` shows how to add one",
+        ));
     }
     let wanted = usize::try_from(snapshot.topology.voters).unwrap_or(usize::MAX);
     if others < wanted {
@@ -240,6 +270,7 @@ async fn decommission(
     }
     let leaves_already = snapshot.topology.nodes.get(&id).map(|node| node.state) == Some(NodeState::Leaving);
     if !leaves_already {
+        quorum::require(Disruption::Decommission(id), force, service, console).await?;
         let loss = format!(
             "{name} will be removed from the cluster once its replicas have moved; its data directory \
              can never be used again."
@@ -321,7 +352,7 @@ fn replicas_left(snapshot: &ClusterSnapshot, id: NodeId) -> Vec<Part> {
 
 async fn replace(
     name: &str,
-    consent: ConsentArguments,
+    (consent, force): (ConsentArguments, ForceArguments),
     format: Format,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
@@ -333,8 +364,12 @@ async fn replace(
         "{name} and its {replicas} will be declared permanently lost; its data directory can never \
          be used again. Do this only if its disk is really gone."
     );
-    // A mistyped name can cause permanent quorum loss.
+    quorum::require(Disruption::Replace(id), force, service, console).await?;
     consent.obtain(console.prompt, &loss, Answer::Open(name))?;
+    if !consent.yes {
+        // Another node may have failed while the prompt was open, and this cannot be undone.
+        quorum::require(Disruption::Replace(id), force, service, console).await?;
+    }
     service
         .submit(Command::SetNodeState(id, NodeState::Lost))
         .await??;

@@ -19,14 +19,18 @@ pub(super) fn problems(snapshot: &ClusterSnapshot) -> Vec<String> {
 
 /// A voter's self-reported state.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Voter {
+pub(super) enum Voter {
     Complete,
     LacksBodies(u64),
     /// It is unreachable, starting or behind its leader.
     Behind,
 }
 
-fn voter(snapshot: &ClusterSnapshot, group: GroupId, (replica, node): (ReplicaId, NodeId)) -> Voter {
+pub(super) fn voter(
+    snapshot: &ClusterSnapshot,
+    group: GroupId,
+    (replica, node): (ReplicaId, NodeId),
+) -> Voter {
     // Earlier versions count missing bodies only on new replicas, and group 0 has none.
     let level = snapshot
         .topology
@@ -40,18 +44,6 @@ fn voter(snapshot: &ClusterSnapshot, group: GroupId, (replica, node): (ReplicaId
         Some(None) if !counts_bodies => Voter::Complete,
         Some(None) | None => Voter::Behind,
     }
-}
-
-/// Returns the groups of several voters that would be left without a quorum of complete ones if this node stopped.
-pub(super) fn depending_on(snapshot: &ClusterSnapshot, node: NodeId) -> Vec<GroupId> {
-    let groups = snapshot.topology.groups.iter().filter(|(id, group)| {
-        let voters = group.current_voters();
-        let others = voters.iter().filter(|(_, host)| **host != node);
-        let complete =
-            others.filter(|(replica, host)| voter(snapshot, **id, (**replica, **host)) == Voter::Complete);
-        voters.len() > 1 && group.on(node).is_some() && complete.count() * 2 <= voters.len()
-    });
-    groups.map(|(id, _)| *id).collect()
 }
 
 /// Describes the voters on a reachable node that lack bodies or are behind.
@@ -105,14 +97,14 @@ pub(super) fn zone_summary(topology: &Topology) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use rpc::{NodeReport, ReplicaReport};
     use topology::{ClusterId, Epoch, Group, Node, SlotMap};
 
     use super::*;
 
     /// Returns a cluster with one mail group on three nodes, of which the last reports this count of missing bodies.
-    fn snapshot(level: FeatureLevel, missing_blobs: Option<u64>) -> ClusterSnapshot {
+    pub(crate) fn snapshot(level: FeatureLevel, missing_blobs: Option<u64>) -> ClusterSnapshot {
         let node = |number: u64| Node {
             name: format!("node-{number}"),
             address: String::new(),
@@ -167,15 +159,6 @@ mod tests {
         };
         let reports = (1..=3).map(|number| (NodeId(number), report(number))).collect();
         ClusterSnapshot { topology, reports }
-    }
-
-    #[test]
-    fn group_depends_on_a_node_while_another_voter_is_incomplete() {
-        let depending =
-            |missing, node| depending_on(&snapshot(FeatureLevel::SAFEGUARDS, missing), NodeId(node));
-        assert_eq!(depending(Some(0), 1), []);
-        assert_eq!(depending(Some(4), 1), [GroupId(1)]);
-        assert_eq!(depending(Some(4), 3), []);
     }
 
     #[test]

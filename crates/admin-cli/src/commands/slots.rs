@@ -52,6 +52,9 @@ pub(super) async fn move_slots(
     for group in arguments.from.iter().chain([&arguments.to]) {
         snapshot.group(*group)?;
     }
+    if arguments.to.0 == 0 {
+        return Err(crate::ClusterError::TopologyGroup.into());
+    }
     let request = SlotMoveRequest {
         to: arguments.to,
         choice: choice(arguments, services.administration).await?,

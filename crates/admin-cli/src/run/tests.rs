@@ -75,6 +75,7 @@ mod commands {
         login,
         node,
         passthrough,
+        quorum,
         quota,
         slots,
         text_index
@@ -224,6 +225,17 @@ async fn layout_apply_reports_abandoned_moves_with_their_node() {
         let end = format!("moves not made: 4; node-3 does not respond; {cause}\n[75]\n");
         assert!(text.ends_with(&end) && !text.contains("4 of 4"), "{text}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leadership_transfer_that_does_not_last_fails() {
+    let cluster = FakeCluster::default();
+    run_on(&cluster, "node drain node-2 --force").await;
+    let text = run_on(&cluster, "group transfer-leader 1 --to node-2").await;
+    assert!(
+        text.contains("node-2 did not become the leader of group 1") && text.ends_with("[75]\n"),
+        "{text}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -118,11 +118,12 @@ impl<'a> JoiningNode<'a> {
                     .iter()
                     .any(|description| description.excluded_at.is_some())
                 {
-                    (self.report)(&Rejection::KeptOut.to_string());
+                    (self.report)(&self.explain(Rejection::KeptOut));
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::warn!(
                             node = self.name,
-                            "this node was removed from the cluster; waiting for `facteur node uncordon`"
+                            "this node was removed from the cluster; waiting for `facteur node uncordon {}`",
+                            self.name
                         );
                     }
                 } else if let Some(listed) = &self.listed
@@ -189,9 +190,10 @@ impl<'a> JoiningNode<'a> {
                     }
                     Ok(Err(Rejection::FeatureLevel)) => return Err(StartError::UnsupportedFeatureLevel),
                     Ok(Err(rejection)) => {
-                        (self.report)(&format!("cannot join: {rejection}"));
+                        let reason = self.explain(rejection);
+                        (self.report)(&format!("cannot join: {reason}"));
                         if last_rejection.replace(rejection) != Some(rejection) {
-                            tracing::warn!(%rejection, "the cluster rejected this node; retrying");
+                            tracing::warn!(rejection = %reason, "the cluster rejected this node; retrying");
                         }
                     }
                     Err(error) => {
@@ -202,6 +204,11 @@ impl<'a> JoiningNode<'a> {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
+    }
+
+    /// Describes a rejection, with this node's name in the command that it suggests.
+    fn explain(&self, rejection: Rejection) -> String {
+        rejection.to_string().replace("NAME", &self.name)
     }
 
     /// Waits for a topology that includes this node.
@@ -421,7 +428,10 @@ mod tests {
         let joined = tokio::time::timeout(Duration::from_secs(1), joining.join(&announcement)).await;
         assert!(joined.is_err());
         let reason = reason.lock().clone();
-        assert!(reason.contains("`facteur node replace`"), "{reason}");
+        assert!(
+            reason.contains("`facteur node replace ") && !reason.contains("NAME"),
+            "{reason}"
+        );
     }
 
     #[test]

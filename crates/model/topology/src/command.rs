@@ -135,7 +135,7 @@ pub enum Rejection {
     /// A node with this name is registered with a different data directory.
     #[error(
         "a node with this name is registered with a different data directory; give this node another \
-         `cluster.node_id`, or run `facteur node replace` if the old disk is lost"
+         `cluster.node_id`, or run `facteur node replace NAME` if the old disk is lost"
     )]
     OtherDisk,
     /// A node that is lost stays lost.
@@ -151,7 +151,7 @@ pub enum Rejection {
     #[error("no such replica of this group")]
     NoSuchReplica,
     /// The group's replicas or the slots are already being changed.
-    #[error("a conflicting change is in progress")]
+    #[error("a conflicting change is in progress; retry once `facteur cluster status` shows none under way")]
     Busy,
     /// The node already has a replica of the group, or accepts no new replicas.
     #[error("the node already has a replica of this group, or accepts no new replicas")]
@@ -167,7 +167,7 @@ pub enum Rejection {
     FeatureLevel,
     /// The node was removed and has not been admitted again.
     #[error(
-        "a node with this name was removed from the cluster; run `facteur node uncordon` to let it rejoin"
+        "a node with this name was removed from the cluster; run `facteur node uncordon NAME` to let it rejoin"
     )]
     KeptOut,
     /// There is no such slot move.
