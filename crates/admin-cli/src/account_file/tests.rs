@@ -136,7 +136,7 @@ fn invalid_lines_are_reported_and_do_not_affect_others() {
 username;name;password;quota;active
 no@such@;;x;;
 a@example.org;;;;
-b@example.org;;{FOO}x;;
+b@example.org;;{FOO}abc;;
 c@example.org;;5f4dcc3b5aa765d61d8327deb882cf99;;
 d@example.org;;x;1024;
 e@example.org;;x;lots;

@@ -93,6 +93,13 @@ pub(super) fn check(
             let reason = match replica.map(|replica| voter(snapshot, *id, (replica, node))) {
                 _ if state(snapshot, node) == Some(NodeState::Lost) => "is lost",
                 _ if !snapshot.is_reachable(node) => "does not respond",
+                _ if snapshot
+                    .reports
+                    .get(&node)
+                    .is_some_and(|report| !report.disk_stall.is_zero()) =>
+                {
+                    "has a hung disk"
+                }
                 _ if Some(node) == stopped => "is running and needed",
                 Some(Voter::Behind) => "is catching up",
                 Some(Voter::LacksBodies(_)) => "lacks message bodies",
@@ -193,12 +200,15 @@ mod tests {
         let with = |missing| snapshot(FeatureLevel::SAFEGUARDS, missing);
         let mut lost = with(Some(0));
         lost.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Lost;
+        let mut hung = with(Some(0));
+        hung.reports.get_mut(&NodeId(3)).expect("a node").disk_stall = Duration::from_secs(9);
         for disruption in [Disruption::Drain, Disruption::Replace, Disruption::Decommission] {
             assert_eq!(refusal(&with(Some(0)), disruption(NodeId(1))), "");
             for (cluster, cause) in [
                 (&with(Some(4)), "node-3 lacks message bodies"),
                 (&with(None), "node-3 is catching up"),
                 (&lost, "node-3 is lost"),
+                (&hung, "node-3 has a hung disk"),
             ] {
                 assert!(refusal(cluster, disruption(NodeId(1))).contains(cause), "{cause}");
                 assert_eq!(refusal(cluster, disruption(NodeId(3))), "");

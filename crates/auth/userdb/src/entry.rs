@@ -106,10 +106,10 @@ mod tests {
         let mail = IdentityQuery::for_mail(imap("a@example.org").name);
         assert!(user(HASH, &imap("a")).is_ok());
         assert!(matches!(
-            user("{WHAT}x", &imap("a")),
+            user("{WHAT}abc", &imap("a")),
             Err(AuthError::UnsupportedHash)
         ));
-        assert!(user("{WHAT}x", &mail).is_ok());
+        assert!(user("{WHAT}abc", &mail).is_ok());
     }
 
     #[test]

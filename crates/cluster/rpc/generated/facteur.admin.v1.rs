@@ -285,6 +285,11 @@ pub struct AliasRemoveRequest {
     pub alias: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressOwnerRequest {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mailbox {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -849,6 +854,10 @@ pub mod admin {
     pub const ALIAS_REMOVE: Method<super::AliasRemoveRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/AliasRemove",
     );
+    /// Finds the account that has an address, as its own or as an alias.
+    pub const ADDRESS_OWNER: Method<super::AddressOwnerRequest, super::Account> = Method::new(
+        "/facteur.admin.v1.Admin/AddressOwner",
+    );
     pub const MAILBOX_LIST: Method<
         super::Selector,
         crate::call::Streamed<super::Mailbox>,
@@ -1382,6 +1391,9 @@ pub struct SavedMessage {
 pub struct VerifyBackupsRequest {
     #[prost(string, optional, tag = "1")]
     pub cluster: ::core::option::Option<::prost::alloc::string::String>,
+    /// That cluster's number of groups, for a backup that does not record it.
+    #[prost(uint32, optional, tag = "2")]
+    pub groups: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VerifyBackupsStep {
@@ -1444,6 +1456,9 @@ pub struct RestoreRequest {
     pub original: bool,
     #[prost(string, optional, tag = "7")]
     pub cluster: ::core::option::Option<::prost::alloc::string::String>,
+    /// That cluster's number of groups, for a backup that does not record it.
+    #[prost(uint32, optional, tag = "8")]
+    pub groups: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreStep {

@@ -952,6 +952,22 @@ pub struct RemoveLearnerRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveLearnerResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedSettingsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SharedSettingsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub settings: ::prost::alloc::vec::Vec<SettingDigest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettingDigest {
+    /// The setting's key.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A hash of its value.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub digest: ::prost::bytes::Bytes,
+}
 /// Replica control, called by the cluster's controller and by group leaders.
 ///
 /// A replica is moved in these idempotent steps: the placement adds the new replica, so that its node starts it; the
@@ -989,6 +1005,11 @@ pub mod control {
         super::TransferLeaderRequest,
         super::TransferLeaderResponse,
     > = Method::new("/facteur.node.v1.Control/TransferLeader");
+    /// Returns digests of the settings that must match on all storage nodes.
+    pub const SHARED_SETTINGS: Method<
+        super::SharedSettingsRequest,
+        super::SharedSettingsResponse,
+    > = Method::new("/facteur.node.v1.Control/SharedSettings");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportClusterRequest {}
@@ -1010,6 +1031,9 @@ pub struct NodeReport {
     /// The replicas that the topology places on it and that responded.
     #[prost(message, repeated, tag = "4")]
     pub replicas: ::prost::alloc::vec::Vec<ReplicaReport>,
+    /// Absent if its settings match or were not compared.
+    #[prost(message, optional, tag = "21")]
+    pub settings_mismatch: ::core::option::Option<SettingsMismatch>,
     /// Its free disk space is down to the reserve, so it rejects new mail.
     #[prost(bool, tag = "5")]
     pub lacks_room: bool,
@@ -1022,6 +1046,16 @@ pub struct NodeReport {
     /// Its backups; absent when it does not report them.
     #[prost(message, optional, tag = "55")]
     pub backup: ::core::option::Option<BackupHealth>,
+}
+/// The settings that must match on all storage nodes, but differ on one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettingsMismatch {
+    /// The node that it was compared with: the oldest that responded.
+    #[prost(uint64, tag = "1")]
+    pub reference: u64,
+    /// The keys of the settings.
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicaReport {

@@ -195,11 +195,11 @@ impl Repository {
             }
             self.check_other(mark)?;
         }
-        // S3 consoles represent a folder as an empty object.
+        // S3 consoles represent the folder itself as an empty object.
         let mut names = self
             .files
             .list(None)
-            .try_filter(|file| std::future::ready(file.size > 0));
+            .try_filter(|file| std::future::ready(file.size > 0 || file.location != Path::default()));
         let first = names.try_next().await.map_err(|source| unreachable("", source))?;
         let mut saved = self.files.list(Some(&Path::from(CLUSTERS)));
         let saved = saved

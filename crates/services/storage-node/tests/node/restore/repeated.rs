@@ -7,7 +7,6 @@ use futures::future::join_all;
 use mailstore::command::MessageCommand;
 use mailstore::ports::Administration;
 use mailstore::ports::backup::Backups;
-use tokio::time::Instant;
 
 use super::{Site, account, all_accounts};
 use crate::support::{DEMO, address, by_address, mailbox_id, name, uids};
@@ -36,7 +35,7 @@ async fn stalled_restore_loses_its_lease_and_stops() {
     site.back_up().await;
     let mut stalled = site.backups.restore(account(DEMO)).await.expect("started");
     stalled.next().await.expect("a step").expect("progress");
-    let start = Instant::now();
+    let start = tokio::time::Instant::now();
     assert_eq!(site.stored_by(account(DEMO)).await, 1);
     assert!(start.elapsed() > Duration::from_secs(25));
     let rest: Vec<_> = stalled.collect().await;

@@ -152,14 +152,14 @@ impl AccountRows {
             let line = |key: &[u8], value: &[u8]| format!("{kind} {} = {}", self.text(key), self.text(value));
             match rule(kind) {
                 Rule::Equal => lines.extend(rows.map(|(key, value)| line(key, value))),
-                Rule::EqualByMailbox => lines.extend(rows.map(|(key, value)| {
+                Rule::EqualByMailbox => lines.extend(rows.filter_map(|(key, value)| {
                     let id = MailboxId(u32::from_be_bytes(key[1..5].try_into().expect("an ID")));
                     let mailbox = read::mailbox(&self.rows, &MailboxRef::Id(id)).expect("valid rows");
-                    format!(
-                        "{:?} {}",
-                        mailbox.map(|mailbox| mailbox.name),
-                        line(&key[5..], value)
-                    )
+                    // A mailbox that has become virtual accepts no import, so its record has no effect.
+                    let is_obsolete = *kind == "IMPORT_ORIGIN"
+                        && mailbox.as_ref().is_some_and(|mailbox| mailbox.is_virtual);
+                    let name = mailbox.map(|mailbox| mailbox.name);
+                    (!is_obsolete).then(|| format!("{name:?} {}", line(&key[5..], value)))
                 })),
                 Rule::Decoded(decode) => lines.extend(decode(&self.rows).expect("valid rows")),
                 Rule::Exception => {}
