@@ -22,7 +22,9 @@ pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<()
     let data = DataDir::existing(&settings)?;
     let plan = RepairPlan::prepare(data.disk(), disk_path("log"), options::storage::wal(&settings));
     let Some(plan) = plan.or_exit(Exit::Io, "log")? else {
-        return output::print("the log is not damaged\n");
+        return output::print(
+            "the log is not damaged\nwhether it continues the snapshots is checked when the node starts\n",
+        );
     };
     output::print(&described(&plan))?;
     match repair.apply {

@@ -116,13 +116,21 @@ async fn write_all(
         if let Some(gap) = gaps.get(&group) {
             to.push(format!("{INCOMPLETE}{}", context.name.as_str()));
             let cause = format!(
-                "{gap}; the rest is in {}. If the machine has not lost power since the node last ran, start the \
-                 node once to recover them",
+                "{gap}; the rest goes to {}, which a salvage of another node does not complete. If the machine has \
+                 not lost power since the node last ran, start the node once to recover them",
                 to.display()
             );
             summary.add_failed_group(group, &io::Error::other(cause));
         }
-        if let Err(error) = write_group(&storage.node, group, &to, salvage, &mut summary).await {
+        if let Err(error) = write_group(
+            &storage.node,
+            group,
+            (&to, gaps.get(&group)),
+            salvage,
+            &mut summary,
+        )
+        .await
+        {
             summary.add_failed_group(group, &error);
         }
     }
@@ -133,7 +141,7 @@ async fn write_all(
 async fn write_group(
     node: &Node,
     group: GroupId,
-    to: &Path,
+    (to, gap): (&Path, Option<&consensus::LogGap>),
     salvage: &SalvageArguments,
     summary: &mut Summary,
 ) -> Result<(), StoreError> {
@@ -144,7 +152,8 @@ async fn write_group(
     };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
-        let (directory, report) = Box::pin(account::salvage(node, &info, to, mode)).await;
+        let (directory, mut report) = Box::pin(account::salvage(node, &info, to, mode)).await;
+        report.record(gap.map(|gap| import::Finding::failed("some changes may be missing", gap)));
         summary.add_account(&info.account.address, &directory, &report);
     }
     Ok(())
