@@ -119,6 +119,15 @@ fn stalled_disks() {
     check_script(Script::StalledDisks);
 }
 
+/// Regression: a start after a kill purged the log beyond the snapshot, and the node did not start after a power loss.
+#[test]
+fn stalled_disks_leave_no_gap_before_the_log() {
+    for seed in [9, 11, 22, 24] {
+        let again = format!("--script StalledDisks --seeds 1 --from {seed}");
+        check_run(&ClusterOptions::of_script(Script::StalledDisks, seed), &again);
+    }
+}
+
 #[test]
 fn wrong_clocks() {
     check_script(Script::WrongClocks);
