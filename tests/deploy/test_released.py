@@ -200,6 +200,7 @@ def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: t
         check_extras(server, expected["extras"])
 
 
+@pytest.mark.parametrize("release", ["ed42646"])
 def test_backup_of_format_2_without_its_last_groups_fails(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
     for group in ["15", "16"]:
