@@ -55,6 +55,21 @@ impl History {
         }
     }
 
+    /// Creates the parent mailboxes that are missing. A restore does so too, which is a documented exception.
+    pub(super) async fn create_parents(&self) {
+        let account = AccountSelector::Id(self.owner);
+        for parent in ["Work", "Lists"] {
+            let outcome = self
+                .router
+                .mailbox_create(&account, name(parent), SpecialUse::NONE)
+                .await;
+            assert!(
+                matches!(outcome, Ok(_) | Err(StoreError::Rejected(_))),
+                "{outcome:?}"
+            );
+        }
+    }
+
     async fn step(&mut self) -> Result<(), StoreError> {
         let (account, label) = (
             AccountSelector::Id(self.owner),

@@ -90,6 +90,7 @@ async fn restored_account_equals_the_original() {
         let new = old.replace().await;
         // These changes are only in the log.
         history.extend(5).await;
+        history.create_parents().await;
         old.back_up().await;
         let original = AccountRows::of(&old).await;
         written.extend(original.rows.iter().map(|(key, _)| key[0]));
