@@ -4,9 +4,9 @@
 pub const LOCKED_HASH: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
-/// What shadow(5), databases, spreadsheets and administrators write in place of a password.
+/// What shadow(5), databases, spreadsheets and administrators write in place of a password, without [`LOCK_SIGNS`].
 const MARKERS: &str = "x - np lk locked disabled nologin null (null) <null> [null] \\n nil none nan n/a \
-                       #n/a #name? #ref! #value!";
+                       0 false falsch faux #n/a #nv #n/d #name? #nom? #ref #bezug #value #wert #valeur #div/0 #num #zahl #null";
 /// What Solaris and FreeBSD put before a locked hash. Other systems use [`LOCK_SIGNS`].
 const LOCK_PREFIXES: [&str; 3] = ["*LK*", "*AL*", "*LOCKED*"];
 const LOCK_SIGNS: [char; 2] = ['!', '*'];
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn markers_lock_under_every_scheme() {
-        let markers = "* ! !! !* ******** x NULL null \\N #N/A *LK* *NP* *LOCKED*$6$a$b !$6$a$b !!$y$a$b !{SSHA}abc \
+        let markers = "* ! !! !* ******** x NULL null \\N #N/A #NV #REF! #WERT! FALSE 0 *LK* *NP* *LOCKED*$6$a$b !$6$a$b !!$y$a$b !{SSHA}abc \
                        !{PLAIN}secret {CRYPT}* {CRYPT}!$6$a$b !5f4dcc3b5aa765d61d8327deb882cf99";
         for marker in markers.split(' ') {
             assert!(
