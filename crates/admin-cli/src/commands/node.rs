@@ -382,7 +382,7 @@ fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) 
     let nodes = topology.nodes.iter();
     let takes = nodes.filter(|(node, known)| **node != id && known.state == NodeState::Active);
     let next = match takes.count() + 1 > usize::try_from(topology.voters).unwrap_or(usize::MAX) {
-        true => "They are being rebuilt on the other nodes",
+        true => "They are rebuilt on the other nodes in each group that still has a quorum",
         false => {
             "They will be rebuilt once another node joins (start one with an empty data directory; it \
              may have the same name)"

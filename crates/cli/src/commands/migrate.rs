@@ -276,6 +276,7 @@ impl Job {
                 (self.site.source(account, state.clone())?, Box::new(target))
             }
             Direction::Export => {
+                import::check_restored(info.account.restoration, self.options.follow_source)?;
                 let source = AccountSource {
                     account: local,
                     without_imported: self.options.only_new,

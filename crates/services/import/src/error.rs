@@ -59,6 +59,9 @@ pub enum ImportError {
         /// What to do.
         remedy: &'static str,
     },
+    /// The account to export lacks mail that a restore has yet to add.
+    #[error("the restore of this account is not complete; repeat `facteur restore` first")]
+    NotRestored,
     /// A file was modified while it was being read.
     #[error("{path} changed while it was being read", path = .path.display())]
     Changed {
@@ -201,7 +204,10 @@ impl ImportError {
                 ErrorKind::Transient
             }
             Self::Changed { .. } => ErrorKind::Transient,
-            Self::Occupied { .. } | Self::OtherAccount { .. } | Self::Certificate { .. } => ErrorKind::Client,
+            Self::NotRestored
+            | Self::Occupied { .. }
+            | Self::OtherAccount { .. }
+            | Self::Certificate { .. } => ErrorKind::Client,
             Self::Refused { text, .. } if is_transient_response(text) => ErrorKind::Transient,
             Self::Refused { .. } | Self::Login(_) | Self::NoPassword | Self::NotOffered(_) => {
                 ErrorKind::Client

@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use mailstore::account::Account;
+use mailstore::account::{Account, Restoration};
 use mailstore::address::Address;
 use mailstore::{AccountId, ClusterId};
+
+use crate::error::ImportError;
 
 /// Some file systems round modification times to this.
 const TIME_RESOLUTION: Duration = Duration::from_secs(2);
@@ -65,5 +67,66 @@ impl AccountIdentity {
             restored_from: None,
             created: SystemTime::UNIX_EPOCH,
         }
+    }
+}
+
+/// Checks that an export does not mistake mail that is not restored yet for deleted mail.
+///
+/// # Errors
+/// While the restore is unfinished; after a partial one, if the export `removes` messages.
+pub fn check_restored(restoration: Option<Restoration>, removes: bool) -> Result<(), ImportError> {
+    let lacks_mail =
+        |restoration: Restoration| !restoration.is_complete || (removes && restoration.partial_at.is_some());
+    match restoration.is_some_and(lacks_mail) {
+        true => Err(ImportError::NotRestored),
+        false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::MailLocation;
+    use crate::files::manifest::MANIFEST;
+
+    #[test]
+    fn incomplete_restore_is_not_exported_as_the_whole_account() {
+        let allowed = |is_complete, partial_at| {
+            [false, true].map(|removes| {
+                check_restored(
+                    Some(Restoration {
+                        of: None,
+                        is_complete,
+                        partial_at,
+                    }),
+                    removes,
+                )
+                .is_ok()
+            })
+        };
+        assert_eq!(allowed(false, None), [false, false]);
+        assert_eq!(allowed(true, Some(7)), [true, false]);
+        assert_eq!(allowed(true, None), [true, true]);
+    }
+
+    #[test]
+    fn restored_account_gets_only_its_own_export_of_the_old_cluster() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let root = directory.path().join("boss");
+        let owner = serde_json::json!({"id": AccountId([1; 16]).to_string(), "cluster": "old"});
+        let line = serde_json::json!({"export": {"account": "boss@example.org", "layout": crate::Layout::NestedMaildir, "owner": owner}});
+        std::fs::create_dir(&root).expect("created");
+        std::fs::write(root.join(MANIFEST), format!("{line}\n")).expect("written");
+        let location: MailLocation = format!("maildir:{}/%u", directory.path().display())
+            .parse()
+            .expect("a location");
+        let allowed = [1, 2].map(|source| {
+            let account = AccountIdentity {
+                restored_from: Some(AccountId([source; 16])),
+                ..AccountIdentity::example("boss@example.org", 9)
+            };
+            location.check_exported_account("boss", &account).is_ok()
+        });
+        assert_eq!(allowed, [true, false]);
     }
 }

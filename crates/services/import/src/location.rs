@@ -94,7 +94,10 @@ impl MailLocation {
         let (Ok(Some(manifest)), Some(cluster)) = (Manifest::read(&root), account.cluster) else {
             return Ok(());
         };
-        if root.as_os_str() == template.0.as_str() || manifest.owner.cluster != Some(cluster.to_string()) {
+        // An account that was created for a migration from another cluster has no ID in common with its export.
+        let is_comparable =
+            account.restored_from.is_some() || manifest.owner.cluster == Some(cluster.to_string());
+        if root.as_os_str() == template.0.as_str() || !is_comparable {
             return Ok(());
         }
         manifest.check_owner(
