@@ -9,6 +9,133 @@ evaluation_interval: 1m
 group_eval_order: [facteur-logins, facteur-commands, facteur-budgets]
 
 tests:
+  - name: NoProxy fires when the last proxy is down, and resolves with the first
+    interval: 1m
+    input_series:
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p1"}
+        values: 0x4 stale _x24 0x10
+      - series: facteur_feature_level{job="facteur", instance="p1", kind="cluster"}
+        values: 0x4 stale _x24 0x10
+      - series: up{job="facteur", instance="p1"}
+        values: 1x4 0x24 1x10
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p2"}
+        values: 0x9 stale _x30
+      - series: facteur_feature_level{job="facteur", instance="p2", kind="cluster"}
+        values: 0x9 stale _x30
+      - series: up{job="facteur", instance="p2"}
+        values: 1x9 0x30
+      - series: facteur_groups_without_leader{job="facteur", instance="s1"}
+        values: 0x40
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 11m
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - labels: ALERTS{alertname="NoProxy", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 31m
+
+  - name: NoProxy fires while the proxies have not reached a storage node
+    interval: 1m
+    input_series:
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p1"}
+        values: 0x20
+      - series: facteur_feature_level{job="facteur", instance="p1", kind="cluster"}
+        values: _x10 8x10
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: ALERTS{alertname="NoProxy", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 11m
+
+  - name: NoStorage fires although another cluster has storage, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_groups_without_leader{job="facteur", instance="s1"}
+        values: 0x9 stale _x9 0x10
+      - series: up{job="facteur", instance="s1"}
+        values: 1x9 0x9 1x10
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p1"}
+        values: 0x30
+      - series: facteur_feature_level{job="facteur", instance="p1", kind="cluster"}
+        values: 0x30
+      - series: facteur_groups_without_leader{job="other", instance="s9"}
+        values: 0x30
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 11m
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - labels: ALERTS{alertname="NoStorage", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 21m
+
+  - name: NoProxy and NoStorage fire when service discovery drops every target
+    interval: 1m
+    input_series:
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p1"}
+        values: 0x9 stale
+      - series: facteur_feature_level{job="facteur", instance="p1", kind="cluster"}
+        values: 0x9 stale
+      - series: up{job="facteur", instance="p1"}
+        values: 1x9 stale
+      - series: facteur_groups_without_leader{job="facteur", instance="s1"}
+        values: 0x9 stale
+      - series: up{job="facteur", instance="s1"}
+        values: 1x9 stale
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 2h
+        exp_samples:
+          - labels: ALERTS{alertname="NoProxy", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+          - labels: ALERTS{alertname="NoStorage", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+
+  - name: ProcessesMissing ignores a restart, names the role, and resolves when the target is removed
+    interval: 1m
+    input_series:
+      - series: facteur_groups_without_leader{job="facteur", instance="s1"}
+        values: 0x60
+      - series: facteur_groups_without_leader{job="facteur", instance="s2"}
+        values: 0x4 stale _x4 0x9 stale
+      - series: up{job="facteur", instance="s2"}
+        values: 1x4 0x4 1x9 0x29 stale
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p1"}
+        values: 0x60
+      - series: facteur_feature_level{job="facteur", instance="p1", kind="cluster"}
+        values: 0x60
+      - series: facteur_imap_commands_waiting{job="facteur", instance="p2"}
+        values: 0x19 stale _x19 0x20
+      - series: facteur_feature_level{job="facteur", instance="p2", kind="cluster"}
+        values: 0x19 stale _x19 0x20
+      - series: up{job="facteur", instance="p2"}
+        values: 1x19 0x19 1x20
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 34m
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - labels: ALERTS{alertname="ProcessesMissing", alertstate="firing", severity="critical", job="facteur", role="proxy"}
+            value: 1
+          - labels: ALERTS{alertname="ProcessesMissing", alertstate="firing", severity="critical", job="facteur", role="storage"}
+            value: 1
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 45m
+        exp_samples:
+          - labels: ALERTS{alertname="ProcessesMissing", alertstate="firing", severity="critical", job="facteur", role="storage"}
+            value: 1
+      - expr: ALERTS{alertname=~"NoProxy|NoStorage|ProcessesMissing", alertstate="firing"}
+        eval_time: 51m
+
   - name: LoginErrorBurn fires at a 10% error rate, and resolves
     interval: 1m
     input_series:
@@ -315,7 +442,7 @@ tests:
         eval_time: 45m
         exp_samples:
           - labels: >-
-              ALERTS{alertname="BackupFailing", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+              ALERTS{alertname="BackupFailing", alertstate="firing", severity="critical", job="facteur", instance="s1"}
             value: 1
       - expr: ALERTS{alertname="BackupFailing"}
         eval_time: 55m

@@ -198,12 +198,17 @@ monitoring:
     # Scrape interval.
     interval: 30s
   rules:
-    # Create a PrometheusRule with the alerts.
+    # Create a PrometheusRule with the alerts for this release.
     enabled: false
     # Labels by which Prometheus selects the PrometheusRule.
     labels: {}
-    # Base URL of the alerts' runbook links, such as "https://git.example.org/facteur/blob/main/docs/runbooks". If empty,
-    # the links are paths relative to the source tree.
+    # Names of alerts to leave out, such as `[AuthGuessing]`.
+    exclude: []
+    # Values of the labels `namespace` and `job` on this release's metrics, if you scrape them without the ServiceMonitor.
+    # They default to the namespace and name of the release; "" stands for an absent label.
+    targetLabels: {}
+    # Base URL of the runbook links in alerts and dashboards, such as
+    # "https://git.example.org/facteur/blob/main/docs/runbooks". If empty, the links are paths relative to the source tree.
     runbookBaseUrl: ""
   dashboards:
     # Create a ConfigMap for each dashboard, for the Grafana sidecar.

@@ -31,6 +31,7 @@ NOW = Row(
             Look.STACK,
             Unit.PER_SECOND,
             width=10,
+            runbooks=("DeliveryDeferred",),
         ),
         Panel(
             "Delivery latency",
@@ -121,6 +122,7 @@ SENT_BY_SCRIPTS = Row(
             "ScriptMailWaits fires above one hour.",
             (Query("max(facteur_outgoing_age_seconds{$where})", "oldest"),),
             unit=Unit.SECONDS,
+            runbooks=("ScriptMailWaits",),
         ),
         Panel(
             "Undeliverable bounces",
@@ -128,6 +130,7 @@ SENT_BY_SCRIPTS = Row(
             (Query(rate("facteur_outgoing_returned_total{$where}"), "bounces"),),
             unit=Unit.PER_SECOND,
             width=12,
+            runbooks=("ScriptMailReturned",),
         ),
         Panel(
             "Script failures",
@@ -135,6 +138,7 @@ SENT_BY_SCRIPTS = Row(
             (Query(rate("facteur_script_failures_total{$where}"), "messages"),),
             unit=Unit.PER_SECOND,
             width=12,
+            runbooks=("ScriptsFail",),
         ),
     ),
 )

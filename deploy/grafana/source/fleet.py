@@ -15,6 +15,9 @@ from queries import (
 )
 
 ALERTS = (
+    "NoProxy",
+    "NoStorage",
+    "ProcessesMissing",
     "NoLeader",
     "QuorumAtRisk",
     "UnderReplicated",
@@ -54,6 +57,7 @@ ALERT_HEADINGS = {
     "severity": "Severity",
     **PROCESS_HEADINGS,
     "peer": "Node",
+    "role": "Role",
 }
 
 SERVED = Row(
@@ -69,6 +73,7 @@ SERVED = Row(
             width=4,
             height=4,
             empty="no logins",
+            runbooks=("LoginErrorBurn",),
         ),
         Panel(
             "Interactive commands within 1 s",
@@ -81,6 +86,7 @@ SERVED = Row(
             width=4,
             height=4,
             empty="no commands",
+            runbooks=("CommandLatencyBurn",),
         ),
         Panel(
             "Commands in progress",
@@ -100,6 +106,7 @@ SERVED = Row(
             limits=(1, 2),
             width=4,
             height=4,
+            runbooks=("NoLeader",),
         ),
         Panel(
             "Groups at risk",
@@ -109,6 +116,7 @@ SERVED = Row(
             limits=(1, 1000),
             width=4,
             height=4,
+            runbooks=("QuorumAtRisk",),
         ),
         Panel(
             "Processes up",
@@ -119,6 +127,7 @@ SERVED = Row(
             (1, 0.6),
             width=4,
             height=4,
+            runbooks=("NoProxy", "NoStorage", "ProcessesMissing", "TargetAbsent"),
         ),
     ),
 )
@@ -139,10 +148,10 @@ NODES = Row(
         ),
         Panel(
             "Alerts",
-            "Firing and pending alerts of this cluster.",
+            "Firing and pending alerts of this cluster. Each name links to its runbook.",
             (
                 Query(
-                    f"group by (alertname, alertstate, severity, {PROCESS}, peer)"
+                    f"group by (alertname, alertstate, severity, {PROCESS}, peer, role)"
                     f' (ALERTS{{$cluster, alertname=~"{"|".join(ALERTS)}"}})'
                 ),
             ),
@@ -288,6 +297,7 @@ TELEMETRY = Row(
             (Query(rate("facteur_telemetry_export_failures_total{$cluster}", PROCESS), PROCESS_LEGEND),),
             unit=Unit.PER_SECOND,
             width=24,
+            runbooks=("TelemetryExportFailing",),
         ),
     ),
 )

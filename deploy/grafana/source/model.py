@@ -74,6 +74,8 @@ class Panel:
     hidden: tuple[str, ...] = ()
     # Text shown when there is no data.
     empty: str = ""
+    # Alerts whose runbooks the panel's header links to.
+    runbooks: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -144,6 +146,8 @@ def panel_json(panel: Panel) -> Json:
         "datasource": DATASOURCE,
         "targets": [target(panel, query, chr(ord("A") + at)) for at, query in enumerate(panel.queries)],
     }
+    if panel.runbooks:
+        common["links"] = [runbook(alert) for alert in panel.runbooks]
     match panel.look:
         case Look.TABLE:
             return common | table(panel)
@@ -151,6 +155,11 @@ def panel_json(panel: Panel) -> Json:
             return common | stat(panel)
         case Look.GRAPH | Look.STACK:
             return common | graph(panel)
+
+
+def runbook(alert: str) -> Json:
+    """Returns a link to an alert's runbook. Installers replace `docs/runbooks` with a URL, as in the rules."""
+    return {"title": f"Runbook: {alert}", "url": f"docs/runbooks/{alert}.md", "targetBlank": True}
 
 
 def target(panel: Panel, query: Query, name: str) -> Json:
@@ -260,10 +269,14 @@ def table(panel: Panel) -> Json:
     }
     if panel.empty:
         defaults["noValue"] = panel.empty
+    overrides = [column(query) for query in panel.queries if query.legend]
+    if alerts := panel.rows.get("alertname"):
+        links = {"id": "links", "value": [runbook("${__value.raw}")]}
+        overrides.append({"matcher": {"id": "byName", "options": alerts}, "properties": [links]})
     return {
         "type": "table",
         "transformations": [{"id": "merge", "options": {}}, {"id": "organize", "options": organise}],
-        "fieldConfig": {"defaults": defaults, "overrides": [column(query) for query in panel.queries if query.legend]},
+        "fieldConfig": {"defaults": defaults, "overrides": overrides},
         "options": {"showHeader": True, "cellHeight": "sm"},
     }
 

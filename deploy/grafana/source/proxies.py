@@ -51,6 +51,7 @@ LOGINS = Row(
             "AuthGuessing fires above 0.5 per second cluster-wide, if that exceeds 10% of the successful logins.",
             (Query(rate('facteur_logins_total{$where, outcome=~"credentials|throttled"}', PROCESS), PROCESS_LEGEND),),
             unit=Unit.PER_SECOND,
+            runbooks=("AuthGuessing",),
         ),
         Panel(
             "Passthrough to backends",
@@ -59,6 +60,7 @@ LOGINS = Row(
             (Query(rate("facteur_forwarded_total{$where}", "outcome"), "{{outcome}}"),),
             Look.STACK,
             Unit.PER_SECOND,
+            runbooks=("HomeServerAway",),
         ),
     ),
 )
@@ -90,6 +92,39 @@ COMMANDS = Row(
         ),
     ),
 )
+
+
+def protocol_row(title: str, protocols: str) -> Row:
+    """Returns the panels of a protocol other than IMAP. `protocols` matches the labels of its listeners."""
+    chosen = f'{{$where, protocol=~"{protocols}"}}'
+    return Row(
+        title,
+        (
+            Panel(
+                f"{title} connections",
+                "Open connections by state.",
+                (Query(f"sum by (state) (facteur_connections{chosen})", "{{state}}"),),
+                Look.STACK,
+            ),
+            Panel(
+                f"{title} logins",
+                "Login attempts by outcome. `credentials`: wrong password. `unavailable`: server error.",
+                (Query(rate(f"facteur_logins_total{chosen}", "outcome"), "{{outcome}}"),),
+                Look.STACK,
+                Unit.PER_SECOND,
+            ),
+            Panel(
+                f"{title} traffic",
+                "Bytes before TLS. `in` is from clients.",
+                (Query(rate(f"facteur_traffic_bytes_total{chosen}", "direction"), "{{direction}}"),),
+                unit=Unit.BYTES_PER_SECOND,
+            ),
+        ),
+    )
+
+
+POP3 = protocol_row("POP3", "pop3|pop3s")
+MANAGESIEVE = protocol_row("ManageSieve", "managesieve")
 
 STORAGE = Row(
     "Storage requests",
@@ -126,6 +161,7 @@ LIMITS = Row(
                 Query(f"{rate('facteur_connections_refused_total{$where}', 'limit')} * 60", "connections: {{limit}}"),
                 Query(f"{rate('facteur_storage_requests_refused_total{$where}')} * 60", "refused"),
             ),
+            runbooks=("ClientsRefused",),
         ),
         Panel(
             "Memory",
@@ -138,6 +174,7 @@ LIMITS = Row(
             "Anonymous memory of each process as a share of its budget. MemoryNearBudget fires above 85%.",
             (Query(memory_budget_used(), PROCESS_LEGEND),),
             unit=Unit.SHARE,
+            runbooks=("MemoryNearBudget",),
         ),
         Panel(
             "Open files",
@@ -149,6 +186,7 @@ LIMITS = Row(
             "Time since each process started. Repeated drops to zero indicate a crash loop.",
             (Query(f"time() - max by ({PROCESS}) (facteur_process_start_seconds{{$where}})", PROCESS_LEGEND),),
             unit=Unit.SECONDS,
+            runbooks=("ProcessRestarts",),
         ),
         Panel(
             "Trusted CAs",
@@ -157,6 +195,7 @@ LIMITS = Row(
             (Query(f"max by ({PROCESS}) (facteur_certificate_authorities{{$where}})", PROCESS_LEGEND),),
             limits=(2, 3),
             width=16,
+            runbooks=("AuthorityNotRetired",),
         ),
         Panel(
             "Certificates",
@@ -172,6 +211,7 @@ LIMITS = Row(
             Look.TABLE,
             width=12,
             rows={**PROCESS_HEADINGS, "use": "Used for"},
+            runbooks=("CertificateExpires",),
         ),
         Panel(
             "Versions",
@@ -181,6 +221,7 @@ LIMITS = Row(
             width=12,
             rows={**PROCESS_HEADINGS, "version": "Version"},
             hidden=("Value",),
+            runbooks=("VersionSkew",),
         ),
     ),
 )
@@ -189,5 +230,5 @@ DASHBOARD = Dashboard(
     "proxies",
     "Proxies",
     "Client connections, commands, storage requests and limits of the proxies.",
-    (CLIENTS, LOGINS, COMMANDS, STORAGE, LIMITS),
+    (CLIENTS, LOGINS, COMMANDS, POP3, MANAGESIEVE, STORAGE, LIMITS),
 )

@@ -30,11 +30,13 @@ GROUPS = Row(
             "groups are unavailable.",
             (each("facteur_groups_without_leader"),),
             limits=(1, 2),
+            runbooks=("NoLeader",),
         ),
         Panel(
             "Leader changes",
             "Leadership acquisitions per minute on each node.",
             (Query(f"{rate('facteur_leader_changes_total{$where}', PROCESS)} * 60", PROCESS_LEGEND),),
+            runbooks=("ElectionStorm",),
         ),
     ),
 )
@@ -51,6 +53,7 @@ SAFETY = Row(
                 Query("sum(facteur_groups_missing_voters{$where})", "too few voters"),
                 Query("max(facteur_groups_zone_violations{$where})", "share a zone"),
             ),
+            runbooks=("QuorumAtRisk", "UnderReplicated", "VotersShareZone"),
         ),
         Panel(
             "Peer silence",
@@ -69,6 +72,7 @@ SAFETY = Row(
             "Log entries by which each node is behind, in its worst group.",
             (Query("max by (peer) (facteur_replication_lag{$where})", "{{peer}}"),),
             limits=(1000, 10000),
+            runbooks=("FollowerLag",),
         ),
         Panel(
             "Missing message bodies",
@@ -85,6 +89,7 @@ SAFETY = Row(
             "Found by the scrub since the process started. They are repaired from other replicas.",
             (each("facteur_blobs_damaged_total"),),
             limits=(1, 2),
+            runbooks=("ScrubCorruption",),
         ),
     ),
 )
@@ -98,6 +103,7 @@ SPEED = Row(
             (Query(quantile(0.99, "facteur_wal_sync_duration_seconds", "$where", PROCESS), PROCESS_LEGEND),),
             unit=Unit.SECONDS,
             limits=(0.1, 0.25),
+            runbooks=("FsyncSlow", "DiskHung"),
         ),
         Panel(
             "Commit latency",
@@ -112,6 +118,20 @@ SPEED = Row(
             "95th percentile by service.",
             (Query(quantile(0.95, "facteur_rpc_serve_duration_seconds", "$where", "service"), "{{service}}"),),
             unit=Unit.SECONDS,
+        ),
+        Panel(
+            "Peer latency",
+            "95th percentile of the requests from each process to each storage node, including the network. If all "
+            "lines to a node are high, that node is slow; if only one is, the path between the two.",
+            (
+                Query(
+                    quantile(0.95, "facteur_storage_request_duration_seconds", "$where", f"{PROCESS}, node"),
+                    PROCESS_LEGEND + " to {{node}}",
+                ),
+            ),
+            unit=Unit.SECONDS,
+            limits=(0.25, 1),
+            width=24,
         ),
     ),
 )
@@ -140,6 +160,7 @@ SEARCHES = Row(
                 Query("sum(increase(facteur_text_index_builds_total{$where}[6h]))", "builds"),
                 Query("sum(increase(facteur_text_index_failures_total{$where}[6h]))", "failures"),
             ),
+            runbooks=("TextIndexFails",),
         ),
     ),
 )
@@ -166,6 +187,7 @@ DISKS = Row(
             ),
             unit=Unit.BYTES,
             below_zero=True,
+            runbooks=("DiskFillsIn4h",),
         ),
         Panel(
             "Disks at reserve",
@@ -173,6 +195,7 @@ DISKS = Row(
             "free.",
             (each("facteur_disk_at_reserve"),),
             limits=(1, 2),
+            runbooks=("DiskAtReserve",),
         ),
         Panel(
             "Disk usage",
@@ -209,6 +232,7 @@ DISKS = Row(
             "Anonymous memory of each process as a share of its budget. MemoryNearBudget fires above 85%.",
             (Query(memory_budget_used(), PROCESS_LEGEND),),
             unit=Unit.SHARE,
+            runbooks=("MemoryNearBudget",),
         ),
         Panel(
             "Quiescent groups",
@@ -227,6 +251,36 @@ DISKS = Row(
     ),
 )
 
+USER_SOURCES = Row(
+    "User sources",
+    (
+        Panel(
+            "User source health",
+            "1 if the LDAP directory, SQL database or passwd-file answered the node's last lookup.",
+            (
+                Query(
+                    f"min by ({PROCESS}, source) (facteur_identity_source_up{{$where}})",
+                    "{{source}} from " + PROCESS_LEGEND,
+                ),
+            ),
+            runbooks=("UserSourceAway",),
+        ),
+        Panel(
+            "User lookups",
+            "Lookups by source and outcome. `unknown`: no such user. `failed`: the source did not answer.",
+            (Query(rate("facteur_identity_answers_total{$where}", "source, outcome"), "{{source}} {{outcome}}"),),
+            Look.STACK,
+            Unit.PER_SECOND,
+        ),
+        Panel(
+            "User lookup latency",
+            "95th percentile by source. A login fails temporarily after `identity.timeout`.",
+            (Query(quantile(0.95, "facteur_identity_duration_seconds", "$where", "source"), "{{source}}"),),
+            unit=Unit.SECONDS,
+        ),
+    ),
+)
+
 BACKUPS = Row(
     "Backups",
     (
@@ -236,6 +290,7 @@ BACKUPS = Row(
             "fires at twice the configured interval plus one hour.",
             (Query("max by (saved) (facteur_backup_age_seconds{$where})", "{{saved}}"),),
             unit=Unit.SECONDS,
+            runbooks=("BackupTooOld",),
         ),
         Panel(
             "Backup size",
@@ -247,6 +302,7 @@ BACKUPS = Row(
             "Backup health",
             "1 while the node can write to the destination and shares it with the others. BackupFailing fires at 0.",
             (Query(f"min by ({PROCESS}) (facteur_backup_healthy{{$where}})", PROCESS_LEGEND),),
+            runbooks=("BackupFailing",),
         ),
         Panel(
             "Backup failures",
@@ -260,5 +316,5 @@ DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
     "Raft leadership, replication, disks and backups of the storage nodes.",
-    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, BACKUPS),
+    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, USER_SOURCES, BACKUPS),
 )

@@ -1,4 +1,5 @@
 {{- $fullname := include "facteur.fullname" . }}
+{{- $runbooks := .Values.monitoring.rules.runbookBaseUrl | default "docs/runbooks" | trimSuffix "/" }}
 {{- with .Values.monitoring.serviceMonitor }}
 {{- if .enabled }}
 ---
@@ -37,8 +38,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- $base := $.Values.monitoring.rules.runbookBaseUrl | default "docs/runbooks" | trimSuffix "/" }}
-  {{- $.Files.Get $path | replace "runbook_url: docs/runbooks" (printf "runbook_url: %s" $base) | nindent 2 }}
+  {{- include "facteur.rules" (list $ ($.Files.Get $path | replace "docs/runbooks" $runbooks)) | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -55,7 +55,7 @@ metadata:
     {{- toYaml $.Values.monitoring.dashboards.labels | nindent 4 }}
 data:
   {{ base $path }}: |-
-    {{- $.Files.Get $path | nindent 4 }}
+    {{- $.Files.Get $path | replace "docs/runbooks" $runbooks | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- end }}

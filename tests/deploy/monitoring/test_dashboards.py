@@ -1,5 +1,7 @@
 """Checks the dashboard files, and the results of their queries on a cluster under load."""
 
+import json
+import re
 import subprocess
 import sys
 from functools import partial
@@ -10,6 +12,7 @@ from . import dashboards
 from .conftest import Watched
 from .demo import wait_until
 from .metrics import unknown_metrics
+from .test_rules import ALERTS
 
 # Queries that are empty in a healthy cluster, and why.
 NOTHING_TO_SHOW = {
@@ -67,6 +70,14 @@ def overlap(one: dict[str, int], other: dict[str, int]) -> bool:
 def test_dashboards_use_only_existing_metrics(repository: Path) -> None:
     unknown = {str(query): unknown_metrics(repository, query.expression) for query in dashboards.queries(repository)}
     assert {query: names for query, names in unknown.items() if names} == {}
+
+
+def test_every_alert_is_listed_and_its_runbook_linked(repository: Path) -> None:
+    """`${__value.raw}` is the alert's name in a row of the table of alerts."""
+    links = re.findall(r'"docs/runbooks/(.*?)\.md"', json.dumps(dashboards.load(repository)))
+    assert set(links) == ALERTS | {"${__value.raw}"}
+    [listed] = [query.expression for query in dashboards.queries(repository) if query.panel == "Alerts"]
+    assert set(re.findall(r"\w+", listed)) >= ALERTS
 
 
 def test_every_panel_has_data_under_load(repository: Path, watched: Watched) -> None:

@@ -10,6 +10,9 @@ import yaml
 from .metrics import unknown_metrics
 
 ALERTS = {
+    "NoProxy",
+    "NoStorage",
+    "ProcessesMissing",
     "NoLeader",
     "QuorumAtRisk",
     "UnderReplicated",

@@ -2,8 +2,83 @@
 # absolute.
 #
 # Targets with the same `namespace` and `job` form one cluster; outside Kubernetes, `namespace` is simply absent.
-# `severity: critical` means that users are or will soon be affected; `warning` can wait for working hours.
+# `severity: critical` means that users or their mail are or will soon be affected; `warning` can wait for working hours.
+#
+# The Helm chart adds its release's labels to every selector, which it recognises by `up` or `facteur_` in the name.
 groups:
+  # Each role is recognised by a gauge that only it exports. A proxy cannot serve until it has received the topology,
+  # which includes the cluster's feature level.
+  - name: facteur-availability
+    rules:
+      - record: job:facteur_processes:running
+        labels:
+          role: proxy
+        expr: >-
+          count by (namespace, job) (
+            facteur_imap_commands_waiting and on (namespace, job, instance) facteur_feature_level{kind="cluster"}
+          )
+      - record: job:facteur_processes:running
+        labels:
+          role: storage
+        expr: count by (namespace, job) (facteur_groups_without_leader)
+      # The targets that have the role, or are down and had it. The Helm chart substitutes its replica counts, because a
+      # pod that was never scheduled is no target.
+      - record: job:facteur_processes:wanted
+        labels:
+          role: proxy
+        expr: >-
+          count by (namespace, job) (
+            facteur_imap_commands_waiting
+            or up == 0 and on (namespace, job, instance) last_over_time(facteur_imap_commands_waiting[7d])
+          )
+      - record: job:facteur_processes:wanted
+        labels:
+          role: storage
+        expr: >-
+          count by (namespace, job) (
+            facteur_groups_without_leader
+            or up == 0 and on (namespace, job, instance) last_over_time(facteur_groups_without_leader[7d])
+          )
+      # The window covers targets that service discovery has dropped.
+      - alert: NoProxy
+        expr: >-
+          group by (namespace, job) (last_over_time(job:facteur_processes:wanted{role="proxy"}[1d]))
+          unless on (namespace, job) job:facteur_processes:running{role="proxy"}
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No proxy of {{ $labels.job }} is serving"
+          description: >-
+            Every proxy is down, has not reached a storage node since it started, or is unreachable from Prometheus.
+            Users cannot log in.
+          runbook_url: docs/runbooks/NoProxy.md
+      - alert: NoStorage
+        expr: >-
+          group by (namespace, job) (last_over_time(job:facteur_processes:wanted{role="storage"}[1d]))
+          unless on (namespace, job) job:facteur_processes:running{role="storage"}
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No storage node of {{ $labels.job }} is running"
+          description: >-
+            Every storage node is down, still starting or unreachable from Prometheus. All accounts are unavailable, and
+            mail is queuing at the MTAs.
+          runbook_url: docs/runbooks/NoStorage.md
+      # A rolling restart lacks a process at times, but not for this long without a break.
+      - alert: ProcessesMissing
+        expr: job:facteur_processes:wanted - job:facteur_processes:running > 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} is short of {{ $labels.role }} processes by {{ $value }}"
+          description: >-
+            Fewer {{ $labels.role }} processes or pods are running than are configured. The others carry their load, and
+            the next failure may cause an outage.
+          runbook_url: docs/runbooks/ProcessesMissing.md
+
   # Login error ratio: logins that failed because the service was unavailable. Wrong passwords are excluded from both
   # terms, so that password guessing neither counts as an error nor dilutes the ratio.
   - name: facteur-logins
@@ -413,7 +488,7 @@ groups:
         expr: facteur_backup_healthy == 0
         for: 10m
         labels:
-          severity: warning
+          severity: critical
         annotations:
           summary: "Backups are failing on {{ $labels.instance }}"
           description: >-
