@@ -17,6 +17,16 @@ image:
   # Names of image pull Secrets.
   pullSecrets: []
 
+podSecurity:
+  # User ID of all pods. Choose it before installing: the files on existing volumes are private to their owner.
+  runAsUser: 65532
+  # Primary group ID of all pods.
+  runAsGroup: 65532
+  # ID of the group that owns the volumes and mounted Secrets.
+  fsGroup: 65532
+  # Omit these three IDs, so that OpenShift assigns them from the namespace's range.
+  assignedByPlatform: false
+
 storage:
   # Number of storage nodes. 1 runs a standalone server, or a one-node cluster if `tls.clusterSecret` is set; 3 or more
   # tolerate the failure of one. Run `facteur node decommission` before scaling down.
@@ -77,6 +87,18 @@ storage:
   priorityClassName: ""
   # Additional annotations of the storage pods.
   podAnnotations: {}
+  # Additional labels of the storage pods.
+  podLabels: {}
+  # Affinity of the storage pods. The chart adds the anti-affinity term that keeps them on separate Kubernetes nodes.
+  affinity: {}
+  # Additional environment variables of the storage pods, as in a container's `env`. Settings belong in `settings`.
+  extraEnv: []
+  # Secrets and ConfigMaps with further variables, as in a container's `envFrom`.
+  extraEnvFrom: []
+  # Additional volumes of the storage pods, as in a pod's `volumes`.
+  extraVolumes: []
+  # Mounts of `storage.extraVolumes`, as in a container's `volumeMounts`.
+  extraVolumeMounts: []
 
 proxy:
   # Number of proxies, which serve IMAP and LMTP for a cluster. A standalone server has none.
@@ -115,6 +137,18 @@ proxy:
   priorityClassName: ""
   # Additional annotations of the proxy pods.
   podAnnotations: {}
+  # Additional labels of the proxy pods.
+  podLabels: {}
+  # Affinity of the proxy pods.
+  affinity: {}
+  # Additional environment variables of the proxy pods, as in a container's `env`. Settings belong in `settings`.
+  extraEnv: []
+  # Secrets and ConfigMaps with further variables, as in a container's `envFrom`.
+  extraEnvFrom: []
+  # Additional volumes of the proxy pods, as in a pod's `volumes`.
+  extraVolumes: []
+  # Mounts of `proxy.extraVolumes`, as in a container's `volumeMounts`.
+  extraVolumeMounts: []
 
 tls:
   # Secret holding the cluster's mTLS certificates and shared key, as printed by `facteur pki secret`. Required for more
@@ -184,9 +218,8 @@ networkPolicy:
   # NetworkPolicy peers that may scrape metrics. Defaults to all pods in the cluster.
   metricsFrom:
     - namespaceSelector: {}
-  # Additional egress rules, for example for an LDAP server. DNS, the storage nodes and the ports in
-  # `settings.submission.smarthost`, `settings.rspamd.url`, `settings.passthrough`, `settings.backup` and
-  # `settings.telemetry.otlp_endpoint` are always allowed.
+  # Additional egress rules. DNS, the storage nodes and the ports of the endpoints in `settings` are always allowed;
+  # docs/install/kubernetes.md lists them.
   extraEgress: []
 
 monitoring:

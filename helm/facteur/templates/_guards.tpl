@@ -4,6 +4,7 @@
 {{- include "facteur.guards.tls" . -}}
 {{- include "facteur.guards.settings" . -}}
 {{- include "facteur.guards.secretFiles" . -}}
+{{- include "facteur.guards.extras" . -}}
 {{- include "facteur.guards.before" . -}}
 {{- end -}}
 
@@ -86,6 +87,32 @@
 {{- if and (or $isPassthrough (eq $section "telemetry") (has $option (list "client_ca_file" "client_authority_file"))) $hasProxies (not (has $name $.Values.proxy.secretFiles)) -}}
 {{- fail (printf "proxy.secretFiles: proxies would not start without %s: add the Secret %s" $setting $name) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Additions to a pod must not replace its identity, its settings or its mail. */}}
+{{- define "facteur.guards.extras" -}}
+{{- range $name, $part := dict "storage" .Values.storage "proxy" .Values.proxy -}}
+{{- range $label, $_ := $part.podLabels -}}
+{{- if regexMatch "^app[.]kubernetes[.]io/(name|instance|component)$" $label -}}
+{{- fail (printf "%s.podLabels: the chart selects its pods by %s: remove it" $name $label) -}}
+{{- end -}}
+{{- end -}}
+{{- range $part.extraEnv -}}
+{{- if regexMatch "^(FACTEUR_.*|POD_(NAME|UID|NAMESPACE)|NODE_NAME|OTEL_RESOURCE_ATTRIBUTES)$" .name -}}
+{{- fail (printf "%s.extraEnv: %s is managed by the chart: remove it, and configure Facteur in `settings`" $name .name) -}}
+{{- end -}}
+{{- end -}}
+{{- range $part.extraVolumes -}}
+{{- if regexMatch "^(data|tls|mail-tls|sieve|backup|secret-[0-9]+)$" .name -}}
+{{- fail (printf "%s.extraVolumes: the chart uses the name %s: choose another" $name .name) -}}
+{{- end -}}
+{{- end -}}
+{{- range $part.extraVolumeMounts -}}
+{{- if regexMatch "^/data(/|$)" (printf "/%s" .mountPath | clean) -}}
+{{- fail (printf "%s.extraVolumeMounts: %s would hide stored mail: choose a path outside /data" $name .mountPath) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -2,9 +2,13 @@
 
 {{- define "facteur.podSecurity" -}}
 runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
+{{- /* The values are absent after `helm upgrade --reuse-values` from an older chart. */}}
+{{- $ids := .Values.podSecurity | default dict }}
+{{- if not $ids.assignedByPlatform }}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" }}
+{{ . }}: {{ dig . 65532 $ids | int64 }}
+{{- end }}
+{{- end }}
 # Changing the ownership of millions of files at every start would take longer than the other nodes wait.
 fsGroupChangePolicy: OnRootMismatch
 seccompProfile:
@@ -79,21 +83,38 @@ readinessProbe:
   failureThreshold: 2
 {{- end -}}
 
-{{/* Mounts the Secrets in `secretFiles`. Argument: the component's values. */}}
-{{- define "facteur.secretMounts" -}}
+{{/* The end of `env`, and `envFrom`. Argument: the component's values. */}}
+{{- define "facteur.extraEnv" -}}
+{{- with .extraEnv }}
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .extraEnvFrom }}
+envFrom:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* Mounts of `secretFiles` and `extraVolumeMounts`. Argument: the component's values. */}}
+{{- define "facteur.extraMounts" -}}
 {{- range $index, $name := .secretFiles }}
 - name: secret-{{ $index }}
   mountPath: /etc/facteur/secrets/{{ $name }}
   readOnly: true
 {{- end }}
+{{- with .extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
-{{- define "facteur.secretVolumes" -}}
+{{- define "facteur.extraVolumes" -}}
 {{- range $index, $name := .secretFiles }}
 - name: secret-{{ $index }}
   secret:
     secretName: {{ $name }}
     defaultMode: 0440
+{{- end }}
+{{- with .extraVolumes }}
+{{ toYaml . }}
 {{- end }}
 {{- end -}}
 
@@ -150,11 +171,17 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end -}}
 
-{{/* Anti-affinity term: storage pods on one Kubernetes node would fail together. */}}
-{{- define "facteur.storageApart" -}}
-topologyKey: kubernetes.io/hostname
-labelSelector:
-  matchLabels:
-    {{- include "facteur.selector" . | nindent 4 }}
-    app.kubernetes.io/component: storage
+{{/* `storage.affinity`, plus a term that keeps storage pods apart: on one Kubernetes node they would fail together. */}}
+{{- define "facteur.storageAffinity" -}}
+{{- $labels := set (include "facteur.selector" . | fromYaml) "app.kubernetes.io/component" "storage" -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) -}}
+{{- $kind := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+{{- if .Values.storage.sharedMachines -}}
+{{- $kind = "preferredDuringSchedulingIgnoredDuringExecution" -}}
+{{- $term = dict "weight" 100 "podAffinityTerm" $term -}}
+{{- end -}}
+{{- $affinity := .Values.storage.affinity | default dict | deepCopy -}}
+{{- $apart := $affinity.podAntiAffinity | default dict -}}
+{{- $_ := set $apart $kind (prepend (get $apart $kind | default list) $term) -}}
+{{- set $affinity "podAntiAffinity" $apart | toYaml -}}
 {{- end -}}

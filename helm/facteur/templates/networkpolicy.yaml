@@ -73,27 +73,19 @@ spec:
             matchLabels:
               {{- toYaml $storage | nindent 14 }}
     {{- with dig "telemetry" "otlp_endpoint" "" $settings }}
-    {{- $port := hasPrefix "http://" . | ternary ":80" ":443" }}
     - ports:
-        - port: {{ regexFind ":[0-9]+$" (urlParse .).host | default $port | trimPrefix ":" }}
+        - port: {{ include "facteur.port" . }}
     {{- end }}
     {{- with .Values.networkPolicy.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-{{- $smarthost := dig "submission" "smarthost" "" $settings }}
-{{- $rspamd := dig "rspamd" "url" "" $settings | toString | trimSuffix "/" }}
-{{- $backup := dict }}
-{{- with $settings.backup }}
-{{- if hasPrefix "s3://" (default "" .place) }}
-{{- $server := default "https://amazonaws.com" .s3_endpoint | trimSuffix "/" }}
-{{- $port := hasPrefix "http://" $server | ternary ":80" ":443" }}
-{{- $backup = dict "backup" (regexFind ":[0-9]+$" $server | default $port) }}
-{{- end }}
-{{- end }}
-{{- range $name, $endpoint := merge $backup (dict "smarthost" $smarthost "rspamd" $rspamd) }}
-{{- with regexFind ":[0-9]+$" (toString $endpoint) }}
+{{- $endpoints := include "facteur.storageEndpoints" $settings | fromJson }}
+{{- range $name, $addresses := $endpoints }}
+{{- $ports := list }}
+{{- range $addresses }}{{ $ports = append $ports (include "facteur.port" .) }}{{ end }}
+{{- with compact $ports | uniq }}
 ---
-# Storage nodes relay Sieve mail to the smarthost, train rspamd and write backups.
+# Storage nodes reach an external service that the settings name.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -107,11 +99,13 @@ spec:
   policyTypes: [Egress]
   egress:
     - ports:
-        - port: {{ trimPrefix ":" . }}
+        {{- range . }}
+        - port: {{ . }}
+        {{- end }}
 {{- end }}
 {{- end }}
 {{- $credentials := dig "backup" "s3_credentials" "access-key" $settings }}
-{{- if and $backup.backup (ne $credentials "access-key") }}
+{{- if and $endpoints.backup (ne $credentials "access-key") }}
 ---
 # Storage nodes reach the one source of S3 credentials that the settings select.
 apiVersion: networking.k8s.io/v1
@@ -127,9 +121,8 @@ spec:
   policyTypes: [Egress]
   egress:
     {{- with $settings.backup.s3_credentials_endpoint }}
-    {{- $port := hasPrefix "http://" . | ternary ":80" ":443" }}
     - ports:
-        - port: {{ regexFind ":[0-9]+$" (urlParse .).host | default $port | trimPrefix ":" }}
+        - port: {{ include "facteur.port" . }}
     {{- else }}
     {{- if eq $credentials "web-identity" }}
     - ports:

@@ -34,6 +34,9 @@ spec:
       labels:
         {{- include "facteur.selector" . | nindent 8 }}
         app.kubernetes.io/component: proxy
+        {{- with .Values.proxy.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         # The volume only spools messages in transit, which senders retry, so it need not block node scale-down.
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
@@ -43,6 +46,10 @@ spec:
     spec:
       {{- include "facteur.podCommon" (list . .Values.proxy) | nindent 6 }}
       terminationGracePeriodSeconds: {{ add .Values.proxy.shutdownDelay (mul 2 .Values.proxy.shutdownTimeout) 30 }}
+      {{- with .Values.proxy.affinity }}
+      affinity:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
         {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
         - maxSkew: 1
@@ -60,6 +67,9 @@ spec:
           env:
             {{- include "facteur.podIdentity" . | nindent 12 }}
             {{- include "facteur.variables" $settings | trim | nindent 12 }}
+          {{- with include "facteur.extraEnv" .Values.proxy }}
+          {{- trimPrefix "\n" . | nindent 10 }}
+          {{- end }}
           ports:
             - name: metrics
               containerPort: 9464
@@ -80,8 +90,8 @@ spec:
               mountPath: /etc/facteur/mail
               readOnly: true
             {{- end }}
-            {{- if .Values.proxy.secretFiles }}
-            {{- include "facteur.secretMounts" .Values.proxy | trim | nindent 12 }}
+            {{- with include "facteur.extraMounts" .Values.proxy }}
+            {{- trim . | nindent 12 }}
             {{- end }}
       volumes:
         - name: data
@@ -98,7 +108,7 @@ spec:
             secretName: {{ include "facteur.mailSecret" . }}
             defaultMode: 0440
         {{- end }}
-        {{- if .Values.proxy.secretFiles }}
-        {{- include "facteur.secretVolumes" .Values.proxy | trim | nindent 8 }}
+        {{- with include "facteur.extraVolumes" .Values.proxy }}
+        {{- trim . | nindent 8 }}
         {{- end }}
 {{- end }}

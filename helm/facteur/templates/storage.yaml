@@ -42,6 +42,9 @@ spec:
       labels:
         {{- include "facteur.selector" . | nindent 8 }}
         app.kubernetes.io/component: storage
+        {{- with .Values.storage.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with .Values.storage.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -53,16 +56,7 @@ spec:
       {{- end }}
       terminationGracePeriodSeconds: {{ add (mul 2 .Values.storage.shutdownTimeout) 30 }}
       affinity:
-        podAntiAffinity:
-          {{- if .Values.storage.sharedMachines }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                {{- include "facteur.storageApart" . | nindent 16 }}
-          {{- else }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            {{- list (include "facteur.storageApart" . | fromYaml) | toYaml | nindent 12 }}
-          {{- end }}
+        {{- include "facteur.storageAffinity" . | nindent 8 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
@@ -91,6 +85,9 @@ spec:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
             {{- include "facteur.variables" $settings | trim | nindent 12 }}
+          {{- with include "facteur.extraEnv" .Values.storage }}
+          {{- trimPrefix "\n" . | nindent 10 }}
+          {{- end }}
           ports:
             - name: metrics
               containerPort: 9464
@@ -117,8 +114,8 @@ spec:
               mountPath: /etc/facteur/mail
               readOnly: true
             {{- end }}
-            {{- if .Values.storage.secretFiles }}
-            {{- include "facteur.secretMounts" .Values.storage | trim | nindent 12 }}
+            {{- with include "facteur.extraMounts" .Values.storage }}
+            {{- trim . | nindent 12 }}
             {{- end }}
             {{- if .Values.sieveScripts }}
             - name: sieve
@@ -129,7 +126,7 @@ spec:
             - name: backup
               mountPath: /backup
             {{- end }}
-      {{- $files := or .Values.storage.secretFiles .Values.sieveScripts .Values.storage.backupClaim }}
+      {{- $files := or (include "facteur.extraVolumes" .Values.storage) .Values.sieveScripts .Values.storage.backupClaim }}
       {{- if or $cluster (include "facteur.mailSecret" .) $files }}
       volumes:
         {{- if $cluster }}
@@ -144,8 +141,8 @@ spec:
             secretName: {{ include "facteur.mailSecret" . }}
             defaultMode: 0440
         {{- end }}
-        {{- if .Values.storage.secretFiles }}
-        {{- include "facteur.secretVolumes" .Values.storage | trim | nindent 8 }}
+        {{- with include "facteur.extraVolumes" .Values.storage }}
+        {{- trim . | nindent 8 }}
         {{- end }}
         {{- if .Values.sieveScripts }}
         {{- include "facteur.sieveVolume" . | nindent 8 }}

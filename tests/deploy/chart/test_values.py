@@ -19,6 +19,11 @@ UNKNOWN: list[tuple[Values, str]] = [
     ({"settings": {"imap": {"compress": "yes"}}}, "/settings/imap/compress"),
     ({"settings": {"smtp": {}}}, "smtp"),
     ({"monitoring": {"rules": {"runbookBaseUrl": "wiki page"}}}, "/monitoring/rules/runbookBaseUrl"),
+    ({"podSecurity": {"runAsUser": 0}}, "/podSecurity/runAsUser"),
+    ({"proxy": {"podLabels": {"tier": 1}}}, "/proxy/podLabels/tier"),
+    ({"proxy": {"affinity": {"nodeAfinity": {}}}}, "nodeAfinity"),
+    ({"storage": {"extraEnv": [{"name": "A", "value": 1}]}}, "/storage/extraEnv/0/value"),
+    ({"storage": {"extraVolumeMounts": [{"name": "a"}]}}, "mountPath"),
 ]
 
 CLIENT_CA: Values = {"settings": {"tls": {"client_authority_file": "/etc/facteur/secrets/clients/ca.pem"}}}
@@ -39,6 +44,11 @@ UNSAFE: list[tuple[Values, str]] = [
     ({"settings": {"listen": {"imap": "0.0.0.0:143"}}}, "remove it"),
     ({"settings": {"tls": {"authority_dir": "/tls"}}}, "use tls.clusterSecret"),
     ({"settings": {"telemetry": {"otlp_endpoint": "collector:4317"}}}, "must start with http:// or https://"),
+    ({"proxy": {"podLabels": {"app.kubernetes.io/component": "storage"}}}, "proxy.podLabels: the chart selects"),
+    ({"storage": {"extraEnv": [{"name": "FACTEUR_CLUSTER__NODES"}]}}, "configure Facteur in `settings`"),
+    ({"storage": {"extraEnv": [{"name": "POD_NAME"}]}}, "storage.extraEnv: POD_NAME is managed by the chart"),
+    ({"storage": {"extraVolumes": [{"name": "data"}]}}, "the chart uses the name data"),
+    ({"storage": {"extraVolumeMounts": [{"name": "a", "mountPath": "/data/facteur"}]}}, "a path outside /data"),
     (CLIENT_CA, "storage.secretFiles: storage nodes would not start"),
     (
         {"settings": {"submission": {"password_file": "/etc/facteur/secrets/smarthost/password"}}},
