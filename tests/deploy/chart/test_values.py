@@ -21,7 +21,7 @@ UNKNOWN: list[tuple[Values, str]] = [
     ({"monitoring": {"rules": {"runbookBaseUrl": "wiki page"}}}, "/monitoring/rules/runbookBaseUrl"),
     ({"podSecurity": {"runAsUser": 0}}, "/podSecurity/runAsUser"),
     ({"proxy": {"podLabels": {"tier": 1}}}, "/proxy/podLabels/tier"),
-    ({"proxy": {"affinity": {"nodeAfinity": {}}}}, "nodeAfinity"),
+    ({"proxy": {"affinity": {"nodeSelector": {}}}}, "nodeSelector"),
     ({"storage": {"extraEnv": [{"name": "A", "value": 1}]}}, "/storage/extraEnv/0/value"),
     ({"storage": {"extraVolumeMounts": [{"name": "a"}]}}, "mountPath"),
 ]
