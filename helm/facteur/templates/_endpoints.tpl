@@ -1,0 +1,26 @@
+{{/* The TCP port of a URL or of `host:port`. Empty if it has none, as a file or a Unix socket does. */}}
+{{- define "facteur.port" -}}
+{{- $address := toString . | trim | lower -}}
+{{- $defaults := dict "http" 80 "https" 443 "ldap" 389 "ldaps" 636 "postgres" 5432 "postgresql" 5432 "mysql" 3306 "mariadb" 3306 -}}
+{{- $host := regexReplaceAll "^([a-z]+://)?([^/?#]*@)?([^/?#]*).*$" $address "${3}" -}}
+{{- regexFind ":[0-9]+$" $host | trimPrefix ":" | default (get $defaults (splitList "://" $address | first)) -}}
+{{- end -}}
+
+{{/* The addresses that storage nodes connect to, as a JSON object of lists by service. A list in the settings may also be
+     comma-separated text. Argument: the settings, under their released names. */}}
+{{- define "facteur.storageEndpoints" -}}
+{{- $oauth := list (dig "oauth" "keys_url" "" .) (dig "oauth" "introspection_url" "" .) -}}
+{{- range include "facteur.words" (dig "oauth" "other_issuers" "" .) | splitList "," -}}
+{{- $oauth = append $oauth (regexSplit "=" . 2 | last) -}}
+{{- end -}}
+{{- $endpoints := dict
+  "smarthost" (list (dig "submission" "smarthost" "" .))
+  "rspamd" (list (dig "rspamd" "url" "" .))
+  "oauth" $oauth
+  "ldap" (include "facteur.words" (dig "ldap" "urls" "" .) | splitList ",")
+  "sql" (prepend (include "facteur.words" (dig "sql" "fallback_hosts" "" .) | splitList ",") (dig "sql" "url" "" .)) -}}
+{{- if hasPrefix "s3://" (dig "backup" "place" "" . | toString) -}}
+{{- $_ := set $endpoints "backup" (list (.backup.s3_endpoint | default "https://amazonaws.com")) -}}
+{{- end -}}
+{{- toJson $endpoints -}}
+{{- end -}}
