@@ -389,6 +389,24 @@ tests:
       - expr: ALERTS{alertname="ClientsRefused"}
         eval_time: 45m
 
+  - name: AccountLimitReached names the limit, ignores a restart, and resolves after an hour
+    interval: 1m
+    input_series:
+      - series: facteur_account_limit_reached_total{job="facteur", instance="s1", limit="script_cpu"}
+        values: 0x10 1x70
+      - series: facteur_account_limit_reached_total{job="facteur", instance="s2", limit="messages"}
+        values: 5x5 0x75
+    promql_expr_test:
+      - expr: ALERTS{alertname="AccountLimitReached"}
+        eval_time: 10m
+      - expr: ALERTS{alertname="AccountLimitReached", alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - labels: ALERTS{alertname="AccountLimitReached", alertstate="firing", severity="warning", job="facteur", limit="script_cpu"}
+            value: 1
+      - expr: ALERTS{alertname="AccountLimitReached"}
+        eval_time: 1h15m
+
   - name: TextIndexFails fires at the third failure, and resolves hours later
     interval: 1m
     input_series:

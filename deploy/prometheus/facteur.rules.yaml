@@ -291,6 +291,16 @@ groups:
             Many Sieve scripts on {{ $labels.job }} are failing. The messages are delivered unfiltered to INBOX; none is
             lost.
           runbook_url: docs/runbooks/ScriptsFail.md
+      - alert: AccountLimitReached
+        expr: sum by (namespace, job, limit) (increase(facteur_account_limit_reached_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "An account has reached the limit `{{ $labels.limit }}`"
+          description: >-
+            {{ $labels.job }} refused or delayed about {{ $value | humanize }} requests or script runs in the last hour.
+            The storage nodes log the account; others are unaffected.
+          runbook_url: docs/runbooks/AccountLimitReached.md
       - alert: UserSourceAway
         expr: max by (namespace, job, instance, pod, source) (facteur_identity_source_up) == 0
         for: 5m

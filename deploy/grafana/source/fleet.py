@@ -38,6 +38,7 @@ ALERTS = (
     "ScriptMailWaits",
     "ScriptMailReturned",
     "ScriptsFail",
+    "AccountLimitReached",
     "UserSourceAway",
     "TextIndexFails",
     "BackupTooOld",

@@ -281,6 +281,19 @@ USER_SOURCES = Row(
     ),
 )
 
+ACCOUNTS = Row(
+    "Accounts",
+    (
+        Panel(
+            "Account limits reached",
+            "Requests and script runs per minute that were refused or delayed, by limit. The node logs the account.",
+            (Query(f"{rate('facteur_account_limit_reached_total{$where}', 'limit')} * 60", "{{limit}}"),),
+            width=24,
+            runbooks=("AccountLimitReached",),
+        ),
+    ),
+)
+
 BACKUPS = Row(
     "Backups",
     (
@@ -316,5 +329,5 @@ DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
     "Raft leadership, replication, disks and backups of the storage nodes.",
-    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, USER_SOURCES, BACKUPS),
+    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS),
 )

@@ -33,6 +33,7 @@ ALERTS = {
     "ScriptMailReturned",
     "ScriptMailWaits",
     "ScriptsFail",
+    "AccountLimitReached",
     "UserSourceAway",
     "TextIndexFails",
     "BackupTooOld",
