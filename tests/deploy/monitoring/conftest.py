@@ -14,11 +14,14 @@ from .demo import Demo
 from .prometheus import Prometheus, hurried
 
 LOAD = Path(__file__).with_name("load.py")
+LISTENERS = ("imaps", "lmtp", "pop3s", "managesieve")
 # Far longer than these tests take.
 LOAD_SECONDS = 300
 
 # Alerts that the short tests trigger, shortened to fire within seconds. The others are unchanged.
-PROVOKED = frozenset({"AuthGuessing", "NoLeader", "QuorumAtRisk", "TargetAbsent"})
+PROVOKED = frozenset(
+    {"AuthGuessing", "NoLeader", "NoProxy", "NoStorage", "ProcessesMissing", "QuorumAtRisk", "TargetAbsent"}
+)
 HURRY_SECONDS = 2
 
 
@@ -58,7 +61,7 @@ def free_port() -> int:
 @contextmanager
 def load(demo: Demo, seconds: int) -> Iterator[None]:
     """Generates load on a cluster."""
-    addresses = [",".join(demo.listener(name, what) for name in ("proxy-1", "proxy-2")) for what in ("imaps", "lmtp")]
+    addresses = [",".join(demo.listener(name, what) for name in ("proxy-1", "proxy-2")) for what in LISTENERS]
     command: list[str | Path] = [
         *demo.command_prefix,
         sys.executable,
@@ -99,6 +102,10 @@ def watched_cluster(demo: Demo, rules: str, load_seconds: int, *others: str) -> 
 def watched(repository: Path, facteur: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Watched]:
     """The cluster shared by all short tests. A test that kills a process must restart it."""
     rules = (repository / "deploy/prometheus/facteur.rules.yaml").read_text()
-    demo = Demo(facteur, tmp_path_factory.mktemp("monitoring") / "cluster")
+    place = tmp_path_factory.mktemp("monitoring")
+    # The load's unknown user is looked up in this source.
+    (place / "passwd").touch()
+    settings = ("identity.sources=accounts,passwd-file", f"identity.passwd_file={place / 'passwd'}")
+    demo = Demo(facteur, place / "cluster", settings=settings)
     with watched_cluster(demo, hurried(rules, PROVOKED, HURRY_SECONDS), LOAD_SECONDS) as cluster:
         yield cluster

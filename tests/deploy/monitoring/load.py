@@ -1,13 +1,18 @@
-"""Light load for a cluster: IMAP clients that read, move and search, and an MTA that delivers.
+"""Light load for a cluster: IMAP clients that read, move and search, POP3 and ManageSieve logins, and deliveries.
 
-usage: load.py SECONDS PASSWORD CA-FILE IMAPS-ADDRESS[,...] LMTP-ADDRESS[,...]
+usage: load.py SECONDS PASSWORD CA-FILE IMAPS LMTP POP3S MANAGESIEVE
+
+The last four are comma-separated lists of addresses.
 
 It exits after SECONDS. Failures are retried, because the cluster may be losing nodes.
 """
 
+import base64
 import contextlib
 import imaplib
+import poplib
 import smtplib
+import socket
 import ssl
 import sys
 import threading
@@ -21,7 +26,7 @@ MESSAGE = b"From: news@example.org\r\nTo: demo@example.org\r\nSubject: %d\r\n\r\
 PATIENCE_SECONDS = 10
 PAUSE_SECONDS = 0.1
 
-FAILURES = (OSError, imaplib.IMAP4.error, smtplib.SMTPException)
+FAILURES = (OSError, imaplib.IMAP4.error, poplib.error_proto, smtplib.SMTPException)
 
 
 @dataclass(frozen=True)
@@ -65,6 +70,29 @@ class Work:
         # More than a few wrong passwords per minute would count as an attack.
         time.sleep(5)
 
+    def poll(self, address: str) -> None:
+        """Logs in over POP3."""
+        host, port = address.rsplit(":", 1)
+        with contextlib.closing(
+            poplib.POP3_SSL(host, int(port), context=self.context, timeout=PATIENCE_SECONDS)
+        ) as client:
+            client.user(USER)
+            client.pass_(self.password)
+            client.quit()
+        time.sleep(2)
+
+    def edit_scripts(self, address: str) -> None:
+        """Logs in over ManageSieve."""
+        host, port = address.rsplit(":", 1)
+        plain = base64.b64encode(f"\0{USER}\0{self.password}".encode())
+        with socket.create_connection((host, int(port)), PATIENCE_SECONDS) as connection:
+            sieve_command(connection, b"")
+            sieve_command(connection, b"STARTTLS\r\n")
+            with self.context.wrap_socket(connection, server_hostname=host) as secured:
+                for command in (b"", b'AUTHENTICATE "PLAIN" "%s"\r\n' % plain, b"LOGOUT\r\n"):
+                    sieve_command(secured, command)
+        time.sleep(2)
+
     def deliver(self, address: str) -> None:
         """Delivers a message over LMTP."""
         host, port = address.rsplit(":", 1)
@@ -79,7 +107,16 @@ class Work:
             time.sleep(PAUSE_SECONDS)
 
 
-def main(seconds: str, password: str, authority: str, imaps: str, lmtp: str) -> None:
+def sieve_command(connection: socket.socket, command: bytes) -> None:
+    """Sends a ManageSieve command, or nothing for a greeting, and reads the response."""
+    connection.sendall(command)
+    with connection.makefile("rb") as lines:
+        for line in lines:
+            if line.startswith((b"OK", b"NO", b"BYE")):
+                return
+
+
+def main(seconds: str, password: str, authority: str, imaps: str, lmtp: str, pop3s: str, managesieve: str) -> None:
     """Runs all workloads concurrently."""
     work = Work(
         time.monotonic() + float(seconds),
@@ -90,6 +127,7 @@ def main(seconds: str, password: str, authority: str, imaps: str, lmtp: str) -> 
     )
     tasks = [(work.read_mail, address) for address in work.imaps] + [(work.deliver, address) for address in work.lmtp]
     tasks.append((work.make_mistakes, work.imaps[0]))
+    tasks += [(work.poll, pop3s.split(",")[0]), (work.edit_scripts, managesieve.split(",")[0])]
     threads = [threading.Thread(target=work.repeat, args=task) for task in tasks]
     for thread in threads:
         thread.start()

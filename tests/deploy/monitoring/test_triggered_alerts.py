@@ -5,6 +5,8 @@ These tests run last, because their faults stay visible on the dashboards for a 
 
 import signal
 
+import pytest
+
 from .conftest import Watched
 from .guessing import guess_passwords
 from .prometheus import Json
@@ -43,6 +45,23 @@ def test_killed_and_suspended_nodes_fire_alerts(watched: Watched) -> None:
     demo.start_again("storage-3")
     for name in ("NoLeader", "TargetAbsent", "QuorumAtRisk"):
         prometheus.wait_for_silence(name, END_SECONDS)
+
+
+@pytest.mark.parametrize(("role", "alert"), [("proxy", "NoProxy"), ("storage", "NoStorage")])
+def test_losing_a_role_pages(watched: Watched, role: str, alert: str) -> None:
+    demo, prometheus = watched.demo, watched.prometheus
+    first, *others = [name for name in demo.pids if name.startswith(role)]
+    prometheus.wait_for_silence("ProcessesMissing", END_SECONDS)
+    demo.signal(first, signal.SIGSTOP)
+    missing = readable(prometheus.wait_for_alert("ProcessesMissing", FIRE_SECONDS))
+    assert role in [each["labels"]["role"] for each in missing]
+    for name in others:
+        demo.signal(name, signal.SIGSTOP)
+    [outage] = readable(prometheus.wait_for_alert(alert, FIRE_SECONDS))
+    assert outage["labels"]["severity"] == "critical"
+    for name in (first, *others):
+        demo.signal(name, signal.SIGCONT)
+    prometheus.wait_for_silence(alert, END_SECONDS)
 
 
 def readable(alerts: list[Json]) -> list[Json]:
