@@ -390,6 +390,7 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
         | Rejection::TooManyScripts
         | Rejection::TooManyAliases
         | Rejection::AppPassword(AppPasswordError::Exists | AppPasswordError::TooMany)
+        | Rejection::ImpliedMessageLimit
         | Rejection::OverQuota => Exit::CannotCreate,
         Rejection::AccountNotActive
         | Rejection::AccountState

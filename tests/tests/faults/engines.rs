@@ -209,6 +209,7 @@ fn offline_commands_and_key_rotation_work() {
     let mut server = Server::start_with(encrypted(on_fjall(), &scratch));
     let mut client = Imap::login(server.access());
     client.ok("CREATE UnmistakableName");
+    client.ok("SETMETADATA INBOX (/private/vendor/unmistakable \"value\")");
     client.append_all("INBOX", &vec![mail::message("Kept", "by every command"); 3]);
     server.admin_ok(&["encryption", "rotate"]);
     wait::until("another data key", || {
@@ -218,7 +219,7 @@ fn offline_commands_and_key_rotation_work() {
     server.stop();
     for file in files(&server.data().join("tables")) {
         let bytes = std::fs::read(&file).expect("a file");
-        assert!(!bytes.windows(12).any(|part| part == b"Unmistakable"), "{file:?}");
+        assert!(!bytes.windows(11).any(|part| part == b"nmistakable"), "{file:?}");
     }
     let salvaged = server.admin_ok(&["salvage", "--to", &scratch.join("mail").to_string_lossy()]);
     assert!(salvaged.contains("alice@example.org: 3 messages"), "{salvaged}");
@@ -226,5 +227,5 @@ fn offline_commands_and_key_rotation_work() {
     server.admin_ok(&["recover", "--yes"]);
     server.restart();
     assert_eq!(Imap::login(server.access()).count("INBOX"), 3);
-    assert!(!server.data().join("tables/key-1").exists());
+    assert!(!server.data().join("tables/key-1-v2").exists());
 }

@@ -62,7 +62,12 @@ pub(crate) async fn run(
 
 fn row(script: ScriptView) -> [String; 4] {
     let failure = script.last_failure.map(|failure| {
-        let (time, line, cause) = (failure.time, failure.line, failure.cause);
+        // Earlier versions recorded control characters from the message.
+        let (time, line, cause) = (
+            failure.time,
+            failure.line,
+            failure.cause.replace(char::is_control, ""),
+        );
         format!("{time}, line {line}: {cause}")
     });
     [

@@ -48,7 +48,8 @@ pub use groups::{Failure, Groups, GroupsContext, RecoveryAction};
 pub use ids::{LogPosition, NodeId, ReplicaId};
 pub use machine::{Applied, Machine, MachineError, SUBJECT_BYTES_MAX, Subject};
 pub use mail::{
-    EventSink, InlineBlobSink, MailMachine, NoInlineBlobs, account_of, mail_subject, subject_of, text_in_key,
+    EventSink, InlineBlobSink, KEY_TEXT_VERSION, MailMachine, NoInlineBlobs, account_of, mail_subject,
+    subject_of, text_in_key,
 };
 pub use network::{PeerCall, PeerCallKind, PeerTransport};
 pub use options::{GroupOptions, ReadPolicy};

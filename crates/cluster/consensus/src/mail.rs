@@ -127,8 +127,11 @@ pub fn subject_of(subject: &Subject) -> Option<mailstore::command::Subject> {
     Some(mailstore::command::Subject::Address(address))
 }
 
-/// Returns the range of a row key that holds user text: an address, or a mailbox or script name. The key may be
-/// truncated.
+/// Identifies the rules of [`text_in_key`]. Encrypted tables that were written under others cannot be read.
+pub const KEY_TEXT_VERSION: u32 = 2;
+
+/// Returns the range of a row key that holds user text: an address, or the name of a mailbox, script or
+/// annotation. The key may be truncated. A change needs a new [`KEY_TEXT_VERSION`].
 pub fn text_in_key(key: &[u8]) -> Option<Range<usize>> {
     let name = name_in(key).filter(|name| !name.is_empty())?;
     match *key.get(name.start)? {

@@ -20,7 +20,7 @@ pub trait Environment: Send + Sync + 'static {
     /// Fills the buffer with unpredictable bytes.
     fn fill_random(&self, buffer: &mut [u8]);
 
-    /// Returns a clock of the calling thread's CPU time. In a simulation, computing takes none.
+    /// Returns a clock of the calling thread's CPU time. By default, computing takes none.
     fn cpu_clock(&self) -> fn() -> Duration {
         || Duration::ZERO
     }

@@ -237,6 +237,7 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::OutgoingQueueFull
         | Rejection::ImapSieveQueueFull
         | Rejection::BeingRestored
+        | Rejection::ImpliedMessageLimit
         | Rejection::SlotMoving
         | Rejection::WrongGroup
         | Rejection::SlotStep => RecipientRefusal::Temporary,

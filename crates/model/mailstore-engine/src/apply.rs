@@ -227,6 +227,7 @@ fn run_with_policy(
     policy: Option<&EntryPolicy>,
 ) -> Result<Reply, Abort> {
     work.has_policy = policy.is_some();
+    work.origin = policy.and_then(|policy| policy.origin);
     let assigned = work.counters.special_uses;
     let reply = run(work, command)?;
     if let Some(policy) = policy {

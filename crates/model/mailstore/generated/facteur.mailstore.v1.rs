@@ -584,6 +584,8 @@ pub enum Rejection {
     NoSuchAppPassword = 220,
     AppPasswordExists = 221,
     TooManyAppPasswords = 222,
+    /// From feature level 9 on.
+    ImpliedMessageLimit = 260,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -644,6 +646,7 @@ impl Rejection {
             Self::NoSuchAppPassword => "REJECTION_NO_SUCH_APP_PASSWORD",
             Self::AppPasswordExists => "REJECTION_APP_PASSWORD_EXISTS",
             Self::TooManyAppPasswords => "REJECTION_TOO_MANY_APP_PASSWORDS",
+            Self::ImpliedMessageLimit => "REJECTION_IMPLIED_MESSAGE_LIMIT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -701,6 +704,7 @@ impl Rejection {
             "REJECTION_NO_SUCH_APP_PASSWORD" => Some(Self::NoSuchAppPassword),
             "REJECTION_APP_PASSWORD_EXISTS" => Some(Self::AppPasswordExists),
             "REJECTION_TOO_MANY_APP_PASSWORDS" => Some(Self::TooManyAppPasswords),
+            "REJECTION_IMPLIED_MESSAGE_LIMIT" => Some(Self::ImpliedMessageLimit),
             _ => None,
         }
     }
@@ -2147,6 +2151,9 @@ pub struct EntryPolicy {
     /// The names to which special uses are bound. Empty unless the command changes the mailbox tree.
     #[prost(message, repeated, tag = "1")]
     pub special_names: ::prost::alloc::vec::Vec<NewMailbox>,
+    /// Written from feature level 9 on. Its presence selects that level's limits.
+    #[prost(bool, optional, tag = "2")]
+    pub is_from_user: ::core::option::Option<bool>,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -6,6 +6,7 @@ use crate::address::Address;
 use crate::backend::{BackendAssignment, BackendServer};
 use crate::error::StoreError;
 use crate::ids::{AccountId, ModSeq, UidValidity};
+use crate::limits::{IMPLIED_MESSAGES_MIN, QUOTA_BYTES_PER_MESSAGE};
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
 use crate::time::Timestamp;
@@ -59,6 +60,16 @@ impl QuotaLimits {
         };
         let bytes = share(usage.storage_bytes, self.storage_bytes);
         bytes.max(share(usage.messages, self.messages))
+    }
+
+    /// Returns the limits with the message limit that the storage limit implies, unless they have one.
+    #[must_use]
+    pub fn with_implied_messages(self) -> Self {
+        let implied = |bytes| IMPLIED_MESSAGES_MIN.max(bytes / QUOTA_BYTES_PER_MESSAGE);
+        Self {
+            messages: self.messages.or(self.storage_bytes.map(implied)),
+            ..self
+        }
     }
 
     /// Returns the limits with the storage limit raised by `grace_bytes`, if the account is still below it.

@@ -157,6 +157,9 @@ pub enum Rejection {
     /// A restore of the account is still in progress.
     #[error("the account is being restored")]
     BeingRestored,
+    /// The account has as many messages as its storage quota implies.
+    #[error("too many messages for the storage quota")]
+    ImpliedMessageLimit,
 }
 
 /// Why a call through a port failed.
@@ -313,6 +316,7 @@ impl Rejection {
             | Self::RenameBelowItself
             | Self::SpecialUseTaken
             | Self::OverQuota
+            | Self::ImpliedMessageLimit
             | Self::TooManyKeywords
             | Self::TooManyMailboxes
             | Self::TooManyMessages
@@ -350,6 +354,12 @@ impl From<TableError> for StoreError {
 }
 
 impl StoreError {
+    /// The account has used up its upload budget, which refills with time.
+    pub const UPLOAD_BUDGET: Self = Self::limit("the account has uploaded too much (`quota.upload_factor`)");
+    /// The account's scripts have used up their CPU budget, which refills with time.
+    pub const SCRIPT_BUDGET: Self =
+        Self::limit("the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)");
+
     /// Returns [`Unavailable`](Self::Unavailable) with a fixed cause.
     #[must_use]
     pub const fn unavailable(cause: &'static str) -> Self {

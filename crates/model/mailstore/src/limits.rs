@@ -62,8 +62,19 @@ pub const REQUESTS_MAX: u8 = 16;
 pub const ANNOTATION_BYTES_MAX: usize = 64 * 1024;
 /// Bytes charged per annotation in addition to its name and value.
 pub const ANNOTATION_OVERHEAD_BYTES: u64 = 32;
-/// Maximum total size of an account's annotations by all authors, in bytes.
+/// Total size of an account's annotations by all authors up to which other users can add to them, in bytes. Below feature
+/// level 9 it also applies to the owner.
 pub const ANNOTATIONS_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// The same for the owner, who thus has room for [`ANNOTATIONS_BYTES_MAX`] whatever others have stored.
+pub const OWNER_ANNOTATIONS_BYTES_MAX: u64 = 2 * ANNOTATIONS_BYTES_MAX;
+/// Maximum size of the annotations that a user sees on a mailbox of another account and can still add to, in bytes. It applies
+/// to their private entries and to the shared ones separately.
+pub const GUEST_ANNOTATIONS_BYTES_MAX: u64 = 256 * 1024;
+/// Bytes of storage quota for each message of an account without a message quota. Real messages are larger; a tiny one costs more
+/// in rows than in content.
+pub const QUOTA_BYTES_PER_MESSAGE: u64 = 512;
+/// Lower bound of the message limit that follows from a storage quota.
+pub const IMPLIED_MESSAGES_MIN: u64 = 10_000;
 /// Maximum number of accounts listed in one mailbox's ACL.
 pub const GRANTS_MAX: usize = 1_000;
 /// Maximum number of ACL entries across all mailboxes of an account. A new mailbox inherits its parent's entries.

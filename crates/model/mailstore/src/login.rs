@@ -16,7 +16,9 @@ impl Protocols {
     /// All protocols, including those that later versions add.
     pub const ALL: Self = Self(u8::MAX);
     /// The protocol names, indexed by bit.
-    pub const NAMES: [&'static str; 4] = ["imap", "pop3", "managesieve", "submission"];
+    pub const NAMES: [&'static str; 4] = ["imap", "pop3", "managesieve", Self::SUBMISSION];
+    /// The name of the protocol by which users send mail.
+    pub const SUBMISSION: &'static str = "submission";
 
     /// Returns the set with these names, or `None` if one is unknown.
     pub fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<Self> {

@@ -15,12 +15,23 @@ use crate::undelete::{Deletion, UndeleteCommand};
 pub struct EntryPolicy {
     /// The names to which special uses are bound.
     pub special_names: Vec<(MailboxName, SpecialUse)>,
+    /// Who caused the entry. Leaders add it from feature level 9 on, so its presence also selects that level's limits.
+    pub origin: Option<Origin>,
+}
+
+/// Who caused an entry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// A user, or their script on a stored message. The implied message limit and the annotation limits of other users apply.
+    User,
+    /// A delivery, an administrator or a background job. They are exempt, so that no incoming or restored mail is refused.
+    System,
 }
 
 impl EntryPolicy {
-    /// Returns the part of the policy that affects a command.
+    /// Returns the part of the policy that affects a command of this origin.
     #[must_use]
-    pub fn for_command(&self, command: &Command) -> Self {
+    pub fn for_command(&self, command: &Command, origin: Option<Origin>) -> Self {
         let changes_tree = matches!(
             command.without_context(),
             Command::Mailbox(
@@ -33,9 +44,13 @@ impl EntryPolicy {
                 ..
             })
         );
-        match changes_tree {
-            true => self.clone(),
-            false => Self::default(),
+        let special_names = match changes_tree {
+            true => self.special_names.clone(),
+            false => Vec::new(),
+        };
+        Self {
+            special_names,
+            origin,
         }
     }
 }

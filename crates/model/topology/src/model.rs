@@ -51,8 +51,10 @@ impl FeatureLevel {
     pub const SAFEGUARDS: Self = Self(7);
     /// Adds the site's policy to entries, pinned UIDLs, source keys and [`Topology::lacks_scram`].
     pub const POLICIES: Self = Self(8);
+    /// Adds domains, and the limits that keep one account from harming others.
+    pub const TENANTS: Self = Self(9);
     /// The highest level that this version supports.
-    pub const NEWEST: Self = Self::POLICIES;
+    pub const NEWEST: Self = Self::TENANTS;
 }
 
 /// The nodes, groups and slots of a cluster.

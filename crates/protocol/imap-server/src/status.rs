@@ -24,6 +24,14 @@ pub(crate) fn to_completion(error: &StoreError) -> Completion {
             ResponseCode::Unavailable,
             "Message content is not available at present",
         ),
+        _ if *error == StoreError::UPLOAD_BUDGET => (
+            ResponseCode::Limit,
+            "Too much mail was uploaded recently, try again later",
+        ),
+        _ if *error == StoreError::SCRIPT_BUDGET => (
+            ResponseCode::Limit,
+            "Your filters have used too much time, try again later",
+        ),
         StoreError::Limit(_) => (ResponseCode::Limit, "The command exceeds a resource limit"),
         StoreError::Internal(_) => (ResponseCode::ServerBug, "Internal error"),
     };
@@ -52,6 +60,10 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
         Rejection::RenameBelowItself => (ResponseCode::Cannot, "Mailbox cannot be moved below itself"),
         Rejection::SpecialUseTaken => (ResponseCode::UseAttr, "Another mailbox has that special use"),
         Rejection::OverQuota => (ResponseCode::OverQuota, "Quota exceeded"),
+        Rejection::ImpliedMessageLimit => (
+            ResponseCode::OverQuota,
+            "Too many messages for the size of the quota",
+        ),
         Rejection::TooManyKeywords => (ResponseCode::Limit, "Mailbox has too many keywords"),
         Rejection::TooManyMailboxes => (ResponseCode::Limit, "Account has too many mailboxes"),
         Rejection::TooManyMessages => (ResponseCode::Limit, "Too many messages in one command"),
@@ -127,7 +139,7 @@ pub(crate) fn for_target(error: StoreError) -> crate::completion::Failure {
 /// Maps an upload error. Exceeding the account's concurrent upload limit is not this message's fault.
 pub(crate) fn for_upload(error: StoreError) -> crate::completion::Failure {
     match error {
-        StoreError::Limit(_) => {
+        StoreError::Limit(_) if error != StoreError::UPLOAD_BUDGET => {
             let text = "Too many uploads in progress, try again later";
             Completion::no(ResponseCode::Limit, text).into()
         }

@@ -128,6 +128,7 @@ impl Status {
             | Rejection::DecisionConflict
             | Rejection::ImapSieveQueueFull
             | Rejection::BeingRestored
+            | Rejection::ImpliedMessageLimit
             | Rejection::SlotMoving
             | Rejection::WrongGroup
             | Rejection::SlotStep

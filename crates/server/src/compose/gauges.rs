@@ -44,6 +44,7 @@ pub fn observe(
         storage.node.measure_searches(&meter);
         storage.node.measure_outgoing(&meter);
         storage.node.measure_maintenance(&meter);
+        storage.node.measure_limits(&meter);
         if let Some(sources) = &storage.identities {
             sources.measure(&meter);
         }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use consensus::text_in_key;
+use consensus::{KEY_TEXT_VERSION, text_in_key};
 use data_dir::at_rest;
 use host::exit::{Exit, Failure, OrExit};
 use kv::{
@@ -51,6 +51,7 @@ fn open_on_disk<E: Engine>(
     let engine: Arc<dyn Engine> = match context.data.encryption() {
         Some(encryption) => {
             let (key, ciphers) = encryption.keys.table_ciphers();
+            let key = format_args!("{key}-v{KEY_TEXT_VERSION}");
             let engine = open(at_rest::directory_for_key(&directory, key).or_exit(Exit::Io, "tables")?)?;
             Arc::new(EncryptedEngine::new(
                 Arc::new(engine),

@@ -43,7 +43,10 @@ pub fn mailboxes(settings: &Settings) -> Result<Vec<(MailboxName, SpecialUse)>, 
 pub(crate) fn entry_policy(settings: &Settings) -> EntryPolicy {
     let mut special_names = mailboxes(settings).unwrap_or_default();
     special_names.retain(|(_, special_use)| *special_use != SpecialUse::NONE);
-    EntryPolicy { special_names }
+    EntryPolicy {
+        special_names,
+        origin: None,
+    }
 }
 
 /// Returns how clients and scripts spell mailbox names.

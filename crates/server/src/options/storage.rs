@@ -169,6 +169,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         search_budget: limits.command_cpu_max,
         refresh_timeout: refresh_timeout(settings),
         policy: super::accounts::entry_policy(settings),
+        budgets: budgets(settings),
         key_cache_bytes_max: MemoryBudget::of(settings).summary_cache.as_usize(),
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,
@@ -235,6 +236,14 @@ fn body_key_lifetime(settings: &Settings) -> Option<Duration> {
 pub fn undelete_mailbox(settings: &Settings) -> Result<Option<MailboxName>, NameError> {
     let name = settings.undelete.mailbox.as_deref();
     name.map(MailboxName::parse).transpose()
+}
+
+fn budgets(settings: &Settings) -> storage_node::BudgetOptions {
+    storage_node::BudgetOptions {
+        upload_factor: settings.quota.upload_factor,
+        script_cpu: settings.sieve.cpu_per_hour_max,
+        script_recipients: settings.sieve.recipients_per_hour_max,
+    }
 }
 
 fn quota(settings: &Settings) -> QuotaOptions {

@@ -2,7 +2,7 @@
 //!
 //! [`AccountStore`] offers linearizable reads (`read.rs`), content (`content.rs`, `staging.rs`) and proposals
 //! (`propose.rs`). `authorise.rs` and its children are the only code that decides access. The store also holds the soft
-//! state that goes with these: tokens, sessions and watchers.
+//! state that goes with these: tokens, sessions, watchers and the budgets of accounts.
 //!
 //! The crate deliberately knows none of the services that stand on it (search, delivery, authentication and backups),
 //! runs no background task, and does not discover leaders: it returns [`NotLeader`](mailstore::StoreError::NotLeader)
@@ -10,6 +10,7 @@
 
 mod authorise;
 mod body_keys;
+mod budgets;
 mod content;
 mod extras;
 mod fair_pool;
@@ -24,9 +25,11 @@ mod staging;
 mod store;
 pub mod tables;
 mod tokens;
+mod upload_budget;
 mod watch;
 
 pub use authorise::{Right, names_script};
+pub use budgets::{AccountLimit, BudgetOptions, ScriptWork};
 pub use content::{ContentReader, GroupContent, listed_field};
 pub use extras::read_extras;
 pub use fair_pool::FairPool;
@@ -35,4 +38,5 @@ pub use options::{StoreOptions, UndeleteOptions};
 pub use sessions::{Entitlement, SessionLimits, SessionRegistry, SessionShare};
 pub use store::{AccountStore, RouterGuard, StoreParts};
 pub use tokens::Tokens;
+pub use upload_budget::UploadBudget;
 pub use watch::WatchHub;

@@ -8,6 +8,8 @@ use mailstore::address::Address;
 use mailstore::policy::EntryPolicy;
 use mailstore::undelete::SelfServicePolicy;
 
+use crate::budgets::BudgetOptions;
+
 /// Limits and policies of an [`AccountStore`](crate::AccountStore).
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
@@ -29,6 +31,10 @@ pub struct StoreOptions {
     pub undelete: UndeleteOptions,
     /// The policy of the entries that this node proposes.
     pub policy: EntryPolicy,
+    /// The budgets of each account.
+    pub budgets: BudgetOptions,
+    /// The longest time for which content that nothing references stays on disk after it was stored.
+    pub collection_time: Duration,
 }
 
 /// Retention of deleted mail.

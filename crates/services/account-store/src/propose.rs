@@ -7,13 +7,15 @@ use mailstore::command::{
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
+use mailstore::policy::Origin;
 use mailstore::script::ScriptCommand;
 use mailstore::transfer::TransferCommand;
 use mailstore::urlauth::AccessKey;
-use mailstore::{BlobId, Reply, RequestId, StoreError, codec};
+use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
 use replicas::random;
 use topology::FeatureLevel;
 
+use crate::budgets::AccountLimit;
 use crate::feature_level;
 use crate::store::AccountStore;
 
@@ -42,6 +44,41 @@ impl AccountStore {
         command: Command,
         inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
+        let origin = match command.without_context() {
+            Command::Transfer(TransferCommand::Receive { payload, .. }) if payload.sender.is_some() => {
+                Origin::User
+            }
+            _ => Origin::System,
+        };
+        self.propose((subject, origin), request, command, inline_blobs)
+    }
+
+    /// Like [`propose_with`](Self::propose_with), for a command that a user has caused.
+    ///
+    /// # Errors
+    /// Those of [`propose_for`](Self::propose_for).
+    pub fn propose_for_user(
+        &self,
+        account: AccountId,
+        request: Option<RequestId>,
+        command: Command,
+        inline_blobs: Vec<InlineBlob>,
+    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
+        self.propose(
+            (Subject::Account(account), Origin::User),
+            request,
+            command,
+            inline_blobs,
+        )
+    }
+
+    fn propose(
+        &self,
+        (subject, origin): (Subject, Origin),
+        request: Option<RequestId>,
+        command: Command,
+        inline_blobs: Vec<InlineBlob>,
+    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         Box::pin(async move {
             feature_level::check(&command, self.feature_level())?;
             let command = self.keeping(command.with_access_key(|| AccessKey(random(self.environment()))));
@@ -66,13 +103,14 @@ impl AccountStore {
             if !unconfirmed.is_empty() {
                 self.ensure_replicated(group, subject.slot(), unconfirmed).await?;
             }
-            let grown = match &subject {
-                Subject::Account(account) if grows => Some(*account),
-                Subject::Account(_) | Subject::Address(_) | Subject::Header => None,
+            let account = match &subject {
+                Subject::Account(account) => Some(*account),
+                Subject::Address(_) | Subject::Header => None,
             };
+            let origin = (self.feature_level() >= FeatureLevel::TENANTS).then_some(origin);
             let has_policy = self.feature_level() >= FeatureLevel::POLICIES;
             let mut entry = Entry {
-                policy: has_policy.then(|| self.options().policy.for_command(&command)),
+                policy: has_policy.then(|| self.options().policy.for_command(&command, origin)),
                 subject,
                 request,
                 time: self.steady_now(),
@@ -81,11 +119,18 @@ impl AccountStore {
             };
             check_readable(&entry)?;
             self.encrypt_new_content(group, &mut entry).await?;
-            let reply = self.replication().propose(group, entry).await?;
-            if let Some(account) = grown {
-                self.report_growth(account);
+            let reply = self.replication().propose(group, entry).await;
+            match (account, &reply) {
+                (Some(account), Ok(_)) if grows => self.report_growth(account),
+                (Some(account), Err(StoreError::Rejected(Rejection::ImpliedMessageLimit))) => {
+                    self.report_limit(account, AccountLimit::Messages);
+                }
+                (Some(account), Err(StoreError::Rejected(Rejection::TooManyAnnotations))) => {
+                    self.report_limit(account, AccountLimit::Annotations);
+                }
+                _ => {}
             }
-            Ok(reply)
+            reply
         })
     }
 

@@ -11,6 +11,7 @@ use router::Router;
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
+use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
 use crate::options::StoreOptions;
 use crate::sessions::SessionRegistry;
@@ -55,6 +56,7 @@ struct Inner {
     watchers: Arc<WatchHub>,
     sessions: Arc<SessionRegistry>,
     tokens: Tokens,
+    budgets: Budgets,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<Router>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -91,6 +93,7 @@ impl AccountStore {
             watchers: parts.watchers,
             sessions: parts.sessions,
             router: RwLock::default(),
+            budgets: Budgets::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
@@ -101,6 +104,10 @@ impl AccountStore {
 
     pub(crate) fn options(&self) -> &StoreOptions {
         &self.inner.options
+    }
+
+    pub(crate) fn budgets(&self) -> &Budgets {
+        &self.inner.budgets
     }
 
     /// Returns the source of time and randomness.

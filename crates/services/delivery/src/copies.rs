@@ -9,7 +9,7 @@ use mailstore::fallback::{Fallback, FallbackCopy};
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::ports::StoredBlob;
 use mailstore::time::InternalDate;
-use mailstore::{AccountId, BlobId, Rejection, StoreError};
+use mailstore::{BlobId, Rejection, StoreError};
 use replicas::random;
 use topology::FeatureLevel;
 
@@ -87,8 +87,7 @@ pub(crate) fn copy_for(
 
 /// Stores or inlines the content that the filter generated.
 pub(crate) async fn store_generated_content(
-    store: &AccountStore,
-    account: AccountId,
+    incoming: &Incoming<'_>,
     decision: &Decision,
 ) -> Result<Vec<InlineBlob>, StoreError> {
     let contents: BTreeMap<BlobId, &Bytes> = decision
@@ -98,8 +97,13 @@ pub(crate) async fn store_generated_content(
     if contents.is_empty() {
         return Ok(Vec::new());
     }
-    let contents = contents.into_values().cloned().collect();
-    store.stage_contents(store.group_of(account), contents).await
+    incoming
+        .charge_content(contents.values().map(|bytes| bytes.len() as u64).sum())
+        .await?;
+    let (store, contents) = (incoming.store, contents.into_values().cloned().collect());
+    store
+        .stage_contents(store.group_of(incoming.account), contents)
+        .await
 }
 
 /// Gives every queued action of a delivery the copy to store if it fails; `None` if the delivery stores the message itself.

@@ -117,7 +117,12 @@ pub(crate) fn failure_of(source: ScriptLine, cause: &str, time: Timestamp) -> Fa
         failure: ScriptFailure {
             time,
             line: source.line,
-            cause: cause.chars().take(CAUSE_CHARS_MAX).collect(),
+            // It can quote the message, and is shown on terminals and in a notice.
+            cause: cause
+                .chars()
+                .filter(|character| !character.is_control())
+                .take(CAUSE_CHARS_MAX)
+                .collect(),
         },
     }
 }

@@ -23,6 +23,10 @@ use topology::FeatureLevel;
 use crate::filter::DeliveryFilter;
 use crate::outgoing::Outbox;
 
+/// Time after which work on stored messages is interrupted: the account's state is checked again, other accounts get their turn,
+/// and the proxy reports the progress of FILTER.
+const TURN_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// Runs scripts on stored messages: after a change by a client, or for the FILTER command.
 pub struct ImapSieve {
     pub(crate) store: AccountStore,

@@ -123,6 +123,7 @@ impl Inbound {
                         store: &self.store,
                         sender_rewriting: self.outbox.sender_rewriting(),
                         bytes,
+                        is_stored: false,
                         account,
                         detail,
                         content,
@@ -186,12 +187,13 @@ impl Inbound {
                 DecisionLog::new(&decision).dropped(&base).log(incoming.account);
                 return Ok(DeliveryOutcome::RejectedByScript(reason));
             }
+            let refusal = self.outbox.admit(incoming.account, &decision).await?;
             let decision = self
                 .outbox
-                .drop_unsendable(incoming.account, decision, Keep::inbox())
+                .drop_unsendable(incoming.account, decision, Keep::inbox(), refusal)
                 .await?;
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
-            let made = store_generated_content(&self.store, incoming.account, &decision).await?;
+            let made = store_generated_content(incoming, &decision).await?;
             let has_siblings = name.is_some() && !incoming.envelope.is_sole_recipient_of_account;
             let log = DecisionLog::new(&decision);
             let delivery = self

@@ -24,6 +24,8 @@ pub struct Incoming<'a> {
     pub(crate) sender_rewriting: Option<&'a SenderRewriting>,
     /// The message, if it was sent inline.
     pub(crate) bytes: Option<Bytes>,
+    /// Whether the message is in a mailbox already, so that a user has caused scripts to run on it.
+    pub(crate) is_stored: bool,
     /// The recipient's account.
     pub account: AccountId,
     /// The part of the address after the recipient delimiter.
@@ -65,6 +67,7 @@ impl<'a> Incoming<'a> {
             store: owner.store,
             sender_rewriting,
             bytes: None,
+            is_stored: true,
             account: owner.account,
             detail: None,
             content,
@@ -139,8 +142,21 @@ impl Incoming<'_> {
         if size <= INLINE_MESSAGE_BYTES_MAX {
             return Ok(DeliveryContent::Inline(bytes));
         }
+        self.charge_content(size).await?;
         let upload = self.store.upload(self.store.group_of(self.account), size).await?;
         store_content(upload, bytes).await.map(DeliveryContent::Stored)
+    }
+
+    /// Takes content that scripts have generated from the upload budget, if a user has caused that.
+    pub(crate) async fn charge_content(&self, bytes: u64) -> Result<(), StoreError> {
+        match self.is_stored {
+            true => self
+                .store
+                .upload_budget(self.account, self.account)
+                .await?
+                .take(bytes),
+            false => Ok(()),
+        }
     }
 
     /// Returns a byte range of the message, truncated at its end.

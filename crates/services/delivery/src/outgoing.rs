@@ -238,7 +238,7 @@ impl Outbox {
         }
     }
 
-    /// Returns when a queue is next due, or `None` if it is empty or another node leads it.
+    /// Returns when a queue is next due, or `None` if it is empty or held, or another node leads it.
     async fn queue_status(&self, queue: AccountQueue) -> Option<QueueStatus> {
         match self.outgoing_in(queue).await {
             Ok(found) => found.as_ref().map(QueueStatus::from),
@@ -254,9 +254,12 @@ impl Outbox {
         }
     }
 
-    /// Returns the state of a queue, if this node leads it.
+    /// Returns the state of a queue, if this node leads it. The queue of a suspended or removed account is held.
     async fn outgoing_in(&self, queue: AccountQueue) -> Result<Option<OutgoingQueue>, StoreError> {
-        let query = |rows: &dyn ReadRows| read::outgoing_queue(rows).map_err(StoreError::from);
+        let query = |rows: &dyn ReadRows| match read::is_active(rows)? {
+            true => Ok(read::outgoing_queue(rows)?),
+            false => Ok(None),
+        };
         let found = self
             .store
             .query_group(queue.group, Subject::Account(queue.account), query);

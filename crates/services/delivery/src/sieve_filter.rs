@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountStore, tables};
+use account_store::{AccountStore, ScriptWork, tables};
 use bytes::Bytes;
 use consensus::CallCost;
 use jiff::tz::TimeZone;
@@ -35,7 +35,7 @@ use mailstore::subaddress::Delimiters;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use rpc::{LogRate, LogThrottle};
-use sieve::{Envelope, Location, Options, Outcome, RunOptions, Script, Unavailable};
+use sieve::{Envelope, Location, Options, Outcome, RunError, RunOptions, Script, Unavailable};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use topology::FeatureLevel;
 use tracing::Instrument;
@@ -67,6 +67,9 @@ const FAULT_PACE: LogRate = LogRate {
 const FAULTY_ACCOUNTS_MAX: usize = 10_000;
 /// Maximum number of times that scripts run again because a shared mailbox that they tested turned out to exist.
 const RERUNS_MAX: usize = 4;
+
+/// The failure of a script that did not run because of the CPU budget.
+const OUT_OF_TIME: &str = "The script was skipped: it has used too much CPU time in the last hour.";
 
 /// Options and limits of Sieve scripts.
 #[derive(Clone, Debug)]
@@ -115,6 +118,8 @@ struct RunResult {
 struct ScriptFault {
     /// A human-readable description.
     text: String,
+    /// The description without the values that it quotes, which can come from the message.
+    logged: String,
     /// The script, if it is the user's.
     own: Option<ScriptName>,
 }
@@ -186,8 +191,8 @@ impl SieveFilter {
             fault,
             ..
         } = self.run(incoming.owner(), &scripts, context).await?;
-        if let Some(ScriptFault { text, own }) = fault {
-            self.log_script_error(incoming.account, &text);
+        if let Some(ScriptFault { logged, own, .. }) = fault {
+            self.log_script_error(incoming.account, &logged);
             if let Some((name, error)) = own.zip(outcome.error.as_ref()) {
                 record_for_owner(incoming.owner(), failed, (name, error.line, &error.message));
             }
@@ -220,6 +225,15 @@ impl SieveFilter {
             return Ok(None);
         };
         let own = match own {
+            Some(script)
+                if incoming
+                    .store
+                    .script_pause(incoming.account, ScriptWork::Delivery)
+                    .is_some() =>
+            {
+                record_for_owner(incoming.owner(), failed, (script.name, 1, OUT_OF_TIME));
+                None
+            }
             Some(script) => self.compile_user_script(incoming.owner(), script, failed).await?,
             None => None,
         };
@@ -360,18 +374,40 @@ impl SieveFilter {
         let options = self.options.run.clone();
         let effort = effort(&scripts, &context.message);
         let cpu_time = owner.store.environment().cpu_clock();
+        let work = match context.trigger {
+            Some(_) => Some(ScriptWork::Stored),
+            // The user has no control over the site's scripts or their incoming mail.
+            None => scripts
+                .iter()
+                .any(|script| script.is_own)
+                .then_some(ScriptWork::Delivery),
+        };
+        let (store, account) = (owner.store.clone(), owner.account);
         let run = move || {
             let before = cpu_time();
-            let outcome = context.run(&scripts, &options)?;
+            let outcome = context.run(&scripts, &options);
+            let spent = cpu_time().saturating_sub(before);
+            // Charged here, because the scripts run to their end even if the caller is cancelled.
+            if let Some(work) = work {
+                store.charge_scripts(account, work, spent);
+            }
+            let outcome = outcome?;
             let fault = outcome.error.as_ref().map(|error| ScriptFault {
                 text: NamedScript::fault(&scripts, error),
+                logged: NamedScript::fault(
+                    &scripts,
+                    &RunError {
+                        message: without_quoted(&error.message),
+                        ..error.clone()
+                    },
+                ),
                 own: own_script(&scripts, &context, (error.script, error.included.as_ref())),
             });
             Ok::<_, Unavailable>(RunResult {
                 outcome,
                 context,
                 fault,
-                spent: cpu_time().saturating_sub(before),
+                spent,
             })
         };
         let span = tracing::debug_span!("sieve.run");
@@ -409,6 +445,14 @@ impl SieveFilter {
     }
 }
 
+/// Replaces everything from the first to the last quotation mark, since a quoted value can itself contain one.
+fn without_quoted(message: &str) -> String {
+    match (message.split_once('"'), message.rsplit_once('"')) {
+        (Some((before, _)), Some((_, after))) => format!("{before}\"...\"{after}"),
+        _ => message.to_owned(),
+    }
+}
+
 /// Returns the name of the script at this index, or of the one that it included, if it is the user's.
 fn own_script(
     scripts: &[NamedScript],
@@ -441,4 +485,16 @@ fn addresses(info: &AccountInfo) -> Vec<String> {
     let all = std::iter::once(&info.account.address).chain(&info.aliases);
     let spelled = all.flat_map(|address| std::iter::once(address.clone()).chain(address.other_spellings()));
     spelled.map(|address| address.to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_quoted;
+
+    #[test]
+    fn logged_error_has_no_text_of_the_message() {
+        let error = r#""Your "secret" plan" is not a valid email address."#;
+        assert_eq!(without_quoted(error), r#""..." is not a valid email address."#);
+        assert_eq!(without_quoted("Too many redirects."), "Too many redirects.");
+    }
 }

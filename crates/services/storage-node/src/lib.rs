@@ -32,7 +32,7 @@ mod steady_clock;
 mod sweep;
 mod unfinished_restores;
 
-pub use account_store::{SessionLimits, SessionShare, UndeleteOptions};
+pub use account_store::{AccountLimit, BudgetOptions, SessionLimits, SessionShare, UndeleteOptions};
 pub use backup_service::{BackupAge, BackupOptions, BackupService, BackupStats};
 pub use delivery::{
     Decision, DeliveryFilter, ImplicitKeep, Incoming, Keep, KnownMailbox, NamedScript, OutgoingOptions,

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use delivery::SpamTraining;
 use futures::StreamExt;
 use mailstore::annotation::{Annotation, AnnotationQuery};
-use mailstore::command::{Command, Subject};
+use mailstore::command::Command;
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::ids::{MailboxId, ModSeq, RequestId};
@@ -50,8 +50,10 @@ impl Mail for Node {
             .imapsieve
             .with_event_context((caller.owner, caller.actor), command)
             .await?;
-        let subject = Subject::Account(caller.owner);
-        let reply = self.store.propose_for(subject, Some(request), command).await?;
+        let proposed = self
+            .store
+            .propose_for_user(caller.owner, Some(request), command, Vec::new());
+        let reply = proposed.await?;
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);
         }
@@ -77,13 +79,14 @@ impl Mail for Node {
             .imapsieve
             .with_event_context((caller.owner, caller.actor), command)
             .await?;
-        let subject = Subject::Account(caller.owner);
+        let mut budget = self.store.upload_budget(caller.owner, caller.actor).await?;
+        budget.take(contents.iter().map(|content| content.len() as u64).sum())?;
         let inline_blobs = self
             .store
             .stage_contents(self.store.group_of(caller.owner), contents)
             .await?;
         self.store
-            .propose_with(subject, Some(request), command, inline_blobs)
+            .propose_for_user(caller.owner, Some(request), command, inline_blobs)
             .await
     }
 
@@ -296,12 +299,21 @@ impl Mail for Node {
             .read_account(caller.owner, move |rows| {
                 tables::check_append(rows, &mailbox, size)
             })
-            .await
+            .await?;
+        self.store
+            .upload_budget(caller.owner, caller.actor)
+            .await?
+            .check(size)
     }
 
     async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
         let group = self.store.authorise_upload(caller).await?;
-        self.store.upload(group, size).await
+        let upload = self.store.upload(group, size).await?;
+        Ok(self
+            .store
+            .upload_budget(caller.owner, caller.actor)
+            .await?
+            .meter(upload))
     }
 
     async fn watch(

@@ -75,6 +75,7 @@ impl Node {
         let account = info.account.id;
         router.release_addresses(info).await?;
         self.revoke_grants_to(router, account).await?;
+        self.delivery.outbox.discard_all(account).await?;
         let purge = Command::Account(AccountCommand::Purge);
         self.store
             .propose_for(Subject::Account(account), None, purge)

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountStore, StoreParts};
+use account_store::{AccountLimit, AccountStore, StoreParts};
 use authentication::Authenticator;
 use backup_service::{BackupOptions, BackupStats, NodeBackups};
 use delivery::{AllQueuesDue, DeliveryFilter, DeliveryParts, DeliveryService, SpamFilter};
 use mailstore::time::Timestamp;
+use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use replicas::{Content, Environment, Replicas, Replication};
 use sasl::{ExternalVerifiers, IdentitySource};
@@ -140,6 +141,28 @@ impl Node {
     pub fn measure_maintenance(&self, meter: &Meter) {
         self.counters.record_into(meter);
         self.delivery.measure_maintenance(meter);
+    }
+
+    /// Registers the metric of the limits that accounts reach.
+    pub fn measure_limits(&self, meter: &Meter) {
+        let node = self.clone();
+        meter
+            .u64_observable_counter("facteur_account_limit_reached")
+            .with_callback(move |observer| {
+                for limit in AccountLimit::ALL {
+                    observer.observe(
+                        node.times_reached(limit),
+                        &[KeyValue::new("limit", limit.label())],
+                    );
+                }
+            })
+            .build();
+    }
+
+    /// Returns how often accounts have reached a limit on this node.
+    #[must_use]
+    pub fn times_reached(&self, limit: AccountLimit) -> u64 {
+        self.store.times_reached(limit)
     }
 
     /// Registers the metrics of outgoing mail.

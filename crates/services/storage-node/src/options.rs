@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use account_store::{SessionLimits, StoreOptions, UndeleteOptions};
+use account_store::{BudgetOptions, SessionLimits, StoreOptions, UndeleteOptions};
 use authentication::LoginOptions;
 use delivery::{DeliveryOptions, OutgoingOptions, QuotaWarnings};
 use mailstore::account::QuotaUsage;
@@ -13,6 +13,7 @@ use sasl::{HashParameters, LimiterOptions, Limits, LoginCacheOptions, NameRules}
 use search::SearchOptions;
 
 use crate::expiry::Retention;
+use crate::sweep::sweep_period;
 
 /// Limits and policies of a storage node.
 #[derive(Clone, Debug)]
@@ -75,6 +76,8 @@ pub struct NodeOptions {
     pub undelete: UndeleteOptions,
     /// The policy of the entries that this node proposes.
     pub policy: EntryPolicy,
+    /// The budgets of each account.
+    pub budgets: BudgetOptions,
 }
 
 /// Handling of accounts that are near their quota.
@@ -100,6 +103,8 @@ impl NodeOptions {
             trash_allowance: self.quota.trash_allowance,
             undelete: self.undelete.clone(),
             policy: self.policy.clone(),
+            budgets: self.budgets,
+            collection_time: self.blob_grace + sweep_period(self.blob_grace),
         }
     }
 

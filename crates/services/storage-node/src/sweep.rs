@@ -20,6 +20,11 @@ const ATTEMPTS_MAX: usize = 5;
 /// Blob ids in memory, which take 16 MB. The rows of a larger group are read once for each range of that many.
 const RANGE_BLOBS_MAX: usize = 500_000;
 
+/// Returns the time in which every group is swept once.
+pub(crate) fn sweep_period(grace: Duration) -> Duration {
+    grace.clamp(PERIOD_MIN, PERIOD_MAX)
+}
+
 /// The result of a content reconciliation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ContentReport {
@@ -49,7 +54,7 @@ impl Node {
     /// turn is repeated after the next start.
     pub(crate) async fn sweep_in_turns(&self) {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let period = self.options.blob_grace.clamp(PERIOD_MIN, PERIOD_MAX);
+        let period = sweep_period(self.options.blob_grace);
         let mut schedule = GroupSchedule::load(&self.store, BackgroundJob::Sweep, period).await;
         let is_due = |last: Option<Instant>| last.is_none_or(|last| last.elapsed() >= PERIOD_MIN);
         let (mut departed_removed, mut all_swept) = (None, None);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use disk::Disk;
-use encryption::{DataKeyNumber, DataKeys, EncryptedDisk, Error, MasterKeys};
+use encryption::{DataKeys, EncryptedDisk, Error, MasterKeys};
 use host::exit::{Exit, Failure, OrExit, chain};
 use host::file_diagnostics;
 use settings::{Role, Settings};
@@ -137,7 +137,7 @@ fn drop_unused_keys(data: &Path, keys: &DataKeys, masters: &MasterKeys) {
 /// # Errors
 ///
 /// Fails if an entry cannot be removed.
-pub fn directory_for_key(directory: &Path, key: DataKeyNumber) -> io::Result<PathBuf> {
+pub fn directory_for_key(directory: &Path, key: impl std::fmt::Display) -> io::Result<PathBuf> {
     let name = format!("key-{key}");
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -385,7 +385,7 @@ mod tests {
         for (made, key) in [("shelf-00", 1), ("key-1", 1), ("key-1", 2)] {
             fs::create_dir_all(directory.path().join(made)).expect("made");
             fs::write(directory.path().join("note"), "").expect("written");
-            let path = directory_for_key(directory.path(), DataKeyNumber(key)).expect("removed");
+            let path = directory_for_key(directory.path(), key).expect("removed");
             assert_eq!(path, directory.path().join(format!("key-{key}")));
             assert_eq!(names().len(), usize::from(made == "key-1" && key == 1));
         }

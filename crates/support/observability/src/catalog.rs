@@ -10,9 +10,9 @@
 mod labels;
 
 use labels::{
-    ADMISSION, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX, KNOWLEDGE, LEVEL, LIMIT,
-    LOGIN, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA, REQUEST, SAVED, SERVICE,
-    SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
+    ACCOUNT_LIMIT, ADMISSION, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX, KNOWLEDGE,
+    LEVEL, LIMIT, LOGIN, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA, REQUEST, SAVED,
+    SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
 };
 
 /// The instrument type of a metric.
@@ -246,6 +246,11 @@ pub const METRICS: &[Metric] = &[
         "facteur_script_failures",
         &[],
         "Messages stored by implicit keep because the recipient's Sieve script failed.",
+    ),
+    counter(
+        "facteur_account_limit_reached",
+        &[ACCOUNT_LIMIT],
+        "Requests and script runs that were refused or delayed because an account reached one of its limits.",
     ),
     counter(
         "facteur_messages_expired",

@@ -1,5 +1,6 @@
 //! Simulated time and randomness.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,6 +16,11 @@ use crate::random::Random;
 
 /// 2026-01-01T00:00:00Z, the start time of every world.
 const EPOCH: Timestamp = Timestamp(1_767_225_600_000);
+
+thread_local! {
+    static CPU_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    static CPU_STEP: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
 
 /// A wall clock that follows tokio's paused time and can be skewed, and seeded randomness.
 pub struct SimEnvironment {
@@ -69,6 +75,11 @@ impl SimEnvironment {
         self.error_millis.fetch_add(millis, Ordering::Relaxed);
     }
 
+    /// Makes every measured computation on this thread, such as a run of scripts, take this much CPU time instead of none.
+    pub fn set_cpu_time(time: Duration) {
+        CPU_STEP.set(time);
+    }
+
     /// Removes the wall clock's skew.
     pub fn set_clock_right(&self) {
         self.error_millis.store(0, Ordering::Relaxed);
@@ -104,6 +115,13 @@ impl Environment for SimEnvironment {
 
     fn fill_random(&self, buffer: &mut [u8]) {
         self.random.lock().fill(buffer);
+    }
+
+    fn cpu_clock(&self) -> fn() -> Duration {
+        || {
+            CPU_TIME.set(CPU_TIME.get() + CPU_STEP.get());
+            CPU_TIME.get()
+        }
     }
 
     fn blocking_work(&self) -> BlockingWork {

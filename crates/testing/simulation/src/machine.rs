@@ -101,6 +101,11 @@ fn node_options(name: &str) -> NodeOptions {
         search_budget: Duration::from_secs(10),
         refresh_timeout: Duration::from_secs(10),
         policy: mailstore::policy::EntryPolicy::default(),
+        budgets: storage_node::BudgetOptions {
+            upload_factor: 4,
+            script_cpu: Duration::from_secs(300),
+            script_recipients: 1000,
+        },
         key_cache_bytes_max: 64 * 1024,
         content_readers: 4,
         content_readers_waiting: 64,

@@ -185,6 +185,10 @@ fn text_in_key_finds_addresses_and_names() {
         [&keys::rows(&account)[..], b"\x03Private/Old"].concat(),
         Some(b"Private/Old"),
     );
+    check(
+        [&keys::rows(&account)[..], &[37], &[7; 20], b"/private/comment"].concat(),
+        Some(b"/private/comment"),
+    );
     check([&keys::rows(&account)[..], b"\x04\0\0\0\x01"].concat(), None);
     check([&keys::rows(&Subject::header())[..], b"@a"].concat(), None);
     check(keys::APPLIED.to_vec(), None);

@@ -1,6 +1,7 @@
 //! Annotations of mailboxes and of the server.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -10,10 +11,14 @@ use crate::layout::key::AnnotationKey;
 use crate::layout::{key, raw_value};
 use mailstore::annotation::{Annotate, EntryName};
 use mailstore::error::{DecodeError, Rejection, TableError};
-use mailstore::ids::MailboxId;
+use mailstore::ids::{AccountId, MailboxId};
 use mailstore::imapsieve_event::IMAPSIEVE_SCRIPT_ENTRY;
-use mailstore::limits::{ANNOTATION_BYTES_MAX, ANNOTATION_OVERHEAD_BYTES, ANNOTATIONS_BYTES_MAX};
+use mailstore::limits::{
+    ANNOTATION_BYTES_MAX, ANNOTATION_OVERHEAD_BYTES, ANNOTATIONS_BYTES_MAX, GUEST_ANNOTATIONS_BYTES_MAX,
+    OWNER_ANNOTATIONS_BYTES_MAX,
+};
 use mailstore::mailbox::SpecialUse;
+use mailstore::policy::Origin;
 use mailstore::reply::Reply;
 
 /// Sets and removes entries atomically (RFC 5464 §4.3). This is a mailbox change and raises its modification sequence
@@ -30,6 +35,10 @@ pub(super) fn annotate(work: &mut Workspace<'_>, annotate: &Annotate) -> Result<
     let changes = annotate.changes.iter();
     // If an entry occurs twice, the last value wins.
     let changes: BTreeMap<_, _> = changes.map(|change| (&change.entry, &change.value)).collect();
+    let is_guest = work.origin == Some(Origin::User) && annotate.user != work.profile.id;
+    if is_guest {
+        check_guest(work, (mailbox, annotate.user), &changes)?;
+    }
     let mut total_bytes = work.counters.annotation_bytes;
     for (entry, value) in changes {
         let key = key::annotation(mailbox, annotate.user, entry);
@@ -50,7 +59,7 @@ pub(super) fn annotate(work: &mut Workspace<'_>, annotate: &Annotate) -> Result<
             imapsieve_event::update_script_flag(work, mailbox, value.is_some())?;
         }
     }
-    set_total_bytes(work, total_bytes)?;
+    set_total_bytes(work, total_bytes, is_guest)?;
     if let Some(mailbox) = mailbox {
         let modseq = work.next_modseq()?;
         work.touch(mailbox, modseq)?;
@@ -69,10 +78,43 @@ fn cost(entry: &EntryName, value: &[u8]) -> u64 {
     ANNOTATION_OVERHEAD_BYTES + (entry.as_str().len() + value.len()) as u64
 }
 
+/// Checks the changes of a user other than the owner against their limits on one mailbox. A reduction is never rejected.
+fn check_guest(
+    work: &Workspace<'_>,
+    (mailbox, user): (Option<MailboxId>, AccountId),
+    changes: &BTreeMap<&EntryName, &Option<Bytes>>,
+) -> Result<(), Abort> {
+    for author in [Some(user), None] {
+        let is_affected = |entry: &EntryName| entry.is_private() == author.is_some();
+        let set = changes.iter().filter(|(entry, _)| is_affected(entry));
+        let added: u64 = set
+            .filter_map(|(entry, value)| Some(cost(entry, value.as_ref()?)))
+            .sum();
+        if added == 0 {
+            continue;
+        }
+        let (mut before, mut after) = (0, added);
+        for (key, value) in stored_in(work, &key::annotations_by(mailbox, author))? {
+            before += cost(&key.entry, &value);
+            if !changes.contains_key(&key.entry) {
+                after += cost(&key.entry, &value);
+            }
+        }
+        if after > GUEST_ANNOTATIONS_BYTES_MAX.max(before) {
+            return Err(Rejection::TooManyAnnotations.into());
+        }
+    }
+    Ok(())
+}
+
 /// Records the new total size of annotations. A reduction is never rejected.
-fn set_total_bytes(work: &mut Workspace<'_>, bytes: u64) -> Result<(), Rejection> {
+fn set_total_bytes(work: &mut Workspace<'_>, bytes: u64, is_guest: bool) -> Result<(), Rejection> {
+    let bytes_max = match work.origin.is_some() && !is_guest {
+        true => OWNER_ANNOTATIONS_BYTES_MAX,
+        false => ANNOTATIONS_BYTES_MAX,
+    };
     let total_bytes = &mut work.counters.annotation_bytes;
-    if bytes > ANNOTATIONS_BYTES_MAX.max(*total_bytes) {
+    if bytes > bytes_max.max(*total_bytes) {
         return Err(Rejection::TooManyAnnotations);
     }
     *total_bytes = bytes;
@@ -117,17 +159,23 @@ pub(super) fn copy(work: &mut Workspace<'_>, from: MailboxId, to: MailboxId) -> 
         total_bytes += cost(&key.entry, &value);
         work.put(key.at(to), raw_value::encode(&value));
     }
-    set_total_bytes(work, total_bytes)?;
+    set_total_bytes(work, total_bytes, false)?;
     Ok(())
 }
 
 fn stored(work: &Workspace<'_>, mailbox: MailboxId) -> Result<Vec<(AnnotationKey, Bytes)>, TableError> {
+    stored_in(work, &key::annotations_of(Some(mailbox)))
+}
+
+fn stored_in(
+    work: &Workspace<'_>,
+    range: &Range<Vec<u8>>,
+) -> Result<Vec<(AnnotationKey, Bytes)>, TableError> {
     let mut found = Vec::new();
     if work.counters.annotation_bytes == 0 {
         return Ok(found);
     }
     let mut failed: Result<(), DecodeError> = Ok(());
-    let range = key::annotations_of(Some(mailbox));
     work.stored().scan(&range.start, &range.end, &mut |key, row| {
         match AnnotationKey::read(key).and_then(|key| Ok((key, raw_value::decode(row)?))) {
             Ok(annotation) => found.push(annotation),

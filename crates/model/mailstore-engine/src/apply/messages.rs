@@ -12,6 +12,7 @@ use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::ids::{BlobId, MailboxId, ModSeq, Uid};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, MessageRecord, MessageState, NewMessage};
+use mailstore::policy::Origin;
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::uid_set::UidSet;
 
@@ -271,7 +272,7 @@ impl Workspace<'_> {
     pub(super) fn charge(&mut self, messages: usize, bytes: u64) -> Result<(), Rejection> {
         let messages = self.counters.usage.messages.saturating_add(messages as u64);
         if self.limits().messages.is_some_and(|limit| messages > limit) {
-            return Err(Rejection::OverQuota);
+            return Err(self.too_many_messages());
         }
         self.charge_bytes(bytes)?;
         self.counters.usage.messages = messages;
@@ -292,8 +293,21 @@ impl Workspace<'_> {
         Ok(())
     }
 
-    pub(super) fn limits(&self) -> &QuotaLimits {
-        self.entry_limits.as_ref().unwrap_or(&self.profile.limits)
+    /// Returns the limits that apply to this entry.
+    pub(super) fn limits(&self) -> QuotaLimits {
+        let limits = self.entry_limits.unwrap_or(self.profile.limits);
+        match self.origin {
+            Some(Origin::User) => limits.with_implied_messages(),
+            Some(Origin::System) | None => limits,
+        }
+    }
+
+    /// Returns the rejection for exceeding the message limit of [`limits`](Self::limits).
+    pub(super) fn too_many_messages(&self) -> Rejection {
+        match self.profile.limits.messages {
+            Some(_) => Rejection::OverQuota,
+            None => Rejection::ImpliedMessageLimit,
+        }
     }
 
     /// Returns whether the account has reached its quota.

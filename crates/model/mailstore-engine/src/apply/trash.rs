@@ -23,7 +23,7 @@ pub(super) fn charge(
     added: QuotaUsage,
     allowance: QuotaUsage,
 ) -> Result<(), Rejection> {
-    let (limits, usage, overdraft) = (*work.limits(), work.counters.usage, work.counters.overdraft);
+    let (limits, usage, overdraft) = (work.limits(), work.counters.usage, work.counters.overdraft);
     let bytes = Resource {
         used: usage.storage_bytes,
         overdraft: overdraft.storage_bytes,
@@ -33,7 +33,8 @@ pub(super) fn charge(
         overdraft: overdraft.messages,
     };
     let bytes = bytes.add(added.storage_bytes, limits.storage_bytes, allowance.storage_bytes)?;
-    let messages = messages.add(added.messages, limits.messages, allowance.messages)?;
+    let messages = messages.add(added.messages, limits.messages, allowance.messages);
+    let messages = messages.map_err(|_| work.too_many_messages())?;
     work.counters.usage = QuotaUsage {
         storage_bytes: bytes.used,
         messages: messages.used,

@@ -250,7 +250,7 @@ fn show(work: &mut Workspace<'_>, name: Option<&MailboxName>) -> Result<(), Abor
 /// Returns the oldest deleted messages that must be purged for the rest to fit. Deleted messages get a separate
 /// allowance equal to the account's quota.
 fn surplus(work: &mut Workspace<'_>) -> Result<UidSet, Abort> {
-    let limits = work.profile.limits;
+    let limits = work.limits();
     let fits = |usage: &QuotaUsage| {
         limits
             .storage_bytes

@@ -16,6 +16,7 @@ use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::event::Event;
 use mailstore::ids::{AccountId, MailboxId, ModSeq};
 use mailstore::name::MailboxName;
+use mailstore::policy::Origin;
 use mailstore::script::TrackingKey;
 use mailstore::time::Timestamp;
 
@@ -49,6 +50,8 @@ pub(super) struct Workspace<'a> {
     pub(super) trigger: Option<Trigger>,
     /// Whether the entry has a [policy](mailstore::policy::EntryPolicy).
     pub(super) has_policy: bool,
+    /// Who caused the entry, if its policy says so.
+    pub(super) origin: Option<Origin>,
     /// Whether a keyword that does not fit is dropped instead of failing the command.
     pub(super) drops_keywords: bool,
     /// The keywords that must keep their places during this entry.
@@ -139,6 +142,7 @@ impl<'a> Workspace<'a> {
             tracked_now: BTreeMap::new(),
             trigger: None,
             has_policy: false,
+            origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),
             purged: false,

@@ -274,6 +274,13 @@ pub(crate) fn annotations_of(mailbox: Option<MailboxId>) -> KeyRange {
     starting_with(with_mailbox(kind::ANNOTATION, mailbox.unwrap_or(SERVER), 0))
 }
 
+/// Those that are private to one author; the shared ones for `None`.
+pub(crate) fn annotations_by(mailbox: Option<MailboxId>, author: Option<AccountId>) -> KeyRange {
+    let mut prefix = with_mailbox(kind::ANNOTATION, mailbox.unwrap_or(SERVER), 16);
+    prefix.extend(author.unwrap_or(SHARED_USER).0);
+    starting_with(prefix)
+}
+
 /// The annotations of all mailboxes.
 pub(crate) fn annotations_of_mailboxes() -> KeyRange {
     with_mailbox(kind::ANNOTATION, MailboxId(SERVER.0 + 1), 0)..vec![kind::ANNOTATION + 1]
@@ -415,7 +422,12 @@ pub(crate) fn slot_in(key: &[u8]) -> Result<Slot, DecodeError> {
 
 /// Returns the offset of the user-supplied name that forms the rest of the key, if there is one.
 pub(crate) fn text_in(key: &[u8]) -> Option<usize> {
-    matches!(key.first(), Some(&(kind::NAME | kind::SCRIPT))).then_some(1)
+    match *key.first()? {
+        kind::NAME | kind::SCRIPT => Some(1),
+        // After the mailbox and the author.
+        kind::ANNOTATION => Some(21),
+        _ => None,
+    }
 }
 
 /// Returns whether a row with this key is part of the subject's state, and is therefore copied in a slot move.

@@ -35,6 +35,14 @@ pub fn account(rows: &dyn ReadRows) -> Result<Option<Account>, ReadError> {
     Ok(profile_and_counters(rows)?.map(|(profile, counters)| profile.account(&counters)))
 }
 
+/// Returns whether the account exists and is neither suspended nor removed.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn is_active(rows: &dyn ReadRows) -> Result<bool, ReadError> {
+    Ok(profile_and_counters(rows)?.is_some_and(|(profile, _)| profile.state == AccountState::Active))
+}
+
 /// Returns the account as shown to administrators, without credentials.
 ///
 /// # Errors

@@ -3,7 +3,7 @@
 use super::field::{name, special_use};
 use super::proto;
 use crate::error::DecodeError;
-use crate::policy::EntryPolicy;
+use crate::policy::{EntryPolicy, Origin};
 
 impl From<&EntryPolicy> for proto::EntryPolicy {
     fn from(policy: &EntryPolicy) -> Self {
@@ -13,6 +13,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
         });
         Self {
             special_names: names.collect(),
+            is_from_user: policy.origin.map(|origin| origin == Origin::User),
         }
     }
 }
@@ -25,6 +26,10 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
         let names = names.map(|bound| Ok((name(&bound.name)?, special_use(bound.special_use)?)));
         Ok(Self {
             special_names: names.collect::<Result<_, DecodeError>>()?,
+            origin: policy.is_from_user.map(|is_from_user| match is_from_user {
+                true => Origin::User,
+                false => Origin::System,
+            }),
         })
     }
 }

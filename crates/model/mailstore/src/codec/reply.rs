@@ -206,6 +206,7 @@ one_to_one! {
     Rejection::OutgoingQueueFull => OutgoingQueueFull Rejection::OutgoingQueueFull,
     Rejection::ImapSieveQueueFull => TooManyOccasions Rejection::ImapSieveQueueFull,
     Rejection::BeingRestored => BeingRestored Rejection::BeingRestored,
+    Rejection::ImpliedMessageLimit => ImpliedMessageLimit Rejection::ImpliedMessageLimit,
 }
 
 /// Encodes a rejection as its enum number.

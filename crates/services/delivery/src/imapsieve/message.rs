@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use account_store::MailEvent;
-use mailstore::command::{Command, InlineBlob, NewDelivery, Subject};
+use mailstore::command::{Command, InlineBlob, NewDelivery};
 use mailstore::fallback::FallbackCopy;
 use mailstore::flags::FlagBits;
 use mailstore::ids::RequestId;
@@ -56,7 +56,9 @@ pub(super) enum Outcome {
     Untouched,
     /// The scripts' decision was committed.
     Done,
-    /// The message is unchanged because of an error, described for the user.
+    /// The message is unchanged because of an error in a script, described for the user. It can quote the message.
+    Aborted(String),
+    /// The message is unchanged because the decision was refused, for this reason.
     Failed(String),
 }
 
@@ -77,13 +79,33 @@ impl ImapSieve {
         sieve: &SieveFilter,
         script_target: ScriptTarget<'_>,
     ) -> Result<(Outcome, Duration), StoreError> {
-        let address = script_target.script_set.account.account.address.to_string();
-        // RFC 6785 §3.4: the owner is the sender of redirects.
-        let envelope = DeliveryEnvelope {
-            sender: address.clone(),
-            recipient: address,
-            ..DeliveryEnvelope::default()
-        };
+        match self.decide_and_commit(sieve, script_target).await {
+            // Content that the scripts have generated does not fit.
+            Err(error) if error == StoreError::UPLOAD_BUDGET || error == Rejection::OverQuota.into() => {
+                Ok((Outcome::Failed(error.to_string()), Duration::ZERO))
+            }
+            other => other,
+        }
+    }
+
+    /// Returns why the mail of a decision may not be sent, if that is so.
+    async fn refusal(
+        &self,
+        script_target: &ScriptTarget<'_>,
+        decision: &Decision,
+    ) -> Result<Option<&'static str>, StoreError> {
+        if !decision.outgoing.is_empty() && !script_target.script_set.may_send {
+            return Ok(Some("The message was not sent: this login may not send mail."));
+        }
+        self.outbox.admit(script_target.owner.account, decision).await
+    }
+
+    async fn decide_and_commit(
+        &self,
+        sieve: &SieveFilter,
+        script_target: ScriptTarget<'_>,
+    ) -> Result<(Outcome, Duration), StoreError> {
+        let envelope = script_target.envelope();
         let mut spent = Duration::ZERO;
         for _ in 0..DECISIONS_MAX {
             let Some(found) = script_target.find().await? else {
@@ -110,8 +132,11 @@ impl ImapSieve {
             spent += result.spent;
             let decision = match result.decision {
                 Ok(decision) => decision,
-                Err(fault) => return Ok((Outcome::Failed(fault), spent)),
+                Err(fault) => return Ok((Outcome::Aborted(fault), spent)),
             };
+            if let Some(refusal) = self.refusal(&script_target, &decision).await? {
+                return Ok((Outcome::Failed(refusal.to_owned()), spent));
+            }
             let log = DecisionLog::new(&decision);
             let (outcome, made) = self
                 .prepare_decision(&incoming, (&script_target, &found), decision)
@@ -121,10 +146,10 @@ impl ImapSieve {
             }
             let events = script_target.events(&log, &outcome);
             let command = Command::ImapSieveEvent(ImapSieveCommand::ScriptDecision(Box::new(outcome)));
-            let account = Subject::Account(script_target.owner.account);
+            let request = script_target.reason.request();
             match self
                 .store
-                .propose_with(account, script_target.reason.request(), command, made)
+                .propose_for_user(incoming.account, request, command, made)
                 .await
             {
                 Ok(_) => {
@@ -158,7 +183,7 @@ impl ImapSieve {
         };
         let mut decision = self
             .outbox
-            .drop_unsendable(incoming.account, decision, here)
+            .drop_unsendable(incoming.account, decision, here, None)
             .await?;
         // The original gets `\Deleted` and may be expunged long before a queued action fails.
         let fallback =
@@ -172,7 +197,7 @@ impl ImapSieve {
             Some(keep) => MessageDisposition::Flagged(keep.flags, found.state.modseq),
             None => MessageDisposition::Deleted,
         };
-        let made = store_generated_content(&self.store, incoming.account, &decision).await?;
+        let made = store_generated_content(incoming, &decision).await?;
         let mut delivery = delivery_of(incoming, decision, self.grace_bytes)?;
         attach_fallbacks(&mut delivery, fallback.as_ref(), self.store.feature_level());
         // A copy has the dates and the EMAILID of the message, as after COPY.
@@ -229,6 +254,16 @@ impl MessageSnapshot {
 }
 
 impl ScriptTarget<'_> {
+    /// RFC 6785 §3.4: the owner is the sender of redirects.
+    fn envelope(&self) -> DeliveryEnvelope {
+        let address = self.script_set.account.account.address.to_string();
+        DeliveryEnvelope {
+            sender: address.clone(),
+            recipient: address,
+            ..DeliveryEnvelope::default()
+        }
+    }
+
     /// Returns the mail log events of a decision.
     fn events(&self, log: &DecisionLog, decision: &ScriptDecision) -> Vec<MailEvent> {
         let base = MailEvent {

@@ -1,25 +1,22 @@
 //! FILTER: runs a user's scripts on stored messages (FILTER=SIEVE).
 
-use std::time::Duration;
-
-use account_store::Right;
+use account_store::{Right, ScriptWork};
 use futures::future::BoxFuture;
 use mailstore::filter::{FilterProgram, FilterResult, FilteredMessage};
 use mailstore::ids::{RequestId, SessionId};
 use mailstore::imapsieve_event::ImapSieveContext;
+use mailstore::login::Protocols;
 use mailstore::ports::Caller;
-use mailstore::query::MailboxRef;
-use mailstore::{StoreError, Uid};
+use mailstore::query::{AccountInfo, MailboxRef};
+use mailstore::{MailboxId, StoreError, Uid};
 use mailstore_engine::read;
 use tokio::time::Instant;
 use topology::FeatureLevel;
 
-use super::ImapSieve;
 use super::message::{Outcome, RunReason, ScriptTarget};
+use super::{ImapSieve, TURN_TIME_MAX};
 use crate::incoming::Owner;
-
-/// Maximum duration of one call. The proxy then reports progress to the client and calls again.
-const CALL_TIME_MAX: Duration = Duration::from_secs(1);
+use crate::sieve_filter::SieveFilter;
 
 impl ImapSieve {
     /// Runs the selected scripts on the caller's messages, and stops early if that takes long.
@@ -46,21 +43,20 @@ impl ImapSieve {
                 spent: program.spent,
                 ..FilterResult::default()
             };
-            let script_set = match sieve.for_filter(owner, &program.filter).await? {
+            let pause = || self.store.script_pause(caller.owner, ScriptWork::Stored);
+            if pause().is_some() {
+                return Err(StoreError::SCRIPT_BUDGET);
+            }
+            let mut script_set = match sieve.for_filter(owner, &program.filter).await? {
                 Ok(script_set) => script_set,
                 Err(diagnostics) => {
                     result.diagnostics = Some(diagnostics);
                     return Ok(result);
                 }
             };
+            script_set.may_send &= self.may_submit(caller, &script_set.account)?;
             let id = program.mailbox;
-            let mailbox = owner.query(move |rows| Ok(read::mailbox(rows, &MailboxRef::Id(id))?));
-            let context = ImapSieveContext {
-                user: None,
-                has_site_script: mailbox
-                    .await?
-                    .is_some_and(|mailbox| sieve.has_site_script_for(&mailbox)),
-            };
+            let context = context_in(sieve, owner, id).await?;
             let (began, budget) = (Instant::now(), self.filter_budget);
             if program.spent > budget {
                 return Err(StoreError::limit("filtering took too long"));
@@ -87,10 +83,10 @@ impl ImapSieve {
                 let fault = match outcome {
                     Outcome::Gone => continue,
                     Outcome::Untouched | Outcome::Done => None,
-                    Outcome::Failed(fault) => Some(fault),
+                    Outcome::Aborted(fault) | Outcome::Failed(fault) => Some(fault),
                 };
                 result.filtered.push(FilteredMessage { uid, fault });
-                let is_long = began.elapsed() >= CALL_TIME_MAX || result.spent > budget;
+                let is_long = began.elapsed() >= TURN_TIME_MAX || result.spent > budget || pause().is_some();
                 if is_long && Some(uid) != program.uids.last() {
                     result.stopped_at = Some(uid);
                     break;
@@ -99,6 +95,31 @@ impl ImapSieve {
             Ok(result)
         })
     }
+
+    /// Returns `false` if the session has logged in with an app password that does not allow submission.
+    fn may_submit(&self, caller: &Caller, account: &AccountInfo) -> Result<bool, StoreError> {
+        let used = self.store.authorise_own_session(caller)?.app_password;
+        let mut passwords = account
+            .app_passwords
+            .iter()
+            .filter(|password| Some(password.number) == used);
+        Ok(passwords.all(|password| password.protocols.contains(Protocols::SUBMISSION)))
+    }
+}
+
+/// Returns the context of the events that FILTER triggers in a mailbox.
+async fn context_in(
+    sieve: &SieveFilter,
+    owner: Owner<'_>,
+    id: MailboxId,
+) -> Result<ImapSieveContext, StoreError> {
+    let mailbox = owner
+        .query(move |rows| Ok(read::mailbox(rows, &MailboxRef::Id(id))?))
+        .await?;
+    Ok(ImapSieveContext {
+        user: None,
+        has_site_script: mailbox.is_some_and(|mailbox| sieve.has_site_script_for(&mailbox)),
+    })
 }
 
 /// Derives the request id that commits the scripts' decision for one message, the same in every attempt of a call.

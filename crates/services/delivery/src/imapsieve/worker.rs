@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use account_store::ScriptWork;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use mailstore::command::{Command, Subject};
@@ -12,10 +13,11 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use router::Router;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::ImapSieve;
 use super::message::{Outcome, RunReason, ScriptTarget};
+use super::{ImapSieve, TURN_TIME_MAX};
 use crate::incoming::Owner;
 use crate::queues::{AccountQueue, AllQueuesDue, drain_each, find_queues};
 
@@ -73,11 +75,15 @@ impl ImapSieve {
                 .handle_next_event(router, queue, failures >= ATTEMPTS_MAX)
                 .await
             {
-                Ok(true) => {
+                Ok(Some(pause)) => {
+                    drop(permit);
                     failures = 0;
+                    if !pause.is_zero() {
+                        tokio::time::sleep(pause).await;
+                    }
                     continue;
                 }
-                Ok(false) | Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return,
+                Ok(None) | Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return,
                 Err(error) => error,
             };
             drop(permit);
@@ -88,21 +94,27 @@ impl ImapSieve {
         }
     }
 
-    /// Processes the oldest event of an account, and returns whether there was one. With `give_up`, unreadable messages
-    /// are skipped.
+    /// Works on the oldest event of an account for one turn, and returns the pause before the next. Returns `None` if there is no
+    /// event, or the account is not active. With `give_up`, unreadable messages are skipped.
     async fn handle_next_event(
         &self,
         router: &Router,
         queue: AccountQueue,
         give_up: bool,
-    ) -> Result<bool, StoreError> {
-        let query = |rows: &dyn ReadRows| read::next_imapsieve_event(rows).map_err(StoreError::from);
+    ) -> Result<Option<Duration>, StoreError> {
+        let query = |rows: &dyn ReadRows| match read::is_active(rows)? {
+            true => Ok(read::next_imapsieve_event(rows)?),
+            false => Ok(None),
+        };
         let next = self
             .store
             .query_group(queue.group, Subject::Account(queue.account), query);
         let Some(event) = next.await? else {
-            return Ok(false);
+            return Ok(None);
         };
+        if let Some(pause) = self.store.script_pause(queue.account, ScriptWork::Stored) {
+            return Ok(Some(pause));
+        }
         let owner = Owner {
             store: &self.store,
             account: queue.account,
@@ -110,10 +122,10 @@ impl ImapSieve {
         let untouched = self.run_scripts_for_event(router, owner, &event, give_up).await?;
         self.dequeue_messages(queue.account, event.number, untouched)
             .await?;
-        Ok(true)
+        Ok(Some(Duration::ZERO))
     }
 
-    /// Runs scripts on all messages of an event. Returns those that still have to be dequeued.
+    /// Runs scripts on the messages of an event until the turn is over. Returns those that still have to be dequeued.
     async fn run_scripts_for_event(
         &self,
         router: &Router,
@@ -132,7 +144,18 @@ impl ImapSieve {
             None => script_set.account.account.address.to_string(),
         };
         let mut untouched = UidSet::new();
-        for uid in event.uids.iter() {
+        let began = Instant::now();
+        for (done, uid) in event.uids.iter().enumerate() {
+            let is_over = || {
+                began.elapsed() >= TURN_TIME_MAX
+                    || self
+                        .store
+                        .script_pause(owner.account, ScriptWork::Stored)
+                        .is_some()
+            };
+            if done > 0 && is_over() {
+                break;
+            }
             let script_target = ScriptTarget {
                 owner,
                 script_set: &script_set,
@@ -142,7 +165,7 @@ impl ImapSieve {
             };
             match self.run_scripts(sieve, script_target).await {
                 Ok((Outcome::Done, _)) => continue,
-                Ok((Outcome::Gone | Outcome::Untouched, _)) => {}
+                Ok((Outcome::Gone | Outcome::Untouched | Outcome::Aborted(_), _)) => {}
                 Ok((Outcome::Failed(fault), _)) => sieve.log_script_error(owner.account, &fault),
                 Err(error) if give_up && error.kind() == ErrorKind::Internal => {
                     tracing::warn!(

@@ -23,6 +23,9 @@ use super::status::RecipientStatus;
 /// Number of messages read per page. Each may include inline content.
 const PAGE_MESSAGES: usize = 64;
 
+/// Shown in place of the last reply for mail that is held.
+const HELD: &str = "held: the account is not active";
+
 /// Cursor in the listing of an account's queue.
 #[derive(Clone, Copy)]
 struct QueueCursor {
@@ -82,6 +85,7 @@ impl Outbox {
         let (now, send_error) = (self.store.steady_now(), self.send_error.lock().clone());
         let query = move |rows: &dyn ReadRows| {
             let address = tables::account(rows)?.address;
+            let hold = (!read::is_active(rows)?).then(|| HELD.to_owned());
             let found = read::outgoing_after(rows, after, PAGE_MESSAGES)?;
             let is_full = found.len() == PAGE_MESSAGES && filter.number.is_none();
             let next = found.last().filter(|_| is_full).map(|last| QueueCursor {
@@ -104,9 +108,9 @@ impl Outbox {
                 attempts: outgoing.attempts,
                 due: outgoing.due,
                 // Mail that is due is only waiting for a connection.
-                last_result: send_error
+                last_result: hold
                     .clone()
-                    .filter(|_| outgoing.due <= now)
+                    .or(send_error.clone().filter(|_| outgoing.due <= now))
                     .or(outgoing.last_result),
             });
             Ok::<_, StoreError>((page.collect(), next))
@@ -119,6 +123,26 @@ impl Outbox {
             Err(error) if is_not_here(&error) => Ok((Vec::new(), None)),
             page => page,
         }
+    }
+
+    /// Drops the held mail of an account that is about to be purged.
+    ///
+    /// # Errors
+    /// When it cannot be committed.
+    pub async fn discard_all(&self, account: AccountId) -> Result<(), StoreError> {
+        let removal = QueueRemoval {
+            report: false,
+            discard: true,
+        };
+        let next = |rows: &dyn ReadRows| match read::is_active(rows)? {
+            // It has been restored in the meantime.
+            true => Ok(None),
+            false => Ok(read::next_outgoing(rows)?),
+        };
+        while let Some(outgoing) = self.store.read_account(account, next).await? {
+            self.remove(account, outgoing.number, removal).await?;
+        }
+        Ok(())
     }
 
     /// Removes mail from the queue as a permanent failure. An attempt that is in progress may still deliver it.

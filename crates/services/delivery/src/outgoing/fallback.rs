@@ -1,5 +1,7 @@
 //! Keeps the message when outgoing mail cannot be queued or fails permanently ([`crate::fallback`]).
 
+use account_store::tables;
+use mailstore::account::AccountState;
 use mailstore::command::{InlineBlob, Subject};
 use mailstore::fallback::{Fallback, FallbackCopy};
 use mailstore::limits::OUTGOING_MAX;
@@ -18,8 +20,32 @@ use crate::copies::copy_for;
 use crate::decision::{Decision, Keep, failure_of};
 
 impl Outbox {
-    /// Drops the outgoing mail of a decision if there is no smarthost or the account's queue is full. Unless a mailbox of the
-    /// account gets the message, it is then kept as `usual` says.
+    /// Counts the recipients of a decision's outgoing mail. Returns the reason, worded for the user, if the account may not send
+    /// it now.
+    ///
+    /// # Errors
+    /// When the tables cannot be read.
+    pub(crate) async fn admit(
+        &self,
+        account: AccountId,
+        decision: &Decision,
+    ) -> Result<Option<&'static str>, StoreError> {
+        if decision.outgoing.is_empty() || self.smarthost.is_none() {
+            return Ok(None);
+        }
+        if self.store.read_account(account, tables::account).await?.state != AccountState::Active {
+            tracing::debug!(%account, "the account is not active; its script sends nothing");
+            return Ok(Some("The message was not sent: the account is suspended."));
+        }
+        let recipients = decision.outgoing.iter().map(|mail| mail.recipients.len()).sum();
+        let is_admitted = self.store.admit_recipients(account, recipients);
+        Ok((!is_admitted).then_some(
+            "The message was not sent: the scripts of the account have sent too much mail in the last hour.",
+        ))
+    }
+
+    /// Drops the outgoing mail of a decision if there is a `refusal`, no smarthost or no room in the account's queue. Unless a
+    /// mailbox of the account gets the message, it is then kept as `usual` says.
     ///
     /// # Errors
     /// When the tables cannot be read.
@@ -28,11 +54,14 @@ impl Outbox {
         account: AccountId,
         mut decision: Decision,
         usual: Keep,
+        refusal: Option<&str>,
     ) -> Result<Decision, StoreError> {
         if decision.outgoing.is_empty() {
             return Ok(decision);
         }
-        let cause = if self.smarthost.is_none() {
+        let cause = if let Some(refusal) = refusal {
+            refusal
+        } else if self.smarthost.is_none() {
             self.log_missing_smarthost();
             "The message was not sent: no smarthost is configured."
         } else {

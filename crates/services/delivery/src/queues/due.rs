@@ -58,6 +58,14 @@ impl AllQueuesDue {
             Event::OutgoingAdded { account } => self.outgoing.account(account),
             Event::ImapSieveEventQueued { account } => self.imapsieve_events.account(account),
             Event::SlotOwned { slot } => self.slot(slot),
+            // The account may have been resumed or restored, which releases its held queues.
+            Event::AccountChanged {
+                account,
+                credentials_version: 2..,
+            } => {
+                self.outgoing.account(account);
+                self.imapsieve_events.account(account);
+            }
             Event::AccountChanged { .. }
             | Event::SlotReleased { .. }
             | Event::MailboxChanged { .. }

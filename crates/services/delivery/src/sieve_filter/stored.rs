@@ -9,6 +9,7 @@ use account_store::tables;
 use mail_message::entity::fields_named;
 use mailstore::filter::FilterSelection;
 use mailstore::flags::{FlagBits, Keyword, SystemFlag};
+use mailstore::login::Protocols;
 use mailstore::mailbox::Mailbox;
 use mailstore::name::MailboxName;
 use mailstore::query::{AccountInfo, MailboxRef};
@@ -56,6 +57,8 @@ pub(crate) struct ScriptSet {
     scripts: Vec<NamedScript>,
     included: BTreeMap<String, Arc<Script>>,
     pub(crate) account: AccountInfo,
+    /// Whether the scripts may send mail. A user's own may not if the user could not submit it either.
+    pub(crate) may_send: bool,
 }
 
 /// The result of running scripts on a stored message.
@@ -198,8 +201,11 @@ impl SieveFilter {
         scripts: Vec<NamedScript>,
         account: AccountInfo,
     ) -> Result<ScriptSet, StoreError> {
+        let included = self.included(owner, &scripts, &mut None).await?;
+        let is_site_only = included.is_empty() && scripts.iter().all(|script| !script.is_own);
         Ok(ScriptSet {
-            included: self.included(owner, &scripts, &mut None).await?,
+            may_send: is_site_only || account.login_rules.protocols.contains(Protocols::SUBMISSION),
+            included,
             scripts,
             account,
         })
@@ -232,7 +238,12 @@ impl SieveFilter {
             spent,
         } = self.run(incoming.owner(), &script_set.scripts, context).await?;
         let decision = match fault {
-            Some(fault) => Err(fault.text),
+            Some(fault) => {
+                if matches!(context.trigger, Some(ScriptTrigger::Changed(_))) {
+                    self.log_script_error(incoming.account, &fault.logged);
+                }
+                Err(fault.text)
+            }
             None => Ok(
                 DecisionBuilder::new(self, incoming, (&script_set.scripts, &context), here.clone())
                     .decide(outcome)

@@ -1,5 +1,6 @@
 //! Integration tests of every port of a storage node, through the router and on a simulated disk.
 
+mod account_limits;
 mod accounts;
 mod addresses;
 mod aliases;

@@ -26,13 +26,17 @@ pub(crate) struct ImapClient {
 
 impl ImapClient {
     pub(crate) async fn log_in(world: &World, user: &str) -> Self {
+        Self::log_in_with(world, user, PASSWORD).await
+    }
+
+    pub(crate) async fn log_in_with(world: &World, user: &str, password: &str) -> Self {
         let (stream, _) = world.proxies.connect(PROXY).expect("the node is running");
         let mut client = Self {
             stream: BufReader::new(stream),
             tags: 0,
         };
         assert!(client.line().await.starts_with("* OK "));
-        client.ok(&format!("LOGIN {user} \"{PASSWORD}\"")).await;
+        client.ok(&format!("LOGIN {user} \"{password}\"")).await;
         client
     }
 

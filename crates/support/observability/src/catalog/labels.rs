@@ -205,6 +205,17 @@ pub(super) const LOOKUP: Label = Label {
     values: Values::Listed(&["found", "over-quota", "unknown", "unavailable"]),
 };
 
+pub(super) const ACCOUNT_LIMIT: Label = Label {
+    name: "limit",
+    values: Values::Listed(&[
+        "stored_bytes",
+        "messages",
+        "annotations",
+        "script_cpu",
+        "script_recipients",
+    ]),
+};
+
 pub(super) const OUTGOING: Label = Label {
     name: "outcome",
     values: Values::Listed(&["sent", "deferred", "refused", "expired"]),

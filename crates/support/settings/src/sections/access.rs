@@ -126,6 +126,10 @@ section! {
         trash_allowance_bytes: ByteSize = "1GiB";
         /// Maximum number of messages by which COPY to Trash may exceed an account's message quota. 0 disables it.
         trash_allowance_messages: u64 = "10000";
+        /// Upload budget of an account that has a storage quota, as a multiple of that quota. Every upload counts, also if it
+        /// is abandoned or expunged, and the budget refills as such content is collected (`docs/operate/limits.md`). 0 disables
+        /// it.
+        upload_factor: u32 = "4" in "0" to "1000";
         /// Quota usage thresholds, in percent, at which the user gets a warning message, such as [80, 95]. The warning
         /// is stored in INBOX even if the account is full. Must match on all storage nodes.
         warnings: Vec<u32> = "";

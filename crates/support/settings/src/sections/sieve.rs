@@ -24,6 +24,12 @@ section! {
         redirects_max: u32 = "8" in "0" to "100";
         /// Maximum number of notifications per message.
         notifications_max: u32 = "4" in "0" to "100";
+        /// Maximum number of recipients per hour of the mail that one account's scripts send; 0 for unlimited. Beyond it,
+        /// nothing is sent and the message is kept.
+        recipients_per_hour_max: u32 = "1000";
+        /// Maximum CPU time per hour of one account's scripts, for deliveries and for stored messages separately; 0 for
+        /// unlimited. Beyond it, incoming mail is kept unfiltered, FILTER is refused and IMAPSIEVE scripts wait.
+        cpu_per_hour_max: Duration = "5m" in "0" to "1d";
         /// Maximum tracking period for `vacation` replies and the `duplicate` test.
         tracking_period_max: Duration = "90d" in "1d" to "365d";
         /// Whether to send users a notice when their script fails, at most once a day per script.

@@ -11,7 +11,10 @@ fn with_policy() -> Fixture {
         (name("Sent"), SpecialUse::SENT),
     ];
     Fixture {
-        policy: Some(EntryPolicy { special_names }),
+        policy: Some(EntryPolicy {
+            special_names,
+            origin: None,
+        }),
         ..Fixture::new()
     }
 }

@@ -572,6 +572,7 @@ pub fn rejection() -> impl Strategy<Value = Rejection> {
         Rejection::OutgoingQueueFull,
         Rejection::ImapSieveQueueFull,
         Rejection::BeingRestored,
+        Rejection::ImpliedMessageLimit,
     ];
     all.extend(names.map(Rejection::Name));
     prop::sample::select(all)

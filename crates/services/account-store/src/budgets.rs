@@ -1,0 +1,267 @@
+//! Per-account budgets for uploads, script CPU time and the recipients of scripts, and the record of reached limits.
+//!
+//! Each budget is a token bucket in the memory of the account's leader, so it is full again after a change of leader. Users
+//! cannot cause one, and replicating the buckets would add a log entry to work that commits nothing, such as an abandoned upload.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use mailstore::AccountId;
+use parking_lot::Mutex;
+
+use crate::store::AccountStore;
+
+const HOUR: Duration = Duration::from_secs(3600);
+/// Minimum interval between log lines about one limit of one account.
+const LOG_INTERVAL: Duration = Duration::from_secs(600);
+/// Number of buckets below which full ones are not pruned.
+const PRUNED_FROM: usize = 1024;
+
+/// The budgets of an account. Zero disables one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BudgetOptions {
+    /// The upload budget, as a multiple of the storage quota.
+    pub upload_factor: u32,
+    /// CPU time of scripts per hour.
+    pub script_cpu: Duration,
+    /// Recipients of mail from scripts per hour.
+    pub script_recipients: u32,
+}
+
+/// A limit on what one account makes the cluster hold or do.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum AccountLimit {
+    /// The upload budget.
+    StoredBytes,
+    /// The message limit that the storage quota implies.
+    Messages,
+    /// The size of annotations.
+    Annotations,
+    /// The CPU budget of scripts.
+    ScriptCpu,
+    /// The budget of recipients.
+    ScriptRecipients,
+}
+
+impl AccountLimit {
+    /// All limits.
+    pub const ALL: [Self; 5] = [
+        Self::StoredBytes,
+        Self::Messages,
+        Self::Annotations,
+        Self::ScriptCpu,
+        Self::ScriptRecipients,
+    ];
+
+    /// Returns the name in logs and metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::StoredBytes => "stored_bytes",
+            Self::Messages => "messages",
+            Self::Annotations => "annotations",
+            Self::ScriptCpu => "script_cpu",
+            Self::ScriptRecipients => "script_recipients",
+        }
+    }
+
+    fn consequence(self) -> &'static str {
+        match self {
+            Self::StoredBytes => {
+                "uploads are refused until earlier ones can be collected (`quota.upload_factor`)"
+            }
+            Self::Messages => "its users cannot add messages; deliveries continue",
+            Self::Annotations => "annotations are refused",
+            Self::ScriptCpu => {
+                "its scripts pause, and incoming mail is kept unfiltered (`sieve.cpu_per_hour_max`)"
+            }
+            Self::ScriptRecipients => {
+                "its scripts send nothing, and the messages are kept (`sieve.recipients_per_hour_max`)"
+            }
+        }
+    }
+}
+
+/// What scripts run on. Each kind has its own CPU budget, so that refiltering a mailbox does not disable delivery filters.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum ScriptWork {
+    /// Incoming mail.
+    Delivery,
+    /// Stored messages: FILTER and IMAPSIEVE.
+    Stored,
+}
+
+/// One of an account's buckets.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub(crate) enum Bucket {
+    Uploads,
+    /// Uploads of all other users together, who must not be able to use up the owner's.
+    GuestUploads,
+    ScriptCpu(ScriptWork),
+    Recipients,
+    Log(AccountLimit),
+}
+
+/// The state of all budgets on a node.
+#[derive(Default)]
+pub(crate) struct Budgets {
+    pub(crate) buckets: Mutex<Buckets>,
+    reached: [AtomicU64; AccountLimit::ALL.len()],
+}
+
+/// Token buckets, each represented by the uptime at which it is full again. A full one needs no entry.
+#[derive(Default)]
+pub(crate) struct Buckets {
+    full_at: HashMap<(AccountId, Bucket), Duration>,
+    kept_by_pruning: usize,
+}
+
+/// An amount to take from a bucket, as the time in which it is refilled.
+#[derive(Clone, Copy)]
+pub(crate) struct Cost {
+    time: Duration,
+    /// The time in which an empty bucket is refilled.
+    period: Duration,
+}
+
+impl Cost {
+    /// Returns the cost of `amount` in a bucket that holds `capacity`.
+    pub(crate) fn of(amount: u64, capacity: u64, period: Duration) -> Self {
+        let nanos = period.as_nanos() * u128::from(amount) / u128::from(capacity.max(1));
+        let time = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
+        Self { time, period }
+    }
+}
+
+impl Buckets {
+    /// Returns the time until the bucket holds this much; zero if it does now.
+    pub(crate) fn wait(&self, key: (AccountId, Bucket), cost: Cost, now: Duration) -> Duration {
+        let used = self
+            .full_at
+            .get(&key)
+            .map_or(Duration::ZERO, |at| at.saturating_sub(now));
+        used.saturating_add(cost.time).saturating_sub(cost.period)
+    }
+
+    /// Takes from the bucket if it holds enough, and returns whether it did.
+    pub(crate) fn try_take(&mut self, key: (AccountId, Bucket), cost: Cost, now: Duration) -> bool {
+        let is_available = self.wait(key, cost, now).is_zero();
+        if is_available {
+            self.take(key, cost, now);
+        }
+        is_available
+    }
+
+    /// Takes from the bucket, even if that overdraws it.
+    fn take(&mut self, key: (AccountId, Bucket), cost: Cost, now: Duration) {
+        let full_at = self.full_at.entry(key).or_default();
+        *full_at = now.max(*full_at).saturating_add(cost.time);
+        if self.full_at.len() > PRUNED_FROM.max(2 * self.kept_by_pruning) {
+            self.full_at.retain(|_, full_at| *full_at > now);
+            self.kept_by_pruning = self.full_at.len();
+        }
+    }
+}
+
+impl AccountStore {
+    /// Counts the CPU time of scripts that have run.
+    pub fn charge_scripts(&self, account: AccountId, work: ScriptWork, spent: Duration) {
+        if let Some(cost) = self.script_cost(spent) {
+            let (key, now) = ((account, Bucket::ScriptCpu(work)), self.environment().uptime());
+            self.budgets().buckets.lock().take(key, cost, now);
+        }
+    }
+
+    /// Returns how long the account's scripts have to pause, if they have used up their budget, and reports that limit.
+    pub fn script_pause(&self, account: AccountId, work: ScriptWork) -> Option<Duration> {
+        let cost = self.script_cost(Duration::ZERO)?;
+        let (key, now) = ((account, Bucket::ScriptCpu(work)), self.environment().uptime());
+        let pause = self.budgets().buckets.lock().wait(key, cost, now);
+        (!pause.is_zero()).then(|| {
+            self.report_limit(account, AccountLimit::ScriptCpu);
+            pause
+        })
+    }
+
+    fn script_cost(&self, spent: Duration) -> Option<Cost> {
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let capacity = micros(self.options().budgets.script_cpu);
+        (capacity > 0).then(|| Cost::of(micros(spent), capacity, HOUR))
+    }
+
+    /// Counts the recipients of mail that scripts are about to queue. Returns `false`, and reports the limit, if there are too
+    /// many.
+    pub fn admit_recipients(&self, account: AccountId, recipients: usize) -> bool {
+        let capacity = self.options().budgets.script_recipients;
+        let cost = Cost::of(recipients as u64, capacity.into(), HOUR);
+        let (key, now) = ((account, Bucket::Recipients), self.environment().uptime());
+        let is_admitted = capacity == 0 || self.budgets().buckets.lock().try_take(key, cost, now);
+        if !is_admitted {
+            self.report_limit(account, AccountLimit::ScriptRecipients);
+        }
+        is_admitted
+    }
+
+    /// Counts and logs that an account has reached a limit.
+    pub(crate) fn report_limit(&self, account: AccountId, limit: AccountLimit) {
+        self.budgets().reached[limit as usize].fetch_add(1, Ordering::Relaxed);
+        let (key, now) = ((account, Bucket::Log(limit)), self.environment().uptime());
+        let is_due = self
+            .budgets()
+            .buckets
+            .lock()
+            .try_take(key, Cost::of(1, 1, LOG_INTERVAL), now);
+        if is_due {
+            tracing::warn!(%account, limit = limit.label(), "an account has reached a limit: {}", limit.consequence());
+        }
+    }
+
+    /// Returns how often accounts have reached a limit on this node.
+    pub fn times_reached(&self, limit: AccountLimit) -> u64 {
+        self.budgets().reached[limit as usize].load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: u128) -> (AccountId, Bucket) {
+        (AccountId(number.to_be_bytes()), Bucket::Recipients)
+    }
+
+    #[test]
+    fn bucket_holds_its_capacity_and_refills_evenly() {
+        let (mut buckets, one) = (Buckets::default(), Cost::of(1, 7, HOUR));
+        let mut taken = |account, now| {
+            (0..99)
+                .filter(|_| buckets.try_take(key(account), one, now))
+                .count()
+        };
+        assert_eq!(taken(1, HOUR), 7);
+        assert_eq!(taken(2, HOUR), 7, "another account");
+        assert_eq!(taken(1, HOUR + HOUR / 2), 3);
+        assert_eq!(taken(1, 100 * HOUR), 7, "unused budget does not accumulate");
+    }
+
+    #[test]
+    fn overdrawn_bucket_is_repaid_first() {
+        let mut buckets = Buckets::default();
+        buckets.take(key(1), Cost::of(3, 1, HOUR), HOUR);
+        assert_eq!(buckets.wait(key(1), Cost::of(0, 1, HOUR), HOUR), 2 * HOUR);
+    }
+
+    #[test]
+    fn full_buckets_take_no_memory() {
+        let mut buckets = Buckets::default();
+        for number in 0..100_000 {
+            buckets.take(
+                key(number.into()),
+                Cost::of(1, 3600, HOUR),
+                Duration::from_secs(number),
+            );
+        }
+        assert!(buckets.full_at.len() <= PRUNED_FROM);
+    }
+}
