@@ -107,7 +107,9 @@ def test_standalone_server_grows_into_cluster(
 ) -> None:
     """It keeps its mail, and the two new nodes do not bootstrap a cluster of their own."""
     host = cluster.network.gateway
-    alone = merged(chosen_image, {"hostName": host})
+    # As OpenShift assigns them.
+    ids = {"runAsUser": 1000680000, "runAsGroup": 0, "fsGroup": 1000680000}
+    alone = merged(chosen_image, {"hostName": host, "podSecurity": ids})
     cluster.apply(render(alone))
     add_account(cluster)
     own = cluster.folder / "mail-facteur-storage-1/data/facteur/tls/ca.pem"
