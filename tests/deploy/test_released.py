@@ -212,3 +212,26 @@ def test_backup_of_format_2_without_its_last_groups_fails(facteur: Path, site: t
                 arguments = [*command, "--from", expected["cluster"], *options, *server.options]
                 result = subprocess.run([facteur, *arguments], capture_output=True, text=True)
                 assert result.returncode == 70 and finding in result.stdout + result.stderr, result
+
+
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_domains_appear_and_only_upgraded_sites_share_between_them(
+    facteur: Path, site: tuple[Path, dict[str, Any]], is_upgraded: bool
+) -> None:
+    root, expected = site
+    settings = {"encryption.keys_file": root / "encryption.key"}
+    settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    with Server(facteur, root / ("data" if is_upgraded else "new"), settings).running() as server:
+        if not is_upgraded:
+            server.run("restore", "--all", "--from", expected["cluster"])
+        server.run("account", "add", "eve@example.net", "--hash", "{PLAIN}a long password")
+        server.run("cluster", "finalize-upgrade")
+        domains = json.loads(server.run("domain", "list", "-o", "json"))
+        counts = {domain["domain"]: domain["accounts"] for domain in domains}
+        assert counts == {"example.net": 1, "example.org": len(PASSWORDS)}
+        members = json.loads(server.run("account", "list", "--domain", "example.org", "-o", "json"))
+        assert {account["address"] for account in members} == set(PASSWORDS)
+        assert [entry["blocked"] for entry in json.loads(server.run("acl", "list", "-o", "json"))] == [False]
+        client = login(server.port, ANNA)
+        assert client.setacl("Work", "eve@example.net", "lr")[0] == ("OK" if is_upgraded else "NO")
+        client.logout()

@@ -20,6 +20,7 @@ use crate::migration_arguments::MigrationCommand;
 use crate::point_in_time::parse_point_in_time;
 use crate::script_arguments::{QueueCommand, ScriptCommand};
 use crate::size::{Limit, count_limit, storage_limit};
+use crate::tenant_arguments::{AccountListArguments, AclCommand, DomainCommand};
 
 /// An administration command.
 #[derive(Clone, Debug, Subcommand)]
@@ -29,8 +30,14 @@ pub enum AdminCommand {
     Account(CommandGroup<AccountCommand>),
     /// Manage aliases: additional addresses that deliver to an account
     Alias(CommandGroup<AliasCommand>),
+    /// Manage domains: their default quota, limits, sharing policy, suspension and aliases
+    #[command(after_help = examples::DOMAIN)]
+    Domain(CommandGroup<DomainCommand>),
     /// List, create and delete mailboxes, and transfer messages between accounts
     Mailbox(CommandGroup<MailboxCommand>),
+    /// List and change who has rights in users' mailboxes
+    #[command(after_help = examples::ACL)]
+    Acl(CommandGroup<AclCommand>),
     /// Find and restore deleted messages and mailboxes
     #[command(after_help = examples::UNDELETE)]
     Undelete(CommandGroup<UndeleteCommand>),
@@ -112,8 +119,8 @@ pub enum AccountCommand {
         #[command(flatten)]
         file: FileArguments,
     },
-    /// List all accounts, unsorted
-    List,
+    /// List all accounts, unsorted, or those of one domain
+    List(AccountListArguments),
     /// Show an account
     Show(AccountArgument),
     /// Change an account's password and terminate its sessions
@@ -422,6 +429,8 @@ impl AdminCommand {
         match self {
             Self::Account(family) => &family.common,
             Self::Alias(family) => &family.common,
+            Self::Domain(family) => &family.common,
+            Self::Acl(family) => &family.common,
             Self::Mailbox(family) => &family.common,
             Self::Undelete(family) => &family.common,
             Self::Backup(arguments) => &arguments.common,

@@ -2,11 +2,13 @@
 
 pub(crate) mod account;
 mod account_file;
+pub(crate) mod acl;
 pub(crate) mod alias;
 pub(crate) mod backup;
 mod backup_error;
 pub(crate) mod backup_health;
 pub(crate) mod cluster;
+pub(crate) mod domain;
 pub(crate) mod group;
 pub(crate) mod layout;
 mod list;

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use mailstore::domain::DomainError;
 use mailstore::login::AppPasswordError;
 use mailstore::ports::backup::{NO_BACKUPS, NO_SUCH_CLUSTER};
 use mailstore::{Rejection, StoreError};
@@ -377,6 +378,8 @@ fn exit_of_topology(rejection: topology::Rejection) -> Exit {
 fn exit_of_rejection(rejection: &Rejection) -> Exit {
     match rejection {
         Rejection::NoSuchAccount | Rejection::NoSuchAddress => Exit::NoUser,
+        Rejection::Domain(DomainError::Missing) => Exit::NoHost,
+        Rejection::Domain(DomainError::InUse | DomainError::IsAlias | DomainError::Suspended) => Exit::Data,
         Rejection::AccountExists
         | Rejection::AddressTaken
         | Rejection::MailboxExists
@@ -391,6 +394,9 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
         | Rejection::TooManyAliases
         | Rejection::AppPassword(AppPasswordError::Exists | AppPasswordError::TooMany)
         | Rejection::ImpliedMessageLimit
+        | Rejection::Domain(
+            DomainError::Exists | DomainError::TooManyAccounts | DomainError::TooMuchAssigned,
+        )
         | Rejection::OverQuota => Exit::CannotCreate,
         Rejection::AccountNotActive
         | Rejection::AccountState

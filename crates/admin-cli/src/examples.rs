@@ -16,6 +16,21 @@ Examples:
   facteur account add --file accounts.csv --quota-unit M
   facteur account add --file /etc/dovecot/users --domain example.org";
 
+pub(crate) const DOMAIN: &str = "\
+Examples:
+  facteur domain add example.org --default-storage 2GiB --max-accounts 50 --max-storage 100GiB
+  facteur domain add example.net --alias-of example.org
+  facteur domain set example.org --sharing off
+  facteur domain suspend example.org
+  facteur account list --domain example.org --limit 100";
+
+pub(crate) const ACL: &str = "\
+Examples:
+  facteur acl list anna@example.org
+  facteur acl set anna@example.org Work ben@example.org lrs
+  facteur acl set public@example.org News anyone lr
+  facteur acl delete anna@example.org Work ben@example.org";
+
 pub(crate) const UNDELETE: &str = "\
 Examples:
   facteur undelete list anna@example.org --since 2h

@@ -2,6 +2,7 @@
 
 use mailstore::account::AccountState;
 use mailstore::address::Address;
+use mailstore::domain::DomainName;
 use mailstore::login::AppPasswordError;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{Rejection, StoreError};
@@ -10,10 +11,11 @@ use crate::arguments::{
     AccountArgument, AccountCommand, AdminCommand, AliasCommand, MailboxCommand, QuotaCommand,
     SessionCommand, UndeleteCommand,
 };
-use crate::commands::named;
+use crate::commands::{domain, named};
 use crate::error::CliError;
 use crate::login_arguments::AppPasswordCommand;
 use crate::script_arguments::{QueueCommand, ScriptCommand};
+use crate::tenant_arguments::AclCommand;
 
 /// What a command acts on.
 #[derive(Default)]
@@ -41,6 +43,12 @@ impl<'a> Subject<'a> {
                 | MailboxCommand::Delete { account, name, .. } => Self::of(account).with_item(name),
                 MailboxCommand::Transfer(transfer) => {
                     Self::account(&transfer.from).with_item(&transfer.mailbox)
+                }
+            },
+            AdminCommand::Acl(family) => match &family.command {
+                AclCommand::List { account } => Self::account(account.as_ref()),
+                AclCommand::Set { entry, .. } | AclCommand::Delete(entry) => {
+                    Self::of(&entry.account).with_item(&entry.mailbox)
                 }
             },
             AdminCommand::Undelete(family) => match &family.command {
@@ -86,7 +94,7 @@ impl<'a> Subject<'a> {
                 address: address.as_ref(),
                 ..Self::default()
             },
-            AccountCommand::List | AccountCommand::Migration(_) => Self::default(),
+            AccountCommand::List(_) | AccountCommand::Migration(_) => Self::default(),
             AccountCommand::Show(account)
             | AccountCommand::Passwd { account, .. }
             | AccountCommand::Suspend(account)
@@ -133,7 +141,10 @@ impl<'a> Subject<'a> {
         else {
             return error;
         };
-        let is_about_address = matches!(rejection, Rejection::AddressTaken | Rejection::NoSuchAddress);
+        let is_about_address = matches!(
+            rejection,
+            Rejection::AddressTaken | Rejection::NoSuchAddress | Rejection::Domain(_)
+        );
         let address = self
             .address
             .filter(|_| is_about_address || self.account.is_none());
@@ -168,6 +179,9 @@ async fn address_remedy(
     address: &Address,
     service: &dyn Administration,
 ) -> Option<String> {
+    if let Rejection::Domain(error) = rejection {
+        return Some(domain::remedy(*error, &DomainName::of(address)?));
+    }
     let Ok(owner) = service.address_owner(address).await else {
         return (*rejection == Rejection::NoSuchAddress).then(|| "see `facteur alias list`".to_owned());
     };
@@ -220,6 +234,10 @@ async fn account_remedy(
         }
         Rejection::MailboxHasChildren => format!("delete them first, {}", see("mailbox list")),
         Rejection::OverQuota | Rejection::TooManyMailboxes => see("quota show"),
+        Rejection::Domain(error) => {
+            let address = service.account_show(account).await.ok()?.account.address;
+            domain::remedy(*error, &DomainName::of(&address)?)
+        }
         Rejection::TooManyAliases => see("alias list"),
         Rejection::NoSuchMessage => see("queue list"),
         Rejection::NoSuchScript | Rejection::TooManyScripts => see("sieve list"),

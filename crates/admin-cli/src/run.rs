@@ -9,8 +9,8 @@ use futures::future::LocalBoxFuture;
 use crate::arguments::AdminCommand;
 use crate::cluster_service::Services;
 use crate::commands::{
-    account, alias, backup, backup_health, cluster, group, layout, mailbox, node, queue, quota, restore,
-    session, sieve, status, undelete,
+    account, acl, alias, backup, backup_health, cluster, domain, group, layout, mailbox, node, queue, quota,
+    restore, session, sieve, status, undelete,
 };
 use crate::console::Console;
 use crate::error::{CliError, Exit};
@@ -62,6 +62,8 @@ async fn dispatch(
     match command {
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,
         AdminCommand::Alias(family) => alias::run(&family.command, format, service, console).await?,
+        AdminCommand::Domain(family) => domain::run(&family.command, format, service, console).await?,
+        AdminCommand::Acl(family) => acl::run(&family.command, format, service, console).await?,
         AdminCommand::Mailbox(family) => mailbox::run(&family.command, format, service, console).await?,
         AdminCommand::Undelete(family) => undelete::run(&family.command, format, service, console).await?,
         AdminCommand::Backup(arguments) => {

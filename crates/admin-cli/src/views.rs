@@ -39,6 +39,9 @@ pub(crate) struct AccountView {
     /// Allowed client networks; empty if all are allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) networks: Vec<String>,
+    /// Whether it is only suspended because its domain is; omitted if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) suspended_by_domain: bool,
 }
 
 /// The migration state of an account that has or had a backend.
@@ -113,6 +116,7 @@ impl From<&AccountInfo> for AccountView {
             quota: QuotaView::from(info),
             created: time(account.created),
             aliases: info.aliases.iter().map(ToString::to_string).collect(),
+            suspended_by_domain: info.is_suspended_by_domain,
             protocols: some_protocols(info.login_rules.protocols),
             networks: info
                 .login_rules

@@ -7,6 +7,7 @@ mod bootstrap;
 mod chaos;
 mod demo;
 mod disaster;
+mod domains;
 mod encryption;
 mod imports;
 mod manual_bootstrap;

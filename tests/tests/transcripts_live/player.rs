@@ -12,7 +12,7 @@ use crate::connector::ServerConnector;
 /// The account that login transcripts spell out.
 const WRITTEN_ACCOUNT: &str = "demo@example.org";
 /// Another account that transcripts refer to.
-const OTHER_ACCOUNT: &str = "user@example.com";
+const OTHER_ACCOUNT: &str = "user@example.org";
 const PASSWORD: &str = "secret";
 
 /// Transcripts that need a configuration which the server does not offer: a listener without STARTTLS.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use mailstore::account::QuotaLimits;
 use mailstore::login::LoginRules;
-use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange};
+use mailstore::ports::{AccountAdd, AccountPage, AccountSelector, Administration, SecretChange};
 use mailstore::query::AccountInfo;
 use mailstore::{Rejection, StoreError};
 use sasl::PasswordHash;
@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::list::list;
 use super::quota::{changed, warn_of_zero, write_quota_cells};
-use super::{account_file, confirm, login, migration, named};
+use super::{account_file, confirm, domain, login, migration, named};
 use crate::arguments::{AccountCommand, Format, SecretArguments};
 use crate::consent::Answer;
 use crate::console::Console;
@@ -20,6 +20,7 @@ use crate::error::CliError;
 use crate::json;
 use crate::password;
 use crate::table::{Align, Column, write_fields};
+use crate::tenant_arguments::AccountListArguments;
 use crate::views::{AccountView, time};
 use crate::weak_password::is_weak;
 
@@ -68,11 +69,7 @@ pub(crate) async fn run(
             };
             add(account, format, service, console).await
         }
-        AccountCommand::List => {
-            let accounts = service.account_list().await?;
-            let views = |info: &AccountInfo| vec![AccountView::from(info)];
-            list(accounts, views, (COLUMNS, row), (format, console)).await
-        }
+        AccountCommand::List(arguments) => list_accounts(arguments, format, (service, console)).await,
         AccountCommand::Show(argument) => {
             let info = service.account_show(&argument.account).await?;
             show(&AccountView::from(&info), format, console)
@@ -118,6 +115,23 @@ pub(crate) async fn run(
 
 /// The service to call and the console to print to.
 type CommandContext<'a, 'b, 'c> = (&'a dyn Administration, &'b mut Console<'c>);
+
+async fn list_accounts(
+    arguments: &AccountListArguments,
+    format: Format,
+    (service, console): CommandContext<'_, '_, '_>,
+) -> Result<(), CliError> {
+    let (after, limit) = (arguments.after, arguments.limit);
+    let accounts = match &arguments.domain {
+        Some(name) => service
+            .domain_accounts(name, AccountPage { after, limit })
+            .await
+            .map_err(|error| domain::explain(error, name))?,
+        None => service.account_list().await?,
+    };
+    let views = |info: &AccountInfo| vec![AccountView::from(info)];
+    list(accounts, views, (COLUMNS, row), (format, console)).await
+}
 
 async fn restore(
     account: &AccountSelector,
@@ -274,7 +288,18 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
     let mut fields = vec![
         ("Address", account.address.clone()),
         ("Id", account.id.clone()),
-        ("State", account.state.to_owned()),
+        (
+            "State",
+            format!(
+                "{}{}",
+                account.state,
+                if account.suspended_by_domain {
+                    " with its domain"
+                } else {
+                    ""
+                }
+            ),
+        ),
     ];
     if let Some(backend) = &account.backend {
         fields.push(("Backend", format!("{}, {}", backend.server, backend.description)));

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures::StreamExt;
+use futures::stream::BoxStream;
 use mailstore::StoreError;
-use mailstore::ports::BoxStream;
 use serde::Serialize;
 
 use crate::arguments::Format;
@@ -13,7 +13,7 @@ use crate::error::CliError;
 use crate::json::ArrayWriter;
 use crate::table::{Column, TableWriter};
 
-type Items<T> = BoxStream<Result<T, StoreError>>;
+type Items<'a, T> = BoxStream<'a, Result<T, StoreError>>;
 
 /// The columns of a list and the function that formats a row.
 type Rows<V, const N: usize> = ([Column; N], fn(V) -> [String; N]);
@@ -48,7 +48,7 @@ pub(super) fn write_array(
 
 /// Prints items as they arrive, since there may be millions.
 pub(super) async fn list<T, V: Serialize, const N: usize>(
-    items: Items<T>,
+    items: Items<'_, T>,
     views: fn(&T) -> Vec<V>,
     rows: Rows<V, N>,
     (format, console): (Format, &mut Console<'_>),
@@ -60,7 +60,7 @@ pub(super) async fn list<T, V: Serialize, const N: usize>(
 }
 
 async fn list_table<T, V, const N: usize>(
-    mut items: Items<T>,
+    mut items: Items<'_, T>,
     views: fn(&T) -> Vec<V>,
     (columns, row): Rows<V, N>,
     console: &mut Console<'_>,
@@ -81,7 +81,7 @@ async fn list_table<T, V, const N: usize>(
 }
 
 async fn list_array<T, V: Serialize>(
-    mut items: Items<T>,
+    mut items: Items<'_, T>,
     views: fn(&T) -> Vec<V>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {

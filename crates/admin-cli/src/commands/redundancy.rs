@@ -157,6 +157,8 @@ pub(super) mod tests {
             moves: Default::default(),
             blocked_nodes: Default::default(),
             lacks_scram: false,
+            founding_level: FeatureLevel::NEWEST,
+            has_domain_index: false,
         };
         let reports = (1..=3).map(|number| (NodeId(number), report(number))).collect();
         ClusterSnapshot { topology, reports }

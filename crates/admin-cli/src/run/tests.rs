@@ -68,9 +68,11 @@ mod commands {
     use super::{Node, check};
 
     with_demo_account!(
+        acl,
         alias,
         backup,
         cluster,
+        domain,
         layout,
         login,
         node,
@@ -251,8 +253,9 @@ async fn size_of_a_leaderless_group_is_unknown() {
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
 /// whose arguments name the target proceeds, unless it is irreversible.
-const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 10] = [
+const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 11] = [
     ("account remove demo@example.org", "demo@example.org", None),
+    ("domain remove example.net", "example.net", None),
     ("mailbox delete demo@example.org Drafts", "Drafts", None),
     ("sieve put demo@example.org main -", "main", None),
     ("sieve delete demo@example.org Urlaub", "Urlaub", None),
@@ -271,6 +274,11 @@ async fn exit_code(command: &str, typed: &[&str]) -> Option<String> {
     node.activate("main", "redirect \"eve@example.com\";").await;
     node.deliver("Queued").await;
     let (router, cluster) = (node.world.router(), FakeCluster::default());
+    run_case(
+        &Case::typed("domain add example.net", &[]),
+        services(&router, &cluster),
+    )
+    .await;
     let text = run_case(&Case::typed(command, typed), services(&router, &cluster)).await;
     let code = text.lines().last()?.strip_prefix('[')?.strip_suffix(']')?;
     Some(code.to_owned())

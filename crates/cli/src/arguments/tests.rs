@@ -24,7 +24,9 @@ export
 completions
 account: add list show passwd allow app-password suspend resume rename remove* restore proxy freeze cutover rollback
 alias: add list remove
+domain: add list show set suspend resume remove*
 mailbox: list create delete* transfer
+acl: list set delete
 undelete: list restore purge*
 backup: list show verify
 restore

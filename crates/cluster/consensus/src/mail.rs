@@ -95,13 +95,14 @@ impl MailMachine {
     }
 }
 
-/// Returns the subject that holds the rows of an account or address record.
+/// Returns the subject that holds the rows of an account, address record or domain.
 pub fn mail_subject(subject: &mailstore::command::Subject) -> Subject {
     let name = match subject {
         mailstore::command::Subject::Account(id) => [&[ACCOUNT][..], &id.0].concat(),
         mailstore::command::Subject::Address(address) => {
             [&[ADDRESS][..], address.as_str().as_bytes()].concat()
         }
+        mailstore::command::Subject::Domain(id) => [&[DOMAIN][..], &id.0].concat(),
         mailstore::command::Subject::Header => return Subject::header(),
     };
     Subject::new(name).expect("invariant: an address is at most 320 bytes long")
@@ -110,17 +111,23 @@ pub fn mail_subject(subject: &mailstore::command::Subject) -> Subject {
 // The first byte of a subject's name. Persisted in tables and snapshots.
 const ACCOUNT: u8 = b'a';
 const ADDRESS: u8 = b'@';
+const DOMAIN: u8 = b'd';
 
-/// Returns the account that a subject names, or `None` for an address record.
+/// Returns the account that a subject names, or `None` for any other subject.
 pub fn account_of(subject: &Subject) -> Option<AccountId> {
     let id = subject.name().strip_prefix(&[ACCOUNT])?;
     id.try_into().ok().map(AccountId)
 }
 
-/// Returns the account or address record that a subject names, or `None` for any other subject.
+/// Returns the account, address record or domain that a subject names, or `None` for any other subject.
 pub fn subject_of(subject: &Subject) -> Option<mailstore::command::Subject> {
     if let Some(account) = account_of(subject) {
         return Some(mailstore::command::Subject::Account(account));
+    }
+    if let Some(id) = subject.name().strip_prefix(&[DOMAIN]) {
+        return Some(mailstore::command::Subject::Domain(mailstore::domain::DomainId(
+            id.try_into().ok()?,
+        )));
     }
     let address = subject.name().strip_prefix(&[ADDRESS])?;
     let address = mailstore::address::Address::parse(std::str::from_utf8(address).ok()?)?;

@@ -1,6 +1,7 @@
 //! The port through which the mail service uses the consensus layer.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use consensus::{CallCost, LogPosition, MailEntries};
@@ -10,7 +11,7 @@ use mailstore::ports::GroupStatus;
 use mailstore::slots::SlotSet;
 use mailstore::{AccountId, BlobId, GroupId, Reply, StoreError, TableError};
 use mailstore_engine::rows::{MemoryRows, ReadRows};
-use topology::FeatureLevel;
+use topology::{FeatureLevel, Topology};
 
 use crate::content::ReferencedBlobs;
 
@@ -38,6 +39,9 @@ pub trait Replication: Send + Sync + 'static {
     /// Returns the feature level of the newest topology seen, if any, even if not persisted yet. For queries, which
     /// write nothing.
     fn known_feature_level(&self) -> Option<FeatureLevel>;
+
+    /// Returns the newest topology seen, if any.
+    fn known_topology(&self) -> Option<Arc<Topology>>;
 
     /// Commits an entry and returns the reply of `apply`. The entry is durable on a quorum when this returns.
     ///
@@ -85,6 +89,12 @@ pub trait Replication: Send + Sync + 'static {
         after: Option<AccountId>,
         limit: usize,
     ) -> Result<Vec<AccountId>, StoreError>;
+
+    /// Lists the domains of the group. Some may be removed, or belong to a slot that is moving.
+    ///
+    /// # Errors
+    /// When the tables cannot be read.
+    async fn domains(&self, group: GroupId) -> Result<Vec<Subject>, StoreError>;
 
     /// Lists the address records of the group.
     ///

@@ -10,6 +10,7 @@ use mailstore::account::{Account, AccountState, NewAccount};
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendChange, BackendServer};
 use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
+use mailstore::domain::{DomainPolicy, MemberCheck};
 use mailstore::ids::ModSeq;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountSelector, Administration};
@@ -115,7 +116,7 @@ impl Router {
             None => Ok(AccountCreation::Resumed(record.account)),
             // Earlier versions also left addresses reserved during a rename. Never hand an account that has been used
             // to a new user.
-            Some(info) if info.account.address == *address && is_unused(&info.account) => {
+            Some(info) if info.account.address == *address && is_unused(&info) => {
                 Ok(AccountCreation::Resumed(record.account))
             }
             Some(_) => Err(Rejection::AddressTaken.into()),
@@ -134,6 +135,16 @@ impl Router {
         let (address, credentials, limits) = (new.address.clone(), new.credentials.clone(), new.limits);
         self.propose_address(&address, AddressCommand::Reserve { account })
             .await?;
+        let check = match first {
+            // Lost mail comes back whatever the domain allows today.
+            Some(AccountCommand::SetRestoration(_)) => MemberCheck::Nothing,
+            _ => MemberCheck::Limits,
+        };
+        let admitted = self.admit(&address, (account, limits), check).await;
+        if let (Err(StoreError::Rejected(_)), AccountCreation::New(_)) = (&admitted, &prepare_creation) {
+            self.release_address(&address, account).await?;
+        }
+        admitted?;
         self.propose_account(account, AccountCommand::Create(new)).await?;
         let mut known_rules = LoginRules::default();
         if let AccountCreation::Resumed(_) = prepare_creation {
@@ -158,6 +169,8 @@ impl Router {
         if let Some(command) = first {
             self.propose_account(account, command).await?;
         }
+        self.adopt_policy(&address, account, DomainPolicy::default())
+            .await?;
         self.take_address(&address, account, AddressState::Active).await?;
         Ok(account)
     }
@@ -215,7 +228,14 @@ impl Router {
         &self,
         record: &AddressRecord,
     ) -> Result<Option<AccountInfo>, StoreError> {
-        let account = record.account;
+        self.existing_account(record.account).await
+    }
+
+    /// Returns an account, if it exists.
+    pub(crate) async fn existing_account(
+        &self,
+        account: AccountId,
+    ) -> Result<Option<AccountInfo>, StoreError> {
         let info = self.at_leader(account, |node| async move { node.account(account).await });
         match info.await {
             Ok(info) => Ok(Some(info)),
@@ -268,6 +288,9 @@ fn is_removed(account: &Account) -> bool {
 }
 
 /// Returns whether the account is unchanged since its creation.
-fn is_unused(account: &Account) -> bool {
-    account.state == AccountState::Active && account.modseq <= NEW && account.usage.messages == 0
+fn is_unused(info: &AccountInfo) -> bool {
+    let account = &info.account;
+    (account.state == AccountState::Active || info.is_suspended_by_domain)
+        && account.modseq <= NEW
+        && account.usage.messages == 0
 }

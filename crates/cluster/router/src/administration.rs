@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt;
-use mailstore::account::{NewAccount, QuotaLimits};
+use mailstore::account::{AccountState, NewAccount, QuotaLimits};
 use mailstore::address::{Address, AddressState};
 use mailstore::backend::BackendChange;
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
+use mailstore::domain::{DomainName, DomainPolicy, MemberCheck};
 use mailstore::ids::{MailboxId, SessionId};
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::mailbox::SpecialUse;
@@ -75,7 +76,10 @@ impl Administration for Router {
         let addition = self.prepare_creation(&address).await?;
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
         let credentials = self.derive(account, SecretOwner::NewAccount, &secret).await?;
-        let defaults = self.account_defaults();
+        let limits = match limits {
+            Some(limits) => limits,
+            None => self.default_limits(&address).await?,
+        };
         // A user who was served by a default backend before the account existed stays there until cutover.
         let backend = self
             .backends()
@@ -85,8 +89,8 @@ impl Administration for Router {
         let new = NewAccount {
             address,
             credentials,
-            limits: limits.unwrap_or(defaults.limits),
-            mailboxes: defaults.mailboxes.clone(),
+            limits,
+            mailboxes: self.account_defaults().mailboxes.clone(),
         };
         self.complete_creation(addition, new, login_rules, backend).await
     }
@@ -140,17 +144,36 @@ impl Administration for Router {
         let account = self.select(selector).await?;
         let before = self.account_show(&AccountSelector::Id(account)).await?;
         self.reclaim_address(&address, Some(account)).await?;
-        self.take_address(&address, account, AddressState::Active).await?;
+        let is_elsewhere = |former: &Address| DomainName::of(former) != DomainName::of(&address);
+        let changes_domain = is_elsewhere(&before.account.address);
+        let moves = changes_domain && !matches!(before.account.state, AccountState::Removed { .. });
+        if moves {
+            self.admit(&address, (account, before.account.limits), MemberCheck::Limits)
+                .await?;
+        }
+        let taken = self.take_address(&address, account, AddressState::Active).await;
+        if moves && matches!(taken, Err(StoreError::Rejected(_))) {
+            self.release(&address, account).await?;
+        }
+        taken?;
         self.propose_account(account, AccountCommand::SetAddress(address.clone()))
             .await?;
         // A concurrent reconciliation may have released it before the account recorded it.
         self.take_address(&address, account, AddressState::Active).await?;
+        let policy = match changes_domain {
+            true => DomainPolicy::default(),
+            false => before.domain_policy,
+        };
+        self.adopt_policy(&address, account, policy).await?;
         // If an earlier attempt got this far, only the selector still has the old address.
         let called = match selector {
             AccountSelector::Address(called) => Some(called),
             AccountSelector::Id(_) => None,
         };
         for former in [Some(&before.account.address), called].into_iter().flatten() {
+            if is_elsewhere(former) {
+                self.release(former, account).await?;
+            }
             if *former != address && !before.aliases.contains(former) {
                 self.release_address(former, account).await?;
             }
@@ -185,8 +208,12 @@ impl Administration for Router {
         let purge_after = Timestamp(self.now().0.saturating_add(millis));
         self.propose_account(account, AccountCommand::Remove { purge_after })
             .await?;
+        // The group's leader may have purged it already.
+        let Some(info) = self.existing_account(account).await? else {
+            return Ok(purge_after);
+        };
+        self.release(&info.account.address, account).await?;
         if retention.is_zero() {
-            let info = self.account_show(&AccountSelector::Id(account)).await?;
             self.purge(&info).await?;
         }
         Ok(purge_after)
@@ -203,6 +230,10 @@ impl Administration for Router {
             self.take_address(address, account, AddressState::Reserved)
                 .await?;
         }
+        let address = &info.account.address;
+        self.admit(address, (account, info.account.limits), MemberCheck::Limits)
+            .await?;
+        self.adopt_policy(address, account, info.domain_policy).await?;
         self.propose_account(account, AccountCommand::Restore).await?;
         for (address, state) in addresses_of(&info) {
             self.take_address(address, account, state).await?;
@@ -223,8 +254,9 @@ impl Administration for Router {
         account: &AccountSelector,
         limits: QuotaLimits,
     ) -> Result<(), StoreError> {
-        let account = self.select(account).await?;
-        self.propose_account(account, AccountCommand::SetLimits(limits))
+        let account = self.account_show(account).await?.account;
+        self.assign_quota(&account, limits, MemberCheck::Limits).await?;
+        self.propose_account(account.id, AccountCommand::SetLimits(limits))
             .await?;
         Ok(())
     }

@@ -3,6 +3,7 @@
 use mailstore::account::{Credentials, NewAccount, Restoration};
 use mailstore::address::{Address, AddressState};
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::domain::MemberCheck;
 use mailstore::login::LoginRules;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::{AccountId, GroupId, StoreError};
@@ -87,6 +88,12 @@ impl Router {
     /// # Errors
     /// A rejection or a storage error.
     pub async fn restore_part(&self, account: AccountId, command: Command) -> Result<(), StoreError> {
+        if let Command::Account(AccountCommand::SetLimits(limits)) = command
+            && let Some(info) = self.existing_account(account).await?
+        {
+            self.assign_quota(&info.account, limits, MemberCheck::Nothing)
+                .await?;
+        }
         self.propose(Subject::Account(account), command).await.map(drop)
     }
 }

@@ -26,6 +26,9 @@ const CONCURRENT_GROUPS_MAX: usize = 16;
 /// cheaper.
 const INLINE_RECIPIENTS_MAX: usize = 4;
 
+/// A recipient's account and the subaddress detail, if any.
+type FoundUser = (AccountId, Option<String>);
+
 #[async_trait]
 impl Delivery for Router {
     async fn resolve(&self, address: &Address, size: u64) -> Result<Recipient, RecipientRefusal> {
@@ -33,12 +36,13 @@ impl Delivery for Router {
             log_outage(&error);
             RecipientRefusal::Temporary
         };
-        let (account, detail) = match self.find_user(address).await.map_err(temporary)? {
+        let (user, found) = self.find_user(address).await.map_err(temporary)?;
+        let (account, detail) = match found {
             Some(found) => found,
-            None => match self.resolve_on_default_backend(address).await {
+            None => match self.resolve_on_default_backend(&user).await {
                 // The catch-all is the last resort.
                 Err(RecipientRefusal::Unknown) => {
-                    let rest = self.find_catch_all(address).await.map_err(temporary)?;
+                    let rest = self.find_catch_all([address, &user]).await.map_err(temporary)?;
                     (rest.ok_or(RecipientRefusal::Unknown)?, None)
                 }
                 known => return known,
@@ -46,11 +50,13 @@ impl Delivery for Router {
         };
         let backend = self.check_recipient(account, size).await;
         let backend = self.log_refusal(Some(account), backend).inspect_err(log_outage);
+        let backend = backend.map_err(|error| refusal(&error))?;
         Ok(Recipient {
-            address: address.clone(),
+            // A backend does not know the alias domains of this cluster.
+            address: if backend.is_some() { user } else { address.clone() },
             account,
             detail,
-            backend: backend.map_err(|error| refusal(&error))?,
+            backend,
         })
     }
 
@@ -93,14 +99,36 @@ impl Delivery for Router {
 }
 
 impl Router {
-    /// Returns the recipient's account and the subaddress detail, if any.
-    async fn find_user(&self, address: &Address) -> Result<Option<(AccountId, Option<String>)>, StoreError> {
+    /// Returns the address that a recipient stands for, which differs in an alias domain, and the user who has it.
+    async fn find_user(&self, address: &Address) -> Result<(Address, Option<FoundUser>), StoreError> {
+        if let Some(found) = self.find_local_user(address).await? {
+            return Ok((address.clone(), Some(found)));
+        }
+        let target = self
+            .domain_of(address)
+            .await?
+            .and_then(|domain| domain.settings.alias_of);
+        let Some(user) = target.and_then(|target| target.address_for(address)) else {
+            return Ok((address.clone(), self.find_external_user(address).await?));
+        };
+        let found = match self.find_local_user(&user).await? {
+            None => self.find_external_user(&user).await?,
+            found => found,
+        };
+        Ok((user, found))
+    }
+
+    async fn find_local_user(&self, address: &Address) -> Result<Option<FoundUser>, StoreError> {
         for (candidate, detail) in candidate_addresses(address, self.delimiters()) {
             let record = self.address_record(&candidate).await?;
             if let Some(record) = record.filter(|record| record.state != AddressState::Reserved) {
                 return Ok(Some((record.account, detail)));
             }
         }
+        Ok(None)
+    }
+
+    async fn find_external_user(&self, address: &Address) -> Result<Option<FoundUser>, StoreError> {
         if self.backends().default_backends.of(address).is_some() {
             // The backend knows its own users, and asking an identity source would auto-provision an account here.
             return Ok(None);
@@ -115,9 +143,13 @@ impl Router {
         Ok(None)
     }
 
-    /// Returns the catch-all account of the address's domain.
-    async fn find_catch_all(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
-        let readings = Address::candidates(address.as_str());
+    /// Returns the catch-all account of the first address's domain, or else of the second's.
+    async fn find_catch_all(&self, addresses: [&Address; 2]) -> Result<Option<AccountId>, StoreError> {
+        let mut readings = addresses
+            .map(|address| Address::candidates(address.as_str()))
+            .to_vec();
+        readings.dedup();
+        let readings = readings.concat();
         for rest in readings.iter().filter_map(Address::catch_all) {
             let record = self.address_record(&rest).await?;
             if let Some(record) = record.filter(|record| record.state == AddressState::Alias) {
@@ -238,6 +270,7 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::ImapSieveQueueFull
         | Rejection::BeingRestored
         | Rejection::ImpliedMessageLimit
+        | Rejection::Domain(_)
         | Rejection::SlotMoving
         | Rejection::WrongGroup
         | Rejection::SlotStep => RecipientRefusal::Temporary,

@@ -12,10 +12,9 @@ use mailstore::limits::IMPORT_MESSAGES_MAX;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::ports::content::INLINE_TOTAL_BYTES_MAX;
 use mailstore::ports::{
-    AccountExtras, AccountSelector, Import, ImportedAnnotation, ImportedGrant, MessageWithContent,
+    AccountExtras, AccountSelector, AclChange, Import, ImportedAnnotation, ImportedGrant, MessageWithContent,
     in_batches, store_content,
 };
-use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::script::{Script, ScriptCommand};
 use mailstore::{AccountId, BlobId, MailboxId, Rejection, Reply, StoreError, Uid, UidSet};
 
@@ -229,29 +228,21 @@ impl Router {
 
     /// Sets a grantee's rights to exactly the imported ones.
     async fn grant(&self, account: AccountId, grant: ImportedGrant) -> Result<(), StoreError> {
-        let to = match grant.to {
-            None => Grantee::Anyone,
-            Some(address) => Grantee::Account {
-                account: self.select(&AccountSelector::Address(address.clone())).await?,
-                address,
-            },
-        };
+        let to = self
+            .grantee(grant.to.as_ref())
+            .await?
+            .ok_or(Rejection::NoSuchAccount)?;
         if to.account() == Some(account) {
             // The owner has all rights and is not listed.
             return Ok(());
         }
-        for (denied, added) in [(false, grant.rights), (true, grant.denied)] {
-            let change = MailboxCommand::Grant(GrantChange {
-                mailbox: grant.mailbox.clone(),
-                to: to.clone(),
-                denied,
-                removed: Rights::ALL,
-                added,
-            });
-            self.propose(Subject::Account(account), Command::Mailbox(change))
-                .await?;
-        }
-        Ok(())
+        let change = AclChange {
+            mailbox: grant.mailbox,
+            to: grant.to,
+            rights: Some(grant.rights),
+            denied: Some(grant.denied),
+        };
+        self.replace_rights(account, to, change).await
     }
 }
 

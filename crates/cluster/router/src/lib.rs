@@ -16,6 +16,7 @@ mod authentication;
 mod backups;
 mod delivery;
 mod destination;
+mod domain_index;
 mod durations;
 mod export;
 mod hedge;
@@ -38,6 +39,7 @@ mod source_keys;
 mod spool;
 mod spool_budget;
 mod spool_file;
+mod tenant_administration;
 #[cfg(test)]
 mod tests;
 mod text_indexes;

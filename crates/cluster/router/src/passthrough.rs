@@ -46,7 +46,7 @@ impl Router {
                     let new = NewAccount {
                         address: address.clone(),
                         credentials: Credentials::default(),
-                        limits: self.account_defaults().limits,
+                        limits: self.default_limits(address).await?,
                         mailboxes: self.account_defaults().mailboxes.clone(),
                     };
                     let made = self.complete_creation(

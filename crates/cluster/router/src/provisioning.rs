@@ -69,9 +69,9 @@ impl Router {
 
     async fn provision(&self, user: &AccountToProvision) -> Result<AddressRecord, StoreError> {
         let addition = self.prepare_creation(&user.address).await?;
-        let defaults = self.account_defaults();
+        let defaults = self.default_limits(&user.address).await?;
         let storage_bytes = match user.quota_bytes {
-            None => defaults.limits.storage_bytes,
+            None => defaults.storage_bytes,
             Some(bytes) => Some(bytes).filter(|bytes| *bytes > 0),
         };
         let new = NewAccount {
@@ -79,9 +79,9 @@ impl Router {
             credentials: user.credentials.clone(),
             limits: QuotaLimits {
                 storage_bytes,
-                ..defaults.limits
+                ..defaults
             },
-            mailboxes: defaults.mailboxes.clone(),
+            mailboxes: self.account_defaults().mailboxes.clone(),
         };
         let backend = self
             .backends()

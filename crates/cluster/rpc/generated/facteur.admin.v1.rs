@@ -50,7 +50,7 @@ pub struct AccountAddRequest {
     pub address: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub secret: ::core::option::Option<Secret>,
-    /// Absent: the configured default.
+    /// Absent: the defaults of the domain and the site.
     #[prost(message, optional, tag = "3")]
     pub limits: ::core::option::Option<Limits>,
     /// Absent: all protocols, from any network.
@@ -107,6 +107,9 @@ pub struct Account {
     /// Absent: it was not restored from a backup.
     #[prost(message, optional, tag = "241")]
     pub restoration: ::core::option::Option<Restoration>,
+    /// Whether it is only suspended because its domain is.
+    #[prost(bool, tag = "260")]
+    pub suspended_by_domain: bool,
 }
 /// Details of an account that was restored from a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -766,6 +769,124 @@ pub struct QueueRemoveRequest {
     #[prost(bool, tag = "60")]
     pub discard: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainSettings {
+    /// The quota of new accounts. An absent limit is taken from the site's settings.
+    #[prost(message, optional, tag = "1")]
+    pub default_limits: ::core::option::Option<Limits>,
+    /// Absent: unlimited.
+    #[prost(uint64, optional, tag = "2")]
+    pub accounts_max: ::core::option::Option<u64>,
+    /// The maximum sum of the accounts' storage quotas. Absent: unlimited.
+    #[prost(uint64, optional, tag = "3")]
+    pub assigned_bytes_max: ::core::option::Option<u64>,
+    #[prost(bool, tag = "4")]
+    pub suspended: bool,
+    /// `off`, `domain` or `anywhere`. Absent: the site's policy.
+    #[prost(string, optional, tag = "5")]
+    pub sharing: ::core::option::Option<::prost::alloc::string::String>,
+    /// The domain whose accounts receive this one's mail.
+    #[prost(string, optional, tag = "6")]
+    pub alias_of: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Domain {
+    /// With A-labels. Requests may use any spelling.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<DomainSettings>,
+    /// When the settings were last changed. Absent: never.
+    #[prost(uint64, optional, tag = "3")]
+    pub configured: ::core::option::Option<u64>,
+    /// The counts leave out removed accounts.
+    #[prost(uint64, tag = "4")]
+    pub accounts: u64,
+    /// Accounts without a storage quota.
+    #[prost(uint64, tag = "5")]
+    pub unlimited_accounts: u64,
+    /// The sum of the other accounts' storage quotas.
+    #[prost(uint64, tag = "6")]
+    pub assigned_bytes: u64,
+    /// Grows with every change of suspension or sharing.
+    #[prost(uint64, tag = "7")]
+    pub policy_version: u64,
+    /// Whether the last such change has yet to reach some accounts.
+    #[prost(bool, tag = "8")]
+    pub policy_pending: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainAddRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<DomainSettings>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainListRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainSetRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<DomainSettings>,
+    /// The paths of the settings to change, such as `suspended` or `default_limits.storage_bytes`.
+    #[prost(string, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainSetProgress {
+    /// The accounts that were updated since the previous message.
+    #[prost(uint64, tag = "1")]
+    pub accounts: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainAccountsRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The ID of the last account of the previous page.
+    #[prost(string, optional, tag = "2")]
+    pub after: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: all.
+    #[prost(uint64, optional, tag = "3")]
+    pub limit: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AclEntry {
+    #[prost(string, tag = "1")]
+    pub mailbox: ::prost::alloc::string::String,
+    /// The grantee's address, or `*@domain`. Absent: anyone.
+    #[prost(string, optional, tag = "2")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    /// Rights letters of RFC 4314.
+    #[prost(string, tag = "3")]
+    pub rights: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub denied: ::prost::alloc::string::String,
+    /// Whether a sharing policy keeps the entry from having any effect.
+    #[prost(bool, tag = "5")]
+    pub blocked: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AclSetRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    #[prost(string, tag = "2")]
+    pub mailbox: ::prost::alloc::string::String,
+    /// As in `AclEntry`.
+    #[prost(string, optional, tag = "3")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: unchanged. An entry with neither is deleted.
+    #[prost(string, optional, tag = "4")]
+    pub rights: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub denied: ::core::option::Option<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum AccountState {
@@ -798,8 +919,8 @@ impl AccountState {
         }
     }
 }
-/// The API behind `facteur account`, `alias`, `mailbox`, `quota`, `undelete`, `session`, `sieve`, `queue` and `status`,
-/// and the full-text index commands of `group`. Stable: third-party tools may use it.
+/// The API behind `facteur account`, `alias`, `domain`, `mailbox`, `acl`, `quota`, `undelete`, `session`, `sieve`, `queue`
+/// and `status`, and the full-text index commands of `group`. Stable: third-party tools may use it.
 pub mod admin {
     use crate::call::Method;
     pub const ACCOUNT_ADD: Method<super::AccountAddRequest, super::AccountAddResponse> = Method::new(
@@ -930,6 +1051,37 @@ pub mod admin {
     );
     pub const QUEUE_REMOVE: Method<super::QueueRemoveRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/QueueRemove",
+    );
+    pub const DOMAIN_ADD: Method<super::DomainAddRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Admin/DomainAdd",
+    );
+    /// Ordered by name.
+    pub const DOMAIN_LIST: Method<
+        super::DomainListRequest,
+        crate::call::Streamed<super::Domain>,
+    > = Method::new("/facteur.admin.v1.Admin/DomainList");
+    pub const DOMAIN_SHOW: Method<super::DomainRequest, super::Domain> = Method::new(
+        "/facteur.admin.v1.Admin/DomainShow",
+    );
+    /// Suspension and sharing have reached every account once the stream has ended without an error.
+    pub const DOMAIN_SET: Method<
+        super::DomainSetRequest,
+        crate::call::Streamed<super::DomainSetProgress>,
+    > = Method::new("/facteur.admin.v1.Admin/DomainSet");
+    pub const DOMAIN_REMOVE: Method<super::DomainRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Admin/DomainRemove",
+    );
+    /// Ordered by ID, without removed accounts.
+    pub const DOMAIN_ACCOUNTS: Method<
+        super::DomainAccountsRequest,
+        crate::call::Streamed<super::Account>,
+    > = Method::new("/facteur.admin.v1.Admin/DomainAccounts");
+    pub const ACL_LIST: Method<
+        super::Selector,
+        crate::call::Streamed<super::AclEntry>,
+    > = Method::new("/facteur.admin.v1.Admin/AclList");
+    pub const ACL_SET: Method<super::AclSetRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Admin/AclSet",
     );
 }
 /// A mailbox of a source.
@@ -1217,7 +1369,7 @@ pub struct ImportedAnnotation {
 pub struct ImportedGrant {
     #[prost(string, tag = "1")]
     pub mailbox: ::prost::alloc::string::String,
-    /// The grantee's login address in this cluster. Absent: anyone.
+    /// The grantee's login address in this cluster, or `*@domain`. Absent: anyone.
     #[prost(string, optional, tag = "2")]
     pub address: ::core::option::Option<::prost::alloc::string::String>,
     /// Rights letters of RFC 4314.

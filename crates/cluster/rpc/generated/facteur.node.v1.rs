@@ -467,6 +467,43 @@ pub mod mail {
     > = Method::new("/facteur.node.v1.Mail/Subscribe");
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainResponse {
+    /// Whether every node supports domains.
+    #[prost(bool, tag = "1")]
+    pub supported: bool,
+    /// Whether the accounts from before that have been indexed.
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub encoded_domain: ::core::option::Option<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainMembersRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub first: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DomainMembersResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<DomainMember>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainMember {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(uint64, optional, tag = "2")]
+    pub storage_bytes: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProposeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub encoded_subject: ::prost::bytes::Bytes,
@@ -806,6 +843,24 @@ pub mod node_admin {
     pub const IMPORT_STATUS: Method<super::EncodedRequest, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/ImportStatus",
     );
+    /// Open to every role, like the lookup of an address.
+    pub const DOMAIN: Method<super::DomainRequest, super::DomainResponse> = Method::new(
+        "/facteur.node.v1.NodeAdmin/Domain",
+    );
+    /// These two require feature level 9.
+    pub const DOMAINS: Method<
+        super::AccountsRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.NodeAdmin/Domains");
+    pub const DOMAIN_MEMBERS: Method<
+        super::DomainMembersRequest,
+        super::DomainMembersResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/DomainMembers");
+    /// Carries encoded facteur.admin.v1.AclEntry messages.
+    pub const ACL_ENTRIES: Method<
+        super::AccountRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.NodeAdmin/AclEntries");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupStatusRequest {

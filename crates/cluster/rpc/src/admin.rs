@@ -1,8 +1,8 @@
 //! The admin API, `facteur.admin.v1`. It is public and typed so that third-party tools can use it; unlike the
 //! inter-node services, it carries no internal encodings.
 //!
-//! The calls are declared in `administration`, `scripts`, `backups`, `import` and `export`. The other modules convert
-//! their messages.
+//! The calls are declared in `administration`, `scripts`, `tenants`, `backups`, `import` and `export`. The other modules
+//! convert their messages.
 
 mod accounts;
 mod administration;
@@ -14,6 +14,7 @@ mod logins;
 mod mailboxes;
 mod nodes;
 mod scripts;
+mod tenants;
 #[cfg(test)]
 mod tests;
 mod transfers;
@@ -40,6 +41,7 @@ const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Registers the admin service for administrators, other storage nodes and the local socket.
 pub fn serve_admin(services: &mut Services, administration: Arc<dyn Administration>) {
     scripts::routes(services, Arc::clone(&administration) as _);
+    tenants::routes(services, Arc::clone(&administration) as _);
     administration::routes(services, administration);
 }
 

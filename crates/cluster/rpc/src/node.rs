@@ -8,6 +8,7 @@ mod login;
 mod mail;
 mod scripts;
 mod subscriptions;
+mod tenants;
 mod upload;
 
 use std::sync::Arc;
@@ -43,6 +44,7 @@ pub fn serve_node(services: &mut Services, node: Arc<dyn StorageNode>) {
     upload::serve(services, Arc::clone(&node));
     login::serve(services, Arc::clone(&node));
     delivery::routes(services, Arc::clone(&node) as _);
+    tenants::routes(services, Arc::clone(&node) as _);
     admin::serve(services, node);
 }
 
@@ -55,6 +57,7 @@ pub struct NodeClient {
     slow: Channel,
     /// For searches and filters: one message may take long, and the node bounds the whole command.
     untimed: Channel,
+    domain_lookups: DefaultIfUnimplemented,
     changes: Changes,
     subscriptions: Subscriptions,
 
@@ -85,6 +88,7 @@ impl NodeClient {
             slow: requests.clone().timeout(SLOW_CALL_TIMEOUT),
             changes: Multiplexer::over(requests.clone(), proto::mail::EXCHANGE),
             subscriptions: Subscriptions::default(),
+            domain_lookups: DefaultIfUnimplemented(requests.clone()),
             bulk_changes: Multiplexer::over(bulk.clone(), proto::mail::EXCHANGE),
             import_status: DefaultIfUnimplemented(imports.clone()),
             requests,

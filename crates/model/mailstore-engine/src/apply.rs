@@ -13,6 +13,7 @@ mod address;
 mod annotation;
 mod append;
 mod copy_move;
+mod domain;
 mod expunge;
 mod group_header;
 mod imapsieve_event;
@@ -43,6 +44,7 @@ mod workspace;
 
 use crate::rows::{MemoryRows, ReadRows, Rows, RowsError};
 use mailstore::command::{AccountCommand, Command, Entry, MessageCommand, Subject};
+use mailstore::domain::DomainError;
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::event::Event;
 use mailstore::ids::AccountId;
@@ -142,6 +144,8 @@ fn apply_to_subject(rows: &mut dyn Rows, index: u64, entry: &Entry) -> Result<Ap
             address::apply(rows, index, entry.time, (address, command))
         }
         (Subject::Address(_), _) => Ok(Applied::without_events(Err(Rejection::NoSuchAddress))),
+        (Subject::Domain(_), Command::Domain(command)) => domain::apply(rows, index, entry.time, command),
+        (Subject::Domain(_), _) => Ok(Applied::without_events(Err(DomainError::Missing.into()))),
         (Subject::Account(id), command) => {
             let Some((applied, changes)) = apply_to_account(rows, index, entry, (*id, command))? else {
                 return Ok(Applied::without_events(Err(Rejection::NoSuchAccount)));
@@ -239,6 +243,7 @@ fn run_with_policy(
 fn run(work: &mut Workspace<'_>, command: &Command) -> Result<Reply, Abort> {
     match command {
         Command::Address(_) => Err(Rejection::NoSuchAddress.into()),
+        Command::Domain(_) => Err(Rejection::from(DomainError::Missing).into()),
         Command::Slots(_) | Command::Rows(_) => Err(Rejection::SlotStep.into()),
         Command::Account(command) => account::run(work, command),
         Command::Transfer(command) => transfer::run(work, command),

@@ -13,6 +13,8 @@
 //! | expiry, *modseq*, *id* | when those were removed | EXPUNGE, MOVE |
 //! | request, *minute*, *session*, *slot* | the reply to one request | every entry with an id |
 //! | address | an address record | address commands |
+//! | domain | a domain's settings and counts | domain commands |
+//! | member, *account* | the storage quota of one of its accounts | changes of that account |
 //! | aliases | the account's aliases | administration |
 //! | transfer, *number* | a queued transfer to another account | transfers |
 //! | outcome, *number* | its temporarily retained outcome | transfers |
@@ -51,6 +53,7 @@ pub(crate) mod access_key;
 pub(crate) mod aliases;
 pub(crate) mod block;
 pub(crate) mod body_keys;
+pub(crate) mod domain;
 pub(crate) mod expunge_log;
 pub(crate) mod fixed;
 pub(crate) mod hot;

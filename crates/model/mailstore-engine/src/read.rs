@@ -1,4 +1,4 @@
-//! Queries on the rows of one account or address record.
+//! Queries on the rows of one account, address record or domain.
 //!
 //! Every function returns a consistent result provided that the rows are consistent: the caller holds a snapshot of the
 //! tables, or blocks entries from being applied meanwhile.
@@ -7,6 +7,7 @@ mod account;
 mod annotation;
 mod blobs;
 mod changes;
+mod domain;
 mod expiry;
 mod imapsieve_event;
 mod import;
@@ -31,6 +32,7 @@ pub use account::{
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
+pub use domain::{domain, domain_members};
 pub use expiry::expired_mailboxes;
 pub(crate) use expiry::{first_messages, saved_before};
 pub(crate) use imapsieve_event::has_other_imapsieve_script;
@@ -43,7 +45,9 @@ pub use messages::{messages, states, with_records};
 pub use outgoing::{has_outgoing, next_outgoing, outgoing_after, outgoing_queue};
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub use requests::recorded;
-pub use rights::{access, has_rights_in_any_mailbox, next_sharing_notice, rights, rights_above, sharers};
+pub use rights::{
+    access, all_grants, has_rights_in_any_mailbox, next_sharing_notice, rights, rights_above, sharers,
+};
 pub use script::{active_script, is_tracked, script, scripts, tracking_records};
 pub use slots::{arrival, check_slot, exists, slot_state, slot_states};
 pub use transfer::{has_transfers, next_transfer, transfer_state};

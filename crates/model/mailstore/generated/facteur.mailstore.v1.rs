@@ -263,7 +263,7 @@ pub struct SlotReleased {
 /// An ACL entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Grant {
-    /// Empty for `anyone`.
+    /// Empty for `anyone`. From feature level 9 on, `*` for the users of the domain that `address` names.
     #[prost(bytes = "bytes", tag = "1")]
     pub account: ::prost::bytes::Bytes,
     #[prost(string, tag = "2")]
@@ -305,6 +305,118 @@ impl AddressState {
             "ADDRESS_STATE_ALIAS" => Some(Self::Alias),
             _ => None,
         }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainSettings {
+    #[prost(message, optional, tag = "1")]
+    pub default_limits: ::core::option::Option<QuotaLimits>,
+    #[prost(uint64, optional, tag = "2")]
+    pub accounts_max: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "3")]
+    pub assigned_bytes_max: ::core::option::Option<u64>,
+    #[prost(bool, tag = "4")]
+    pub suspended: bool,
+    /// `off`, `domain` or `anywhere`.
+    #[prost(string, optional, tag = "5")]
+    pub sharing: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub alias_of: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Domain {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<DomainSettings>,
+    #[prost(uint64, optional, tag = "3")]
+    pub configured: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "4")]
+    pub accounts: u64,
+    #[prost(uint64, tag = "5")]
+    pub unlimited_accounts: u64,
+    /// 128 bits, big-endian.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub assigned_bytes: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "7")]
+    pub policy_version: u64,
+    #[prost(bool, tag = "8")]
+    pub policy_pending: bool,
+}
+/// An account's copy of the settings of its domain.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainPolicy {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(bool, tag = "2")]
+    pub suspended: bool,
+    #[prost(string, optional, tag = "3")]
+    pub sharing: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetDomainPolicy {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub domain: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub policy: ::core::option::Option<DomainPolicy>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DomainCommand {
+    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4")]
+    pub kind: ::core::option::Option<domain_command::Kind>,
+}
+/// Nested message and enum types in `DomainCommand`.
+pub mod domain_command {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Configure(super::DomainChange),
+        #[prost(message, tag = "2")]
+        Remove(super::Unit),
+        #[prost(message, tag = "3")]
+        ChangeMembers(super::MemberChange),
+        #[prost(uint64, tag = "4")]
+        MarkPolicyApplied(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainChange {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub settings: ::core::option::Option<DomainSettings>,
+    /// The paths of the settings that change.
+    #[prost(string, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Member {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(uint64, optional, tag = "2")]
+    pub storage_bytes: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MemberChange {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub admitted: ::prost::alloc::vec::Vec<Member>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub released: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(oneof = "member_change::Check", tags = "4, 5, 6")]
+    pub check: ::core::option::Option<member_change::Check>,
+}
+/// Nested message and enum types in `MemberChange`.
+pub mod member_change {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Check {
+        #[prost(message, tag = "4")]
+        Limits(super::Unit),
+        #[prost(message, tag = "5")]
+        Nothing(super::Unit),
+        #[prost(uint64, tag = "6")]
+        UnchangedSince(u64),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -586,6 +698,13 @@ pub enum Rejection {
     TooManyAppPasswords = 222,
     /// From feature level 9 on.
     ImpliedMessageLimit = 260,
+    NoSuchDomain = 261,
+    DomainExists = 262,
+    DomainInUse = 263,
+    DomainIsAlias = 264,
+    DomainSuspended = 265,
+    TooManyAccounts = 266,
+    TooMuchAssigned = 267,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -647,6 +766,13 @@ impl Rejection {
             Self::AppPasswordExists => "REJECTION_APP_PASSWORD_EXISTS",
             Self::TooManyAppPasswords => "REJECTION_TOO_MANY_APP_PASSWORDS",
             Self::ImpliedMessageLimit => "REJECTION_IMPLIED_MESSAGE_LIMIT",
+            Self::NoSuchDomain => "REJECTION_NO_SUCH_DOMAIN",
+            Self::DomainExists => "REJECTION_DOMAIN_EXISTS",
+            Self::DomainInUse => "REJECTION_DOMAIN_IN_USE",
+            Self::DomainIsAlias => "REJECTION_DOMAIN_IS_ALIAS",
+            Self::DomainSuspended => "REJECTION_DOMAIN_SUSPENDED",
+            Self::TooManyAccounts => "REJECTION_TOO_MANY_ACCOUNTS",
+            Self::TooMuchAssigned => "REJECTION_TOO_MUCH_ASSIGNED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -705,6 +831,13 @@ impl Rejection {
             "REJECTION_APP_PASSWORD_EXISTS" => Some(Self::AppPasswordExists),
             "REJECTION_TOO_MANY_APP_PASSWORDS" => Some(Self::TooManyAppPasswords),
             "REJECTION_IMPLIED_MESSAGE_LIMIT" => Some(Self::ImpliedMessageLimit),
+            "REJECTION_NO_SUCH_DOMAIN" => Some(Self::NoSuchDomain),
+            "REJECTION_DOMAIN_EXISTS" => Some(Self::DomainExists),
+            "REJECTION_DOMAIN_IN_USE" => Some(Self::DomainInUse),
+            "REJECTION_DOMAIN_IS_ALIAS" => Some(Self::DomainIsAlias),
+            "REJECTION_DOMAIN_SUSPENDED" => Some(Self::DomainSuspended),
+            "REJECTION_TOO_MANY_ACCOUNTS" => Some(Self::TooManyAccounts),
+            "REJECTION_TOO_MUCH_ASSIGNED" => Some(Self::TooMuchAssigned),
             _ => None,
         }
     }
@@ -1486,6 +1619,10 @@ pub struct AccountInfo {
     /// The user of an identity source to whom the account is tied. From feature level 8 on.
     #[prost(string, optional, tag = "222")]
     pub source_key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "260")]
+    pub domain_policy: ::core::option::Option<DomainPolicy>,
+    #[prost(bool, tag = "261")]
+    pub suspended_by_domain: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchProgram {
@@ -2172,7 +2309,7 @@ pub struct Enclosure {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Subject {
-    #[prost(oneof = "subject::Kind", tags = "1, 2, 3")]
+    #[prost(oneof = "subject::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<subject::Kind>,
 }
 /// Nested message and enum types in `Subject`.
@@ -2186,6 +2323,9 @@ pub mod subject {
         /// The header of the group whose log holds the entry.
         #[prost(message, tag = "3")]
         Header(super::Unit),
+        /// The first half of the BLAKE3 hash of its name. From feature level 9 on.
+        #[prost(bytes, tag = "4")]
+        Domain(::prost::bytes::Bytes),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2206,7 +2346,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -2334,6 +2474,14 @@ pub mod command {
         /// From feature level 8 on.
         #[prost(message, tag = "250")]
         PinUidls(super::PinUidls),
+        /// From feature level 9 on.
+        #[prost(message, tag = "260")]
+        Domain(super::DomainCommand),
+        #[prost(message, tag = "261")]
+        AccountSetDomainPolicy(super::SetDomainPolicy),
+        /// The user who gives up all rights in the account.
+        #[prost(bytes, tag = "262")]
+        AccountDropShares(::prost::bytes::Bytes),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2806,7 +2954,7 @@ pub struct AnnotationChange {
 pub struct GrantChange {
     #[prost(string, tag = "1")]
     pub mailbox: ::prost::alloc::string::String,
-    /// Empty for `anyone`.
+    /// As in `Grant`.
     #[prost(bytes = "bytes", tag = "2")]
     pub account: ::prost::bytes::Bytes,
     #[prost(string, tag = "3")]
@@ -3302,7 +3450,7 @@ pub struct ProfileRow {
     pub limits: ::core::option::Option<QuotaLimits>,
     #[prost(uint64, tag = "7")]
     pub created: u64,
-    /// Whether a removed account was suspended before.
+    /// Whether the account itself is suspended, while its removal or its domain's suspension hides that.
     #[prost(bool, tag = "8")]
     pub suspended: bool,
     /// The backend assignment, if the account was ever served by a legacy backend.
@@ -3311,6 +3459,25 @@ pub struct ProfileRow {
     /// Absent unless the account was created from a backup.
     #[prost(message, optional, tag = "241")]
     pub restoration: ::core::option::Option<Restoration>,
+    /// Absent unless it was ever given its domain's policy. From feature level 9 on.
+    #[prost(message, optional, tag = "260")]
+    pub domain_policy: ::core::option::Option<DomainPolicy>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainRow {
+    #[prost(message, optional, tag = "1")]
+    pub domain: ::core::option::Option<Domain>,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+}
+/// An account in the index of its domain.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberRow {
+    #[prost(uint64, optional, tag = "1")]
+    pub storage_bytes: ::core::option::Option<u64>,
+    /// When the row was written.
+    #[prost(uint64, tag = "2")]
+    pub changed: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MailboxRow {

@@ -62,6 +62,16 @@ impl QuotaLimits {
         bytes.max(share(usage.messages, self.messages))
     }
 
+    /// Returns these limits, with each absent one taken from `other`.
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        Self {
+            storage_bytes: self.storage_bytes.or(other.storage_bytes),
+            messages: self.messages.or(other.messages),
+            mailboxes: self.mailboxes.or(other.mailboxes),
+        }
+    }
+
     /// Returns the limits with the message limit that the storage limit implies, unless they have one.
     #[must_use]
     pub fn with_implied_messages(self) -> Self {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use idna::punycode;
 
+use crate::domain::DomainName;
 use crate::ids::{AccountId, Slot};
 use crate::subaddress::Delimiters;
 
@@ -117,6 +118,18 @@ impl Address {
             .collect()
     }
 
+    /// Returns the address that stands for all of a domain.
+    pub(crate) fn wildcard(domain: &DomainName) -> Self {
+        Self(format!("{CATCH_ALL}@{domain}").into())
+    }
+
+    /// Returns the domain with A-labels.
+    pub(crate) fn ascii_domain(&self) -> Option<String> {
+        let (_, domain) = self.0.rsplit_once('@')?;
+        let labels: Option<Vec<String>> = domain.split('.').map(to_a_label).collect();
+        Some(labels?.join("."))
+    }
+
     /// Returns the catch-all alias of the address's domain.
     #[must_use]
     pub fn catch_all(&self) -> Option<Self> {
@@ -131,9 +144,7 @@ impl Address {
 pub fn to_ascii_address(address: &str) -> Option<String> {
     let (local, domain) = address.rsplit_once('@')?;
     let prepared = Address::prepared(&format!("x@{domain}")).filter(|_| local.is_ascii())?;
-    let (_, domain) = prepared.0.rsplit_once('@')?;
-    let labels: Option<Vec<String>> = domain.split('.').map(to_a_label).collect();
-    Some(format!("{local}@{}", labels?.join(".")))
+    Some(format!("{local}@{}", prepared.ascii_domain()?))
 }
 
 /// Converts a domain label to its A-label with Punycode (RFC 3492). The UTS 46 mapping of `idna` is not used: it

@@ -11,6 +11,7 @@ mod account;
 mod annotation;
 mod backend;
 mod delivery;
+mod domain;
 mod entry;
 #[doc(hidden)]
 pub mod field;
@@ -47,6 +48,7 @@ use zeroize::Zeroizing;
 use crate::address::AddressRecord;
 use crate::annotation::{Annotation, AnnotationQuery};
 use crate::command::{Command, Entry, Subject};
+use crate::domain::Domain;
 use crate::error::{DecodeError, Rejection, StoreError};
 use crate::event::Event;
 use crate::filter::{FilterProgram, FilterResult};
@@ -148,6 +150,7 @@ forms! {
     encode_account_info decode_account_info "an account as shown to administrators"
         query::AccountInfo => AccountInfo;
     encode_address_record decode_address_record "an address record" AddressRecord => AddressRecord;
+    encode_domain decode_domain "a domain" Domain => Domain;
     encode_search_program decode_search_program "a search" SearchProgram => SearchProgram;
     encode_search_result decode_search_result "the result of a search" SearchResult => SearchResult;
     encode_filter_program decode_filter_program "a FILTER request" FilterProgram => FilterProgram;

@@ -1,6 +1,6 @@
-//! The replicated commands: everything that changes an account or an address record.
+//! The replicated commands: everything that changes an account, an address record or a domain.
 //!
-//! A command touches exactly one account, one address record or the group header. `apply` validates it and returns a
+//! A command touches exactly one account, address record or domain, or the group header. `apply` validates it and returns a
 //! rejection for bad input; earlier checks by the leader only save a log entry.
 
 mod content;
@@ -14,6 +14,7 @@ use crate::address::Address;
 use crate::annotation::Annotate;
 use crate::backend::BackendChange;
 use crate::body_key::BodyKey;
+use crate::domain::{DomainCommand, DomainId, DomainPolicy};
 use crate::fallback::Fallback;
 use crate::flags::{FlagOperation, NamedFlags};
 use crate::ids::{AccountId, BlobId, MailboxId, ModSeq, RequestId, Slot, Uid};
@@ -83,17 +84,20 @@ pub enum Subject {
     Account(AccountId),
     /// An address record.
     Address(Address),
+    /// A domain.
+    Domain(DomainId),
     /// The header of the group whose log holds the entry.
     Header,
 }
 
 impl Subject {
-    /// Returns the slot of the account or address record; `None` for the header.
+    /// Returns the subject's slot; `None` for the header.
     #[must_use]
     pub fn slot(&self) -> Option<Slot> {
         match self {
             Self::Account(account) => Some(account.slot()),
             Self::Address(address) => Some(address.slot()),
+            Self::Domain(domain) => Some(domain.slot()),
             Self::Header => None,
         }
     }
@@ -104,6 +108,8 @@ impl Subject {
 pub enum Command {
     /// Changes an address record.
     Address(AddressCommand),
+    /// Changes a domain.
+    Domain(DomainCommand),
     /// Changes account-level state.
     Account(AccountCommand),
     /// Changes the mailbox tree or subscriptions.
@@ -266,6 +272,10 @@ pub enum AccountCommand {
     SetRestoration(Restoration),
     /// Adds a body encryption key. A no-op unless its number follows that of the newest key.
     AddBodyKey(BodyKey),
+    /// Stores the policy of the account's domain. A no-op if it has a later one, or has left that domain.
+    SetDomainPolicy(DomainId, DomainPolicy),
+    /// Removes all rights that are granted to this user, at their request. Negative rights stay.
+    DropShares(AccountId),
 }
 
 /// Commands on the mailbox tree.

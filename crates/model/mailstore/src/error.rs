@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::domain::DomainError;
 use crate::ids::GroupId;
 use crate::login::AppPasswordError;
 use crate::name::NameError;
@@ -160,6 +161,9 @@ pub enum Rejection {
     /// The account has as many messages as its storage quota implies.
     #[error("too many messages for the storage quota")]
     ImpliedMessageLimit,
+    /// A domain refuses the change.
+    #[error(transparent)]
+    Domain(#[from] DomainError),
 }
 
 /// Why a call through a port failed.
@@ -317,6 +321,7 @@ impl Rejection {
             | Self::SpecialUseTaken
             | Self::OverQuota
             | Self::ImpliedMessageLimit
+            | Self::Domain(_)
             | Self::TooManyKeywords
             | Self::TooManyMailboxes
             | Self::TooManyMessages
@@ -347,6 +352,12 @@ impl Rejection {
 }
 
 /// Unreadable tables are an internal error of this node.
+impl From<DomainError> for StoreError {
+    fn from(error: DomainError) -> Self {
+        Self::Rejected(error.into())
+    }
+}
+
 impl From<TableError> for StoreError {
     fn from(error: TableError) -> Self {
         Self::Internal(error.to_string())

@@ -13,6 +13,7 @@ mod node;
 mod script_admin;
 mod scripts;
 mod session;
+mod tenants;
 
 pub use admin::{
     AccountAdd, AccountSelector, Administration, GroupStatus, LeaderStatus, NodeStatus, SecretChange,
@@ -34,6 +35,7 @@ pub use session::{
     Authentication, ChannelBinding, Login, LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome,
     SessionNotice,
 };
+pub use tenants::{AccountPage, AclChange, AclEntry, NodeTenants, TenantAdministration};
 
 use bytes::Bytes;
 

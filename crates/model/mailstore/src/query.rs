@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::account::{Account, QuotaLimits, QuotaUsage};
 use crate::address::Address;
+use crate::domain::DomainPolicy;
 use crate::ids::{AccountId, BlobId, MailboxId, ModSeq, Uid};
 use crate::import::Uidl;
 use crate::login::{AppPassword, LoginRules};
@@ -198,4 +199,8 @@ pub struct AccountInfo {
     pub app_passwords: Vec<AppPassword>,
     /// The user of an identity source to whom it is tied.
     pub source_key: Option<SourceKey>,
+    /// Its copy of its domain's policy.
+    pub domain_policy: DomainPolicy,
+    /// Whether it is only suspended because its domain is.
+    pub is_suspended_by_domain: bool,
 }

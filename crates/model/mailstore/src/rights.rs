@@ -3,11 +3,13 @@
 use std::fmt;
 
 use crate::address::Address;
+use crate::domain::DomainName;
 use crate::error::Rejection;
 use crate::flags::{FlagBits, SystemFlag};
 use crate::ids::AccountId;
 use crate::mailbox::Mailbox;
 use crate::name::MailboxName;
+use crate::sharing::Visitor;
 use crate::transfer::TransferNumber;
 
 /// A set of rights.
@@ -150,6 +152,8 @@ impl fmt::Display for Rights {
 pub enum Grantee {
     /// Any authenticated user.
     Anyone,
+    /// Any user of a domain, written `*@example.org`.
+    Domain(DomainName),
     /// One account.
     Account {
         /// The account.
@@ -160,11 +164,37 @@ pub enum Grantee {
 }
 
 impl Grantee {
-    /// Returns the account, or `None` for `anyone`.
+    /// Returns the domain that an address of the form `*@example.org` stands for.
+    #[must_use]
+    pub fn for_wildcard(address: &Address) -> Option<Self> {
+        let is_wildcard = address.catch_all().as_ref() == Some(address);
+        DomainName::of(address).filter(|_| is_wildcard).map(Self::Domain)
+    }
+
+    /// Returns the identifier as an address, or `None` for `anyone`.
+    #[must_use]
+    pub fn address(&self) -> Option<Address> {
+        match self {
+            Self::Anyone => None,
+            Self::Domain(domain) => Some(Address::wildcard(domain)),
+            Self::Account { address, .. } => Some(address.clone()),
+        }
+    }
+
+    /// Returns whether both mean the same users. An account's address may have changed.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        self == other
+            || self
+                .account()
+                .is_some_and(|account| other.account() == Some(account))
+    }
+
+    /// Returns the account, if the grantee is a single one.
     #[must_use]
     pub fn account(&self) -> Option<AccountId> {
         match self {
-            Self::Anyone => None,
+            Self::Anyone | Self::Domain(_) => None,
             Self::Account { account, .. } => Some(*account),
         }
     }
@@ -196,12 +226,22 @@ pub struct GrantChange {
     pub added: Rights,
 }
 
-/// Returns a user's effective rights: those granted to them or to `anyone`, minus those denied to either.
+impl GrantChange {
+    /// Returns whether the change only removes rights that are granted to this user.
+    #[must_use]
+    pub fn is_waiver_by(&self, user: AccountId) -> bool {
+        self.to.account() == Some(user) && !self.denied && self.added == Rights::NONE
+    }
+}
+
+/// Returns a user's effective rights: those granted to them, their domain or `anyone`, minus those denied to any of these.
 #[must_use]
-pub fn rights_of(grants: &[Grant], user: AccountId) -> Rights {
-    let own = grants
-        .iter()
-        .filter(|grant| grant.to.account().is_none_or(|account| account == user));
+pub fn rights_of(grants: &[Grant], user: &Visitor) -> Rights {
+    let own = grants.iter().filter(|grant| match &grant.to {
+        Grantee::Anyone => true,
+        Grantee::Domain(domain) => user.party.domain.as_ref() == Some(domain),
+        Grantee::Account { account, .. } => *account == user.account,
+    });
     let (rights, denied) = own.fold((Rights::NONE, Rights::NONE), |(rights, denied), grant| {
         (rights.with(grant.rights), denied.with(grant.denied))
     });
@@ -274,7 +314,7 @@ mod tests {
             grant(Some(1), "i", "r"),
             grant(Some(2), "a", ""),
         ];
-        let of = |number| rights_of(&grants, AccountId([number; 16]));
+        let of = |number| rights_of(&grants, &Visitor::unrestricted(AccountId([number; 16])));
         assert_eq!(of(1), rights("li"));
         assert_eq!(of(2), rights("lra"));
         assert_eq!(of(3), rights("lr"));

@@ -30,6 +30,12 @@ pub struct Directory {
     /// Whether some passwords have no SCRAM verifier. From feature level 8 on.
     #[prost(bool, tag = "12")]
     pub lacks_scram: bool,
+    /// The feature level at bootstrap; 0 if that was below 9.
+    #[prost(uint32, tag = "13")]
+    pub founding_level: u32,
+    /// Whether every account is in the index of its domain. From feature level 9 on.
+    #[prost(bool, tag = "14")]
+    pub has_domain_index: bool,
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
@@ -99,7 +105,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -139,6 +145,9 @@ pub mod command {
         /// Written from feature level 8 on.
         #[prost(bool, tag = "15")]
         SetLacksScram(bool),
+        /// Written from feature level 9 on.
+        #[prost(bool, tag = "16")]
+        MarkDomainsIndexed(bool),
         #[prost(message, tag = "20")]
         BeginSlotMove(super::BeginSlotMove),
         #[prost(uint64, tag = "21")]

@@ -97,6 +97,7 @@ impl Topology {
             Command::RaiseFeatureLevel(level) => self.raise(level)?,
             Command::ForceSingleNode(last) => self.force_single_node(last)?,
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
+            Command::MarkDomainsIndexed => self.has_domain_index = true,
             Command::AdmitNode(name) => {
                 self.blocked_nodes.remove(&name);
             }

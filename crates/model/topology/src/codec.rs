@@ -123,6 +123,8 @@ impl From<&Topology> for proto::Directory {
             balancing: topology.balancing,
             moves: topology.moves.iter().map(slot_move).collect(),
             lacks_scram: topology.lacks_scram,
+            founding_level: topology.founding_level.0,
+            has_domain_index: topology.has_domain_index,
             kept_out: topology.blocked_nodes.iter().cloned().collect(),
         }
     }
@@ -212,6 +214,8 @@ impl TryFrom<proto::Directory> for Topology {
             balancing: wire.balancing,
             moves: wire.moves.into_iter().map(read_move).collect::<Result<_, _>>()?,
             lacks_scram: wire.lacks_scram,
+            founding_level: FeatureLevel(wire.founding_level),
+            has_domain_index: wire.has_domain_index,
             blocked_nodes: wire.kept_out.into_iter().collect(),
         })
     }
@@ -342,6 +346,7 @@ impl From<&Command> for proto::Command {
             Command::RaiseFeatureLevel(level) => Kind::RaiseFeatureLevel(level.0),
             Command::Begin => Kind::Begin(true),
             Command::ForceSingleNode(last) => Kind::OutliveOthers(last.0),
+            Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
             Command::SetLacksScram(lacks_scram) => Kind::SetLacksScram(*lacks_scram),
             Command::AdmitNode(name) => Kind::LetIn(name.clone()),
         };
@@ -381,6 +386,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::FinishSlotMove(moving) => Self::FinishSlotMove(MoveId(moving)),
             Kind::AbandonSlotMove(moving) => Self::AbandonSlotMove(MoveId(moving)),
             Kind::CloseSlotMove(moving) => Self::CloseSlotMove(MoveId(moving)),
+            Kind::MarkDomainsIndexed(_) => Self::MarkDomainsIndexed,
             Kind::SetLacksScram(lacks_scram) => Self::SetLacksScram(lacks_scram),
             Kind::RaiseFeatureLevel(level) => Self::RaiseFeatureLevel(FeatureLevel(level)),
             Kind::Begin(_) => Self::Begin,

@@ -69,6 +69,8 @@ pub enum Command {
     AdmitNode(String),
     /// Sets [`Topology::lacks_scram`].
     SetLacksScram(bool),
+    /// Sets [`Topology::has_domain_index`].
+    MarkDomainsIndexed,
 }
 
 impl Command {
@@ -78,6 +80,7 @@ impl Command {
         match self {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
+            Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
             Self::Bootstrap(_)
             | Self::Announce(_)
             | Self::SetNodeState(..)

@@ -87,6 +87,11 @@ pub struct Topology {
     pub blocked_nodes: BTreeSet<String>,
     /// Whether a node has met a password without a SCRAM verifier, so that proxies do not advertise SCRAM by default.
     pub lacks_scram: bool,
+    /// The feature level at which the cluster was bootstrapped; 0 if that was below [`FeatureLevel::TENANTS`]. Upgraded clusters keep
+    /// earlier defaults.
+    pub founding_level: FeatureLevel,
+    /// Whether the accounts from before [`FeatureLevel::TENANTS`] are in the indexes of their domains.
+    pub has_domain_index: bool,
 }
 
 /// A storage node.

@@ -44,6 +44,8 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         moves: BTreeMap::new(),
         blocked_nodes: BTreeSet::new(),
         lacks_scram: false,
+        founding_level: FeatureLevel::NEWEST,
+        has_domain_index: false,
     }
 }
 

@@ -71,6 +71,8 @@ fn topology() -> Topology {
         moves: moves(),
         blocked_nodes: ["node-7".into()].into(),
         lacks_scram: false,
+        founding_level: FeatureLevel(0),
+        has_domain_index: false,
     }
 }
 

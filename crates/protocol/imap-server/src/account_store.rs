@@ -192,6 +192,12 @@ impl AccountStore {
         .await
     }
 
+    /// Gives up all rights that another account grants to this user.
+    pub(crate) async fn drop_shares(self: &Arc<Self>, user: AccountId) -> Result<(), StoreError> {
+        let command = Command::Account(AccountCommand::DropShares(user));
+        self.submit(command, Vec::new()).await.map(drop)
+    }
+
     /// Replaces the account's quota limits. The storage checks whether the session is authorized.
     pub(crate) async fn set_limits(self: &Arc<Self>, limits: QuotaLimits) -> Result<(), StoreError> {
         let command = Command::Account(AccountCommand::SetLimits(limits));

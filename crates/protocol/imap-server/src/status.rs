@@ -64,6 +64,7 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
             ResponseCode::OverQuota,
             "Too many messages for the size of the quota",
         ),
+        Rejection::Domain(_) => (ResponseCode::Limit, "The domain does not allow this quota"),
         Rejection::TooManyKeywords => (ResponseCode::Limit, "Mailbox has too many keywords"),
         Rejection::TooManyMailboxes => (ResponseCode::Limit, "Account has too many mailboxes"),
         Rejection::TooManyMessages => (ResponseCode::Limit, "Too many messages in one command"),

@@ -129,6 +129,7 @@ impl Status {
             | Rejection::ImapSieveQueueFull
             | Rejection::BeingRestored
             | Rejection::ImpliedMessageLimit
+            | Rejection::Domain(_)
             | Rejection::SlotMoving
             | Rejection::WrongGroup
             | Rejection::SlotStep

@@ -8,7 +8,9 @@ use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::name_style::{NameStyle, StyleError};
 use mailstore::policy::EntryPolicy;
+use mailstore::sharing::SharingPolicy;
 use router::{AccountDefaults, RequestLimits, RetryPolicy, RouterOptions, SpoolOptions};
+use settings::SharingScope;
 use settings::{ByteSize, Settings};
 
 use super::storage::message_bytes_max;
@@ -46,6 +48,19 @@ pub(crate) fn entry_policy(settings: &Settings) -> EntryPolicy {
     EntryPolicy {
         special_names,
         origin: None,
+    }
+}
+
+/// Returns the site's settings for sharing.
+pub(crate) fn sharing(settings: &Settings) -> storage_node::SharingOptions {
+    storage_node::SharingOptions {
+        policy: match settings.sharing.policy {
+            SharingScope::Auto => None,
+            SharingScope::Off => Some(SharingPolicy::Off),
+            SharingScope::Domain => Some(SharingPolicy::Domain),
+            SharingScope::Anywhere => Some(SharingPolicy::Anywhere),
+        },
+        public_account: mailstore::address::Address::prepared(&settings.imap.public_account),
     }
 }
 

@@ -170,6 +170,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         refresh_timeout: refresh_timeout(settings),
         policy: super::accounts::entry_policy(settings),
         budgets: budgets(settings),
+        sharing: super::accounts::sharing(settings),
         key_cache_bytes_max: MemoryBudget::of(settings).summary_cache.as_usize(),
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,

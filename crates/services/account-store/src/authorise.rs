@@ -4,14 +4,18 @@
 //! (RFC 4314 §4), and can read single messages through the owner's URLAUTH URLs (RFC 4467 §3). A mailbox that a user
 //! may not see is reported as nonexistent.
 //!
-//! This module checks sessions. Its children check rights in mailboxes, commands, transfers and content tickets.
+//! This module checks sessions. Its children check rights in mailboxes, sharing borders, commands, transfers and content
+//! tickets.
 
+mod border;
 mod command;
 mod mailbox;
 mod message;
 mod ticket;
 mod transfer;
 
+pub(crate) use border::RemoteParties;
+pub use border::SharingOptions;
 pub use command::names_script;
 
 use mailstore::ports::Caller;

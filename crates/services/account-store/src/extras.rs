@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
 use mailstore::ports::{AccountExtras, ImportedAnnotation, ImportedGrant};
-use mailstore::rights::Grantee;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -27,22 +26,18 @@ pub fn read_extras(rows: &dyn ReadRows, owner: AccountId) -> Result<AccountExtra
             .subscriptions
             .extend(entry.subscribed.then(|| entry.name.clone()));
         let Some(mailbox) = entry.mailbox else { continue };
-        let access = read::access(rows, owner, Some(&entry.name))?;
-        let grants = access
-            .into_iter()
-            .flat_map(|access| access.mailboxes)
-            .flat_map(|mailbox| mailbox.grants);
-        extras.rights.extend(grants.map(|grant| ImportedGrant {
-            mailbox: entry.name.clone(),
-            to: match grant.to {
-                Grantee::Anyone => None,
-                Grantee::Account { address, .. } => Some(address),
-            },
+        names.insert(mailbox.id, entry.name);
+    }
+    let mut grants = read::all_grants(rows)?;
+    grants.sort_by(|(one, _), (other, _)| one.cmp(other));
+    extras
+        .rights
+        .extend(grants.into_iter().map(|(mailbox, grant)| ImportedGrant {
+            mailbox,
+            to: grant.to.address(),
             rights: grant.rights,
             denied: grant.denied,
         }));
-        names.insert(mailbox.id, entry.name);
-    }
     for scope in [AnnotationScope::Server, AnnotationScope::Mailboxes] {
         let query = AnnotationQuery {
             scope,

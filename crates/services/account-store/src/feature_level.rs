@@ -7,6 +7,7 @@ use mailstore::flags::FlagOperation;
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
 use mailstore::name::MailboxName;
+use mailstore::rights::Grantee;
 use mailstore::transfer::TransferCommand;
 use mailstore::{Rejection, StoreError};
 use topology::FeatureLevel;
@@ -42,6 +43,10 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
 fn required_level(command: &Command) -> FeatureLevel {
     match command {
         _ if has_fallbacks(command.without_context()) => FeatureLevel::SAFEGUARDS,
+        Command::Domain(_)
+        | Command::Account(AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_)) => {
+            FeatureLevel::TENANTS
+        }
         Command::Message(command) => needed_for_messages(command),
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Import(ImportCommand::Tracked(_)) => FeatureLevel::SAFEGUARDS,
@@ -131,6 +136,7 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
 fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
     match command {
         MailboxCommand::MoveInbox { .. } => FeatureLevel::SAFEGUARDS,
+        MailboxCommand::Grant(change) if matches!(change.to, Grantee::Domain(_)) => FeatureLevel::TENANTS,
         MailboxCommand::Grant(_) | MailboxCommand::ChangeAccessKey(_) => FeatureLevel::SHARING,
         MailboxCommand::Annotate(annotate) if annotate.search.is_some() => FeatureLevel::SHARING,
         MailboxCommand::Annotate(_) => FeatureLevel::DELIVERIES,
@@ -184,23 +190,8 @@ fn names(command: &Command) -> (Vec<&MailboxName>, StoreError) {
             | TransferCommand::SharingAcknowledged { .. }
             | TransferCommand::RemoveGrantee(_),
         )
-        | Command::Account(
-            AccountCommand::SetCredentials(_)
-            | AccountCommand::UpgradeCredentials { .. }
-            | AccountCommand::SetSuspended(_)
-            | AccountCommand::SetAddress(_)
-            | AccountCommand::AddAlias(_)
-            | AccountCommand::RemoveAlias(_)
-            | AccountCommand::SetLimits(_)
-            | AccountCommand::Remove { .. }
-            | AccountCommand::Restore
-            | AccountCommand::Purge
-            | AccountCommand::RenewUidValidity
-            | AccountCommand::ChangeBackend(_)
-            | AccountCommand::SetRestoration(_)
-            | AccountCommand::AddBodyKey(_)
-            | AccountCommand::ChangeLogin(_),
-        )
+        | Command::Account(_)
+        | Command::Domain(_)
         | Command::Address(_)
         | Command::Script(_)
         | Command::Outgoing(_)

@@ -12,6 +12,7 @@ mod authorise;
 mod body_keys;
 mod budgets;
 mod content;
+mod domains;
 mod extras;
 mod fair_pool;
 mod feature_level;
@@ -28,7 +29,7 @@ mod tokens;
 mod upload_budget;
 mod watch;
 
-pub use authorise::{Right, names_script};
+pub use authorise::{Right, SharingOptions, names_script};
 pub use budgets::{AccountLimit, BudgetOptions, ScriptWork};
 pub use content::{ContentReader, GroupContent, listed_field};
 pub use extras::read_extras;

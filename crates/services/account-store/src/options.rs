@@ -8,6 +8,7 @@ use mailstore::address::Address;
 use mailstore::policy::EntryPolicy;
 use mailstore::undelete::SelfServicePolicy;
 
+use crate::authorise::SharingOptions;
 use crate::budgets::BudgetOptions;
 
 /// Limits and policies of an [`AccountStore`](crate::AccountStore).
@@ -31,6 +32,8 @@ pub struct StoreOptions {
     pub undelete: UndeleteOptions,
     /// The policy of the entries that this node proposes.
     pub policy: EntryPolicy,
+    /// The site's settings for sharing.
+    pub sharing: SharingOptions,
     /// The budgets of each account.
     pub budgets: BudgetOptions,
     /// The longest time for which content that nothing references stays on disk after it was stored.

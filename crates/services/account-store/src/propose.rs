@@ -105,7 +105,7 @@ impl AccountStore {
             }
             let account = match &subject {
                 Subject::Account(account) => Some(*account),
-                Subject::Address(_) | Subject::Header => None,
+                Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
             };
             let origin = (self.feature_level() >= FeatureLevel::TENANTS).then_some(origin);
             let has_policy = self.feature_level() >= FeatureLevel::POLICIES;
@@ -228,9 +228,13 @@ fn grows(command: &Command) -> bool {
                 matches!(import.step, ImportStep::Open(_) | ImportStep::Messages { .. })
             }
         },
-        // `Outgoing` only adds reports of what it removes, the content of `Undelete` is already stored, and the others
-        // are not proposed here.
-        Command::Outgoing(_) | Command::Undelete(_) | Command::Slots(_) | Command::Rows(_) => false,
+        // `Outgoing` only adds reports of what it removes, the content of `Undelete` is already stored, a domain grows only
+        // with its accounts, and the others are not proposed here.
+        Command::Outgoing(_)
+        | Command::Domain(_)
+        | Command::Undelete(_)
+        | Command::Slots(_)
+        | Command::Rows(_) => false,
     }
 }
 
@@ -251,6 +255,8 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::ChangeBackend(_)
         | AccountCommand::SetRestoration(_)
         | AccountCommand::AddBodyKey(_)
+        | AccountCommand::SetDomainPolicy(..)
+        | AccountCommand::DropShares(_)
         | AccountCommand::ChangeLogin(_) => false,
     }
 }

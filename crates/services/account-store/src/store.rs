@@ -11,6 +11,7 @@ use router::Router;
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
+use crate::authorise::RemoteParties;
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
 use crate::options::StoreOptions;
@@ -57,6 +58,7 @@ struct Inner {
     sessions: Arc<SessionRegistry>,
     tokens: Tokens,
     budgets: Budgets,
+    remote_parties: RemoteParties,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<Router>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -94,6 +96,7 @@ impl AccountStore {
             sessions: parts.sessions,
             router: RwLock::default(),
             budgets: Budgets::default(),
+            remote_parties: RemoteParties::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
@@ -108,6 +111,10 @@ impl AccountStore {
 
     pub(crate) fn budgets(&self) -> &Budgets {
         &self.inner.budgets
+    }
+
+    pub(crate) fn remote_parties(&self) -> &RemoteParties {
+        &self.inner.remote_parties
     }
 
     /// Returns the source of time and randomness.
@@ -212,6 +219,7 @@ impl AccountStore {
         match subject {
             Subject::Account(account) => self.group_of(*account),
             Subject::Address(address) => self.slots().group_of(address.slot()),
+            Subject::Domain(domain) => self.slots().group_of(domain.slot()),
             // The subject does not identify a group. Group 0 has no such header and rejects it.
             Subject::Header => GroupId(0),
         }

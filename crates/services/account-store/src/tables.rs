@@ -9,6 +9,7 @@ use mailstore::name::MailboxName;
 use mailstore::query::{AccountInfo, MailboxChanges, MailboxRef, Quota};
 use mailstore::rights::AccountAccess;
 use mailstore::script::ScriptName;
+use mailstore::sharing::Visitor;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, MailboxId, ModSeq, Rejection, StoreError, TableError};
 use mailstore_engine::read;
@@ -68,7 +69,7 @@ pub fn annotations(
 /// Returns a user's rights in one mailbox, or in all that they can see.
 pub fn access(
     rows: &dyn ReadRows,
-    user: AccountId,
+    user: &Visitor,
     mailbox: Option<&MailboxName>,
 ) -> Result<AccountAccess, StoreError> {
     read::access(rows, user, mailbox)

@@ -177,11 +177,20 @@ impl Provisioner {
             ..account.limits
         };
         let command = Command::Account(AccountCommand::SetLimits(limits));
-        let adapted = self
-            .store
-            .propose_for(Subject::Account(account.id), None, command);
-        if let Err(error) = adapted.await {
-            tracing::debug!(account = %account.id, %error, "failed to apply the quota from the identity source; will retry");
+        let adapted = async {
+            self.store.assign_quota(account.id, limits).await?;
+            self.store
+                .propose_for(Subject::Account(account.id), None, command)
+                .await
+        };
+        match Box::pin(adapted).await {
+            Ok(_) => {}
+            Err(StoreError::Rejected(Rejection::Domain(error))) => {
+                tracing::warn!(account = %account.id, %error, "the domain refuses the quota from the identity source; the account keeps its own");
+            }
+            Err(error) => {
+                tracing::debug!(account = %account.id, %error, "failed to apply the quota from the identity source; will retry");
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use backup::{Committed, Position, Source, SubjectState};
 use bytes::Bytes;
 use consensus::{CallCost, LogPosition};
 use mailstore::command::Subject;
+use mailstore::domain::Domain;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
@@ -87,6 +88,10 @@ impl Source for GroupSource<'_> {
     async fn accounts(&self, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError> {
         let replication = self.agent.store.replication();
         replication.accounts(self.group, after, PAGE_ACCOUNTS).await
+    }
+
+    async fn domains(&self) -> Result<Vec<Domain>, StoreError> {
+        self.agent.store.local_domains(self.group).await
     }
 
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError> {

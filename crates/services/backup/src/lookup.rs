@@ -8,6 +8,7 @@ use mailstore::AccountId;
 use mailstore::account::AccountState::Removed;
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::domain::Domain;
 use mailstore::time::Timestamp;
 use mailstore_engine::read;
 
@@ -32,6 +33,19 @@ impl GroupFiles {
             .await?
             .state(StateQuery { at, accounts })
             .await
+    }
+
+    /// Returns the group's domains that had settings at a point in time. One whose slot has moved can also be in another group.
+    ///
+    /// # Errors
+    /// As [`state_at`](Self::state_at).
+    pub async fn domains_at(&self, at: Option<Timestamp>) -> Result<Vec<Domain>> {
+        let accounts = Accounts::None;
+        let state = GroupReader::open(self.clone())
+            .await?
+            .state(StateQuery { at, accounts })
+            .await?;
+        state.map_or(Ok(Vec::new()), |state| state.domains())
     }
 }
 

@@ -3,8 +3,9 @@
 
 use bytes::Bytes;
 use mailstore::address::Address;
+use mailstore::domain::Domain;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, BlobId};
+use mailstore::{AccountId, BlobId, codec};
 use prost::Message;
 
 use crate::error::{Error, Result};
@@ -32,6 +33,9 @@ struct WireRun {
     /// The ids of all packs that were not condemned, so that a missing one can be named.
     #[prost(bytes = "bytes", tag = "5")]
     packs: Bytes,
+    /// The encoded domains that have settings.
+    #[prost(bytes = "bytes", repeated, tag = "6")]
+    domains: Vec<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -73,6 +77,8 @@ pub struct Run {
     pub(crate) header: WireRows,
     pub(crate) read_all: Timestamp,
     pub(crate) packs: Vec<FileId>,
+    /// The domains that an administrator has configured. Their indexes follow from the accounts.
+    pub(crate) domains: Vec<Domain>,
 }
 
 /// An account in a run.
@@ -110,6 +116,7 @@ impl Run {
             lost: self.lost,
             read_all: self.read_all.0,
             packs: self.packs.concat().into(),
+            domains: self.domains.iter().map(codec::encode_domain).collect(),
         };
         file.add(&head.encode_to_vec());
         let mut frames = self.accounts.chunks(FRAME_ACCOUNTS).map(|accounts| {
@@ -134,6 +141,11 @@ impl Run {
             header: head.header?,
             read_all: Timestamp(head.read_all),
             packs: names::pack_ids(&head.packs).collect(),
+            domains: head
+                .domains
+                .into_iter()
+                .map(|domain| codec::decode_domain(domain).ok())
+                .collect::<Option<_>>()?,
         };
         for frame in frames {
             for account in WireAccounts::decode(frame).ok()?.accounts {

@@ -171,6 +171,8 @@ impl Saver<'_> {
             }
             return Ok(());
         }
+        self.run.domains = self.source.domains().await?;
+        self.run.domains.retain(|domain| domain.configured.is_some());
         let mut after = None;
         loop {
             let accounts = self.source.accounts(after).await?;

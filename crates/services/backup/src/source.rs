@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::command::{Entry, Subject};
+use mailstore::domain::Domain;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 
@@ -30,6 +31,12 @@ pub trait Source: Send + Sync {
     /// # Errors
     /// When the rows cannot be read.
     async fn accounts(&self, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError>;
+
+    /// Returns the group's domains.
+    ///
+    /// # Errors
+    /// When the rows cannot be read.
+    async fn domains(&self) -> Result<Vec<Domain>, StoreError>;
 
     /// Returns a consistent snapshot of the rows of an account or the header, unless `known` is the index of their last
     /// change.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, MessageCommand, Subject};
+use mailstore::domain::{Domain, DomainCommand};
 use mailstore::slots::SlotState;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, Slot};
@@ -224,6 +225,10 @@ impl GroupState {
         let subject = entry.subject()?;
         let account = match (&subject, self.wanted.accounts) {
             (Subject::Header, _) => None,
+            (Subject::Domain(_), _) => match entry.entry()?.command {
+                Command::Domain(DomainCommand::Configure(_) | DomainCommand::Remove) => None,
+                _ => return Ok(()),
+            },
             (Subject::Account(id), Accounts::All) => Some(*id),
             (Subject::Account(id), Accounts::One(wanted)) if *id == wanted => Some(*id),
             (Subject::Account(_), Accounts::One(_) | Accounts::None) | (Subject::Address(_), _) => {
@@ -255,11 +260,37 @@ impl GroupState {
         let listed = self.run.accounts.iter().map(|account| account.id);
         let changed = self.entries.keys().filter_map(|subject| match subject {
             Subject::Account(account) => Some(*account),
-            Subject::Address(_) | Subject::Header => None,
+            Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
         });
         let others = self.newer.keys().chain(self.after_gap.keys()).copied();
         let all: BTreeSet<_> = listed.chain(changed).chain(others).collect();
         all.into_iter().collect()
+    }
+
+    /// Returns the domains that had settings. The run may already reflect some of the entries, which set values and can be repeated.
+    pub(crate) fn domains(&self) -> Result<Vec<Domain>> {
+        let saved = self.run.domains.iter();
+        let mut domains: BTreeMap<_, _> = saved
+            .map(|domain| (Subject::Domain(domain.name.id()), domain.clone()))
+            .collect();
+        for subject in self
+            .entries
+            .keys()
+            .filter(|subject| matches!(subject, Subject::Domain(_)))
+        {
+            for saved in self.entries_of(subject) {
+                let Command::Domain(DomainCommand::Configure(change)) = saved.entry()?.command else {
+                    domains.remove(subject);
+                    continue;
+                };
+                let domain = domains
+                    .entry(subject.clone())
+                    .or_insert_with(|| Domain::new(change.name.clone(), saved.time));
+                change.apply_to(&mut domain.settings);
+                domain.configured = domain.configured.max(Some(saved.time));
+            }
+        }
+        Ok(domains.into_values().collect())
     }
 
     /// Returns the newest record of an account in a run.

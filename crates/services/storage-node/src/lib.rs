@@ -11,6 +11,7 @@
 
 mod addresses;
 mod admin;
+mod domains;
 mod events;
 mod expiry;
 mod export;
@@ -32,7 +33,9 @@ mod steady_clock;
 mod sweep;
 mod unfinished_restores;
 
-pub use account_store::{AccountLimit, BudgetOptions, SessionLimits, SessionShare, UndeleteOptions};
+pub use account_store::{
+    AccountLimit, BudgetOptions, SessionLimits, SessionShare, SharingOptions, UndeleteOptions,
+};
 pub use backup_service::{BackupAge, BackupOptions, BackupService, BackupStats};
 pub use delivery::{
     Decision, DeliveryFilter, ImplicitKeep, Incoming, Keep, KnownMailbox, NamedScript, OutgoingOptions,

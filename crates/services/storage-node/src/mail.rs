@@ -142,10 +142,13 @@ impl Mail for Node {
         mailbox: Option<&MailboxName>,
     ) -> Result<AccountAccess, StoreError> {
         self.store.authorise(caller, Right::Session)?;
-        let (user, mailbox) = (caller.actor, mailbox.cloned());
+        let (user, mailbox) = (
+            self.store.visitor(caller.owner, caller.actor).await?,
+            mailbox.cloned(),
+        );
         self.store
             .read_account(caller.owner, move |rows| {
-                tables::access(rows, user, mailbox.as_ref())
+                tables::access(rows, &user, mailbox.as_ref())
             })
             .await
     }
@@ -376,10 +379,10 @@ impl Node {
     async fn watch_readable(&self, caller: &Caller) -> Result<BoxStream<Event>, StoreError> {
         self.store.authorise(caller, Right::Session)?;
         let hints = self.store.watchers().watch(caller.owner, None);
-        let user = caller.actor;
+        let user = self.store.visitor(caller.owner, caller.actor).await?;
         let access = self
             .store
-            .read_account(caller.owner, move |rows| tables::access(rows, user, None));
+            .read_account(caller.owner, move |rows| tables::access(rows, &user, None));
         let visible = access.await?.mailboxes;
         if visible.is_empty() {
             return Err(StoreError::Unauthorized);

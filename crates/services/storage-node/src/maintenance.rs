@@ -113,6 +113,7 @@ impl Node {
             self.authenticator.maintain_sessions(&stop),
             stop.run_until_cancelled(Box::pin(self.scan_accounts_in_turns(&router))),
             stop.run_until_cancelled(Box::pin(self.sweep_in_turns())),
+            stop.run_until_cancelled(Box::pin(self.apply_pending_policies(&router))),
             self.backups.run(&stop),
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),
@@ -140,12 +141,13 @@ impl Node {
             let groups = [&failed[..], &due].concat();
             let settled = self.settle_addresses(router, &mut unsettled, &groups).await;
             let purged = self.purge_due_accounts(router, &groups).await;
+            let indexed = self.reconcile_domains(router, &groups).await;
             if !due.is_empty() {
                 schedule.save().await;
             }
             failed.clear();
-            if let Err(error) = settled.and(purged) {
-                tracing::warn!(%error, "failed to scan for removed accounts and interrupted address changes; will retry");
+            if let Err(error) = settled.and(purged).and(indexed) {
+                tracing::warn!(%error, "failed to scan for removed accounts and interrupted changes; will retry");
                 // Only once, so that a lasting failure does not make every run read every group.
                 failed = due;
             }

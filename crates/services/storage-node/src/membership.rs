@@ -47,6 +47,7 @@ impl Membership {
                 ended = self.reconcile_replicas() => ended,
                 () = self.apply_urgent_changes() => Ok(()),
                 () = self.report_missing_scram() => Ok(()),
+                () = self.index_domains() => Ok(()),
                 refused = self.announce() => refused,
             }
         };
@@ -121,6 +122,31 @@ impl Membership {
                 }
             }
         }
+    }
+
+    /// Sorts the accounts from before [`FeatureLevel::TENANTS`] into domains, on the leader of the topology. Never returns.
+    async fn index_domains(&self) {
+        let known = self.replicas.topology_cache();
+        while !known.get().is_some_and(|known| known.has_domain_index) {
+            if self.replicas.feature_level() >= FeatureLevel::TENANTS && self.replicas.leads_topology() {
+                match self.build_domain_index().await {
+                    Ok(0) => {}
+                    Ok(accounts) => tracing::info!(accounts, "sorted the existing accounts into domains"),
+                    Err(error) => {
+                        tracing::info!(%error, "failed to sort the existing accounts into domains; will retry")
+                    }
+                }
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        std::future::pending().await
+    }
+
+    async fn build_domain_index(&self) -> Result<u64, StoreError> {
+        let accounts = self.node.store.router()?.index_all_accounts().await?;
+        let marked = self.access.submit(&Command::MarkDomainsIndexed).await?;
+        marked.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
+        Ok(accounts)
     }
 
     async fn adopt(&self, topology: &Topology) -> Result<(), StartError> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use account_store::{BudgetOptions, SessionLimits, StoreOptions, UndeleteOptions};
+use account_store::{BudgetOptions, SessionLimits, SharingOptions, StoreOptions, UndeleteOptions};
 use authentication::LoginOptions;
 use delivery::{DeliveryOptions, OutgoingOptions, QuotaWarnings};
 use mailstore::account::QuotaUsage;
@@ -76,6 +76,8 @@ pub struct NodeOptions {
     pub undelete: UndeleteOptions,
     /// The policy of the entries that this node proposes.
     pub policy: EntryPolicy,
+    /// The site's settings for sharing.
+    pub sharing: SharingOptions,
     /// The budgets of each account.
     pub budgets: BudgetOptions,
 }
@@ -104,6 +106,7 @@ impl NodeOptions {
             undelete: self.undelete.clone(),
             policy: self.policy.clone(),
             budgets: self.budgets,
+            sharing: self.sharing.clone(),
             collection_time: self.blob_grace + sweep_period(self.blob_grace),
         }
     }

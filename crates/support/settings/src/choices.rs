@@ -234,3 +234,17 @@ choice! {
         Trace = "trace",
     }
 }
+
+choice! {
+    /// With whom users share mailboxes.
+    SharingScope {
+        /// `domain` in a new cluster, and `anywhere` in one that was created before the setting existed.
+        Auto = "auto",
+        /// With nobody.
+        Off = "off",
+        /// With users of the same domain.
+        Domain = "domain",
+        /// With any user.
+        Anywhere = "anywhere",
+    }
+}

@@ -39,7 +39,8 @@ mod value;
 pub use auto::Auto;
 pub use choices::{
     CertificateName, LogFormat, LogLevel, MailProtocol, OtlpProtocol, OtlpSignal, OverQuota, ReadPolicy,
-    Role, S3CredentialSource, SmarthostTls, TableEngine, TlsVersion, TokenAlgorithm, UserSource,
+    Role, S3CredentialSource, SharingScope, SmarthostTls, TableEngine, TlsVersion, TokenAlgorithm,
+    UserSource,
 };
 pub use document::{reference, sample};
 pub use fixed::{FIXED_LIMITS, FixedLimit};
@@ -51,8 +52,8 @@ pub use s3_login::{S3Login, aws_variable};
 pub use section::OptionInfo;
 pub use sections::{
     Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
-    OAuth, Passthrough, Pop3, Quota, Rspamd, Server, Sieve, Sql, Storage, Submission, Telemetry, Tls,
-    Undelete,
+    OAuth, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission, Telemetry,
+    Tls, Undelete,
 };
 pub use settings::{Settings, options};
 pub use shared::USER_LOOKUP_KEYS;

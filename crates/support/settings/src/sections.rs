@@ -12,7 +12,7 @@ mod protocols;
 mod sieve;
 mod storage;
 
-pub use access::{Account, Auth, OAuth, Quota, Undelete};
+pub use access::{Account, Auth, OAuth, Quota, Sharing, Undelete};
 pub use autoconfig::Autoconfig;
 pub use backup::Backup;
 pub use identity::{Identity, Ldap, Sql};

@@ -12,8 +12,8 @@ use crate::reader::Reader;
 use crate::section::SectionInfo;
 use crate::sections::{
     Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
-    OAuth, Passthrough, Pop3, Quota, Rspamd, Server, Sieve, Sql, Storage, Submission, Telemetry, Tls,
-    Undelete,
+    OAuth, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission, Telemetry,
+    Tls, Undelete,
 };
 use crate::show::Effective;
 
@@ -61,6 +61,8 @@ pub struct Settings {
     pub rspamd: Rspamd,
     /// Quotas of new accounts.
     pub quota: Quota,
+    /// Shared mailboxes.
+    pub sharing: Sharing,
     /// Accounts.
     pub account: Account,
     /// Deleted mail.
@@ -101,6 +103,7 @@ pub fn sections() -> Vec<SectionInfo> {
         Submission::info(),
         Rspamd::info(),
         Quota::info(),
+        Sharing::info(),
         Account::info(),
         Undelete::info(),
         Backup::info(),
@@ -191,6 +194,7 @@ impl Settings {
             submission: Submission::read(reader),
             rspamd: Rspamd::read(reader),
             quota: Quota::read(reader),
+            sharing: Sharing::read(reader),
             account: Account::read(reader),
             undelete: Undelete::read(reader),
             backup: Backup::read(reader),

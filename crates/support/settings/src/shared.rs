@@ -46,6 +46,7 @@ const SHARED_PREFIXES: &[&str] = &[
     "oauth.user_claim",
     "passthrough.servers",
     "quota.",
+    "sharing.",
     "sieve.cpu_per_hour_max",
     "sieve.disabled_extensions",
     "sieve.notifications_max",

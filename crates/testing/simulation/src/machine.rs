@@ -101,6 +101,7 @@ fn node_options(name: &str) -> NodeOptions {
         search_budget: Duration::from_secs(10),
         refresh_timeout: Duration::from_secs(10),
         policy: mailstore::policy::EntryPolicy::default(),
+        sharing: storage_node::SharingOptions::default(),
         budgets: storage_node::BudgetOptions {
             upload_factor: 4,
             script_cpu: Duration::from_secs(300),

@@ -10,14 +10,16 @@ use mailstore::address::{Address, AddressRecord};
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::backend::BackendServer;
 use mailstore::command::{Command, Subject};
+use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::ports::{
-    BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, LoginRequest, Mail,
-    NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, QueueScope, SaslExchange,
-    ScriptDiagnostic, Scripts, SecretChange, SecretOwner, SessionInfo, SessionNotice, TextIndexStatus,
+    AclEntry, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
+    LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, NodeTenants,
+    QueueScope, SaslExchange, ScriptDiagnostic, Scripts, SecretChange, SecretOwner, SessionInfo,
+    SessionNotice, TextIndexStatus,
 };
 use mailstore::query::{
     AccountInfo, ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef,
@@ -250,4 +252,13 @@ forward! {
     fn queued_mail(place: QueueScope, filter: QueueFilter) -> BoxStream<Result<QueuedMail, StoreError>> = stream;
     fn remove_mail(account: AccountId, number: OutgoingNumber, removal: QueueRemoval) -> () = call;
     fn may_file_into(owner: AccountId, user: AccountId, mailbox: &MailboxName) -> bool = call;
+}
+
+forward! {
+    impl NodeTenants;
+
+    fn domain(name: &DomainName) -> DomainLookup = call;
+    fn domains(group: GroupId) -> Vec<Domain> = call;
+    fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member> = call;
+    fn acl_entries(account: AccountId) -> Vec<AclEntry> = call;
 }

@@ -77,6 +77,8 @@ impl Default for FakeCluster {
             moves: BTreeMap::new(),
             blocked_nodes: BTreeSet::new(),
             lacks_scram: false,
+            founding_level: FeatureLevel::NEWEST,
+            has_domain_index: false,
         };
         let mut topology = None;
         apply(&mut topology, Command::Bootstrap(Box::new(founded))).expect("founded");

@@ -168,6 +168,8 @@ impl Placement {
             moves: Default::default(),
             blocked_nodes: Default::default(),
             lacks_scram: false,
+            founding_level: FeatureLevel::NEWEST,
+            has_domain_index: false,
         }
     }
 }

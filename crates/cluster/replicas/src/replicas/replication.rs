@@ -1,5 +1,7 @@
 //! Implements the replication port.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use consensus::{
     CallCost, LeaderHint, LogPosition, MailEntries, MailMachine, Role, Subject as SubjectName, account_of,
@@ -7,12 +9,13 @@ use consensus::{
 };
 use mailstore::address::AddressRecord;
 use mailstore::command::{Entry, Subject};
+use mailstore::domain::DomainId;
 use mailstore::ports::{GroupStatus, LeaderStatus};
 use mailstore::slots::SlotSet;
 use mailstore::{AccountId, BlobId, GroupId, Rejection, Reply, Slot, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::{MemoryRows, ReadRows};
-use topology::FeatureLevel;
+use topology::{FeatureLevel, Topology};
 
 use super::{PlacementEpoch, Replicas};
 use crate::content::ReferencedBlobs;
@@ -20,10 +23,7 @@ use crate::replication::{AccountPredicate, Leadership, Replication, RowQuery};
 use crate::slots::refusal;
 
 impl Replicas {
-    pub(crate) fn group(
-        &self,
-        group: GroupId,
-    ) -> Result<std::sync::Arc<consensus::Group<MailMachine>>, StoreError> {
+    pub(crate) fn group(&self, group: GroupId) -> Result<Arc<consensus::Group<MailMachine>>, StoreError> {
         self.inner
             .groups
             .get(group)
@@ -93,6 +93,10 @@ impl Replication for Replicas {
         let known = self.topology_cache().get();
         let written = Some(self.inner.formats.level()).filter(|level| *level > FeatureLevel::default());
         known.map(|topology| topology.feature_level).max(written)
+    }
+
+    fn known_topology(&self) -> Option<Arc<Topology>> {
+        self.topology_cache().get()
     }
 
     async fn propose(&self, group: GroupId, entry: Entry) -> Result<Reply, StoreError> {
@@ -178,6 +182,13 @@ impl Replication for Replicas {
             .filter_map(account_of)
             .filter(|account| Some(*account) != after);
         Ok(accounts.take(limit).collect())
+    }
+
+    async fn domains(&self, group: GroupId) -> Result<Vec<Subject>, StoreError> {
+        let [first, last] = [[0; 16], [0xff; 16]].map(|id| mail_subject(&Subject::Domain(DomainId(id))));
+        let listed = self.group(group)?.subjects_between(first, last, usize::MAX).await;
+        let listed = listed.map_err(|error| self.store_error(&error))?;
+        Ok(listed.iter().filter_map(subject_of).collect())
     }
 
     async fn addresses(&self, group: GroupId) -> Result<Vec<AddressRecord>, StoreError> {

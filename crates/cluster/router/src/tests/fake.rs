@@ -184,6 +184,8 @@ impl Scripts for FakeNode {}
 
 impl NodeScriptAdmin for FakeNode {}
 
+impl mailstore::ports::NodeTenants for FakeNode {}
+
 #[async_trait]
 impl NodeLogin for FakeNode {
     async fn address_record(&self, _: &Address) -> Answer<Option<AddressRecord>> {

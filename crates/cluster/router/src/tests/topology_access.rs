@@ -51,6 +51,8 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         moves: BTreeMap::new(),
         blocked_nodes: BTreeSet::new(),
         lacks_scram: false,
+        founding_level: FeatureLevel::NEWEST,
+        has_domain_index: false,
     }
 }
 

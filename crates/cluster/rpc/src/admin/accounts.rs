@@ -2,6 +2,7 @@
 
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::Address;
+use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
 use mailstore::ports::{AccountAdd, AccountSelector, SecretChange};
 use mailstore::query::AccountInfo;
@@ -131,6 +132,7 @@ impl Wire<proto::Account> for AccountInfo {
             restoration: account.restoration.into_wire(),
             login_rules: OrDefault::encode(self.login_rules),
             app_passwords: self.app_passwords.into_wire(),
+            suspended_by_domain: self.is_suspended_by_domain,
         }
     }
 
@@ -159,6 +161,8 @@ impl Wire<proto::Account> for AccountInfo {
             login_rules: OrDefault::decode(wire.login_rules, "login_rules")?,
             app_passwords: Wire::from_wire(wire.app_passwords)?,
             source_key: None,
+            domain_policy: DomainPolicy::default(),
+            is_suspended_by_domain: wire.suspended_by_domain,
         })
     }
 }

@@ -5,6 +5,7 @@ mod exports;
 mod imports;
 mod recorder;
 mod scripts;
+mod tenants;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -11,7 +11,7 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::{
-    AccountSelector, BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange,
+    AccountSelector, AclEntry, BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange,
     SecretOwner, SessionInfo, TextIndexStatus,
 };
 use mailstore::query::{AccountInfo, MailboxTree};
@@ -188,6 +188,7 @@ macro_rules! admin_messages {
 admin_messages! {
     (AccountSelector, ExportQuery) => ExportMessagesRequest;
     (AccountSelector, Option<MailboxId>) => ImportStatusRequest;
+    AclEntry => AclEntry;
     DeletedMail => DeletedMail;
     DeletedQuery => DeletedQuery;
     ImportStatus => ImportStatusResponse;

@@ -6,6 +6,7 @@ use mailstore::address::{Address, AddressRecord};
 use mailstore::annotation::{Annotation, AnnotationQuery, EntryName};
 use mailstore::backend::BackendServer;
 use mailstore::command::{Command, Subject};
+use mailstore::domain::{Domain, DomainField, DomainName};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::flags::Keyword;
@@ -18,6 +19,7 @@ use mailstore::outgoing::{OutgoingNumber, QueuedMail};
 use mailstore::rights::{AccountAccess, Rights};
 use mailstore::script::{ScriptList, ScriptName};
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::sharing::SharingPolicy;
 use mailstore::slots::{MoveId, SlotCommand, SlotSet};
 use mailstore::time::Timestamp;
 use mailstore::transfer::{TransferNumber, TransferState};
@@ -107,12 +109,15 @@ texts! {
     AppPasswordName: "app password name", as_str, AppPasswordName::parse;
     BackendServer: "server", as_str, BackendServer::parse;
     ClusterId: "cluster id", to_string, ClusterId::from_hex;
+    DomainField: "domain setting", as_str, DomainField::parse;
+    DomainName: "domain", as_str, DomainName::parse;
     EntryName: "entry", as_str, EntryName::parse;
     Keyword: "keyword", as_str, Keyword::new;
     MailboxName: "mailbox name", as_str, mailbox_name;
     Rights: "rights", to_string, Rights::parse;
     ScriptName: "script name", as_str, ScriptName::parse;
     SessionId: "session id", to_string, SessionId::from_hex;
+    SharingPolicy: "sharing policy", as_str, SharingPolicy::parse;
     Uidl: "UIDL", as_str, Uidl::parse;
 }
 
@@ -132,6 +137,7 @@ encoded! {
     AddressRecord: encode_address_record, decode_address_record;
     AnnotationQuery: encode_annotation_query, decode_annotation_query;
     Command: encode_command, decode_command;
+    Domain: encode_domain, decode_domain;
     Event: encode_event, decode_event;
     FilterProgram: encode_filter_program, decode_filter_program;
     FilterResult: encode_filter_result, decode_filter_result;

@@ -11,6 +11,7 @@ use mailstore::address::Address;
 use mailstore::backend::BackendAssignment;
 use mailstore::body_key::{BodyKey, BodyKeyNumber};
 use mailstore::command::AccountCommand;
+use mailstore::domain::{DomainError, DomainId, DomainName, DomainPolicy};
 use mailstore::error::Rejection;
 use mailstore::ids::{AccountId, ModSeq, UidValidity};
 use mailstore::limits::ALIASES_MAX;
@@ -68,6 +69,7 @@ pub(super) fn workspace_for<'a>(
         suspended: false,
         backend: None,
         restoration: None,
+        domain_policy: DomainPolicy::default(),
     };
     Workspace::create(rows, counters, profile)
 }
@@ -91,6 +93,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         }
         AccountCommand::SetSuspended(suspended) => suspend(&mut work.profile, *suspended)?,
         AccountCommand::SetAddress(address) => {
+            if DomainName::of(address) != DomainName::of(&work.profile.address) {
+                set_domain_policy(work, DomainPolicy::default());
+            }
             work.profile.address = address.clone();
             remove_alias(work, address)?;
         }
@@ -115,6 +120,8 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::ChangeLogin(change) => login::change(work, change)?,
         AccountCommand::SetRestoration(restoration) => work.profile.restoration = Some(*restoration),
         AccountCommand::AddBodyKey(new) => add_body_key(work, new)?,
+        AccountCommand::SetDomainPolicy(domain, policy) => follow_domain(work, *domain, *policy),
+        AccountCommand::DropShares(user) => rights::drop_shares(work, *user)?,
     }
     let ends_sessions = work.profile.credentials != before.credentials
         || work.profile.state != before.state
@@ -174,31 +181,55 @@ fn add_body_key(work: &mut Workspace<'_>, new: &BodyKey) -> Result<(), Abort> {
     Ok(())
 }
 
-fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Rejection> {
-    profile.state = match profile.state {
-        AccountState::Removed { .. } => return Err(Rejection::AccountState),
-        AccountState::Active | AccountState::Suspended if suspended => AccountState::Suspended,
-        AccountState::Active | AccountState::Suspended => AccountState::Active,
+fn follow_domain(work: &mut Workspace<'_>, domain: DomainId, policy: DomainPolicy) {
+    let is_own = DomainName::of(&work.profile.address).is_some_and(|own| own.id() == domain);
+    if is_own && policy.version > work.profile.domain_policy.version {
+        set_domain_policy(work, policy);
+    }
+}
+
+fn set_domain_policy(work: &mut Workspace<'_>, policy: DomainPolicy) {
+    if policy.sharing != work.profile.domain_policy.sharing {
+        work.notify(WorkEvent::Tree);
+    }
+    let is_suspended = work.profile.is_suspended_itself();
+    work.profile.domain_policy = policy;
+    if !matches!(work.profile.state, AccountState::Removed { .. }) {
+        set_state(&mut work.profile, is_suspended);
+    }
+}
+
+/// Sets the state of an account that is not removed, from its own suspension and its domain's.
+fn set_state(profile: &mut Profile, is_suspended: bool) {
+    let is_domain_suspended = profile.domain_policy.is_suspended;
+    profile.suspended = is_suspended && is_domain_suspended;
+    profile.state = match is_suspended || is_domain_suspended {
+        true => AccountState::Suspended,
+        false => AccountState::Active,
     };
+}
+
+fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Rejection> {
+    if matches!(profile.state, AccountState::Removed { .. }) {
+        return Err(Rejection::AccountState);
+    }
+    if !suspended && profile.domain_policy.is_suspended {
+        return Err(DomainError::Suspended.into());
+    }
+    set_state(profile, suspended);
     Ok(())
 }
 
 fn remove(profile: &mut Profile, purge_after: Timestamp) {
-    match profile.state {
-        AccountState::Active => profile.suspended = false,
-        AccountState::Suspended => profile.suspended = true,
-        AccountState::Removed { .. } => {}
-    }
+    profile.suspended = profile.is_suspended_itself();
     profile.state = AccountState::Removed { purge_after };
 }
 
 fn restore(profile: &mut Profile) -> Result<(), Rejection> {
-    match profile.state {
-        AccountState::Active | AccountState::Suspended => return Err(Rejection::AccountState),
-        AccountState::Removed { .. } if profile.suspended => profile.state = AccountState::Suspended,
-        AccountState::Removed { .. } => profile.state = AccountState::Active,
+    if !matches!(profile.state, AccountState::Removed { .. }) {
+        return Err(Rejection::AccountState);
     }
-    profile.suspended = false;
+    set_state(profile, profile.suspended);
     Ok(())
 }
 

@@ -31,7 +31,7 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
     let former = grants.iter().filter(|grant| is_stale(&grant.to, &change.to));
     let mut left: BTreeSet<AccountId> = former.filter_map(|grant| grant.to.account()).collect();
     grants.retain(|grant| !is_stale(&grant.to, &change.to));
-    let known = grants.iter().position(|grant| grant.to.account() == account);
+    let known = grants.iter().position(|grant| grant.to.is_same(&change.to));
     let before = match known {
         Some(index) => grants.remove(index),
         None => Grant {
@@ -302,6 +302,25 @@ pub(super) fn acknowledged(
         false => work.delete(key),
     }
     Ok(Reply::Done)
+}
+
+/// Removes the rights that are granted to a user in all mailboxes. Their negative rights stay, or they could gain access.
+pub(super) fn drop_shares(work: &mut Workspace<'_>, user: AccountId) -> Result<(), Abort> {
+    let mut changed = Vec::new();
+    each_row(work, |key, mut grants| {
+        let count = grants.len();
+        if let Some(own) = grants.iter_mut().find(|grant| grant.to.account() == Some(user)) {
+            own.rights = Rights::NONE;
+            grants.retain(|grant| grant.rights.with(grant.denied) != Rights::NONE);
+            changed.push((key::mailbox_in(key), count, grants));
+        }
+        true
+    })?;
+    for (mailbox, count, grants) in changed {
+        put(work, mailbox?, (count, &grants))?;
+    }
+    work.notify(WorkEvent::Tree);
+    notify(work, user, false)
 }
 
 /// Removes a deleted account from all ACLs. It needs no notice.

@@ -1,8 +1,9 @@
-//! Installs and removes the rows of accounts and address records during a slot move.
+//! Installs and removes the rows of accounts, address records and domains during a slot move.
 
 use bytes::Bytes;
 
 use super::{Applied, ApplyError};
+use crate::layout::domain::DomainRow;
 use crate::layout::row::{AddressRow, Counters};
 use crate::layout::{key, slots as rows_of_slots};
 use crate::rows::{ReadRows, Rows};
@@ -114,6 +115,10 @@ fn rebase_row(index: u64, row: &CopiedRow) -> Option<Bytes> {
         key::ADDRESS => {
             let address = AddressRow::decode(&row.value).ok()?;
             Some(AddressRow { index, ..address }.encode())
+        }
+        key::DOMAIN => {
+            let domain = DomainRow::decode(&row.value).ok()?;
+            Some(DomainRow { index, ..domain }.encode())
         }
         _ => Some(row.value.clone()),
     }

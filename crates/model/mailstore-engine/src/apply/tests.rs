@@ -107,7 +107,10 @@ impl Fixture {
             subject: Subject::Account(ID),
             request: None,
             time: self.time,
-            policy: self.policy.as_ref().map(|policy| policy.for_command(&command)),
+            policy: self
+                .policy
+                .as_ref()
+                .map(|policy| policy.for_command(&command, policy.origin)),
             command,
             inline_blobs: Vec::new(),
         }

@@ -378,6 +378,7 @@ fn arriving(command: &Command) -> Option<&TransferId> {
             | TransferCommand::RemoveGrantee(_),
         )
         | Command::Address(_)
+        | Command::Domain(_)
         | Command::Account(_)
         | Command::Mailbox(_)
         | Command::Message(_)

@@ -31,6 +31,7 @@ pub(crate) type KeyRange = Range<Vec<u8>>;
 pub(crate) const COUNTERS: &[u8] = &[kind::COUNTERS];
 pub(crate) const PROFILE: &[u8] = &[kind::PROFILE];
 pub(crate) const ADDRESS: &[u8] = &[kind::ADDRESS];
+pub(crate) const DOMAIN: &[u8] = &[kind::DOMAIN];
 pub(crate) const ARRIVAL: &[u8] = &[kind::ARRIVAL];
 pub(crate) const HEADER: &[u8] = &[kind::HEADER];
 pub(crate) const SCRIPTS: &[u8] = &[kind::SCRIPTS];
@@ -400,6 +401,16 @@ pub(crate) fn back_ref_block_in(key: &[u8]) -> Result<u32, DecodeError> {
         .and_then(|bytes| bytes.try_into().ok())
         .map(u32::from_be_bytes)
         .ok_or(DecodeError::Invalid("back reference key"))
+}
+
+/// An account in the index of a domain.
+pub(crate) fn member(account: AccountId) -> Vec<u8> {
+    [&[kind::MEMBER][..], &account.0].concat()
+}
+
+/// The index of a domain, from this account on.
+pub(crate) fn members_from(first: AccountId) -> KeyRange {
+    member(first)..of_kind(kind::MEMBER).end
 }
 
 /// The row of one slot in the header.

@@ -10,6 +10,7 @@ use mailstore::backend::BackendAssignment;
 use mailstore::codec::field::optional;
 use mailstore::codec::proto;
 use mailstore::codec::{self, Outcome, required};
+use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
 use mailstore::ids::{AccountId, MailboxId, ModSeq, RequestId, UidValidity};
 use mailstore::mailbox::{Mailbox, SpecialUse};
@@ -162,13 +163,23 @@ pub(crate) struct Profile {
     pub(crate) credentials_version: u64,
     pub(crate) limits: QuotaLimits,
     pub(crate) created: Timestamp,
-    /// Whether a removed account was suspended before, so that restoring it does not lift the suspension.
+    /// Whether the account itself is suspended, while its removal or its domain's suspension hides that in `state`.
     pub(crate) suspended: bool,
     pub(crate) backend: Option<BackendAssignment>,
     pub(crate) restoration: Option<Restoration>,
+    pub(crate) domain_policy: DomainPolicy,
 }
 
 impl Profile {
+    /// Returns whether an administrator has suspended this very account.
+    pub(crate) fn is_suspended_itself(&self) -> bool {
+        match self.state {
+            AccountState::Active => false,
+            AccountState::Suspended if !self.domain_policy.is_suspended => true,
+            AccountState::Suspended | AccountState::Removed { .. } => self.suspended,
+        }
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         write(&proto::ProfileRow {
             id: codec::field::bytes_of(&self.id.0),
@@ -181,6 +192,9 @@ impl Profile {
             suspended: self.suspended,
             home: self.backend.as_ref().map(Into::into),
             restoration: self.restoration.as_ref().map(Into::into),
+            domain_policy: Some(&self.domain_policy)
+                .filter(|policy| **policy != DomainPolicy::default())
+                .map(Into::into),
         })
     }
 
@@ -197,6 +211,7 @@ impl Profile {
             suspended: row.suspended,
             backend: optional(row.home)?,
             restoration: optional(row.restoration)?,
+            domain_policy: optional(row.domain_policy)?.unwrap_or_default(),
         })
     }
 

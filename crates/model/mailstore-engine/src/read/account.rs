@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{ReadError, app_passwords, login_rules};
+use crate::layout::domain::DomainRow;
 use crate::layout::row::{AddressRow, Counters, NameRow, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys as rows_of_keys, key, slots};
 use crate::rows::ReadRows;
@@ -62,6 +63,8 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
     }
     Ok(Some(AccountInfo {
         mailboxes: counters.mailboxes,
+        domain_policy: profile.domain_policy,
+        is_suspended_by_domain: profile.state == AccountState::Suspended && !profile.is_suspended_itself(),
         account: profile.account(&counters),
         aliases: aliases(rows)?,
         login_rules: login_rules(rows)?,
@@ -124,7 +127,7 @@ pub fn address_record(rows: &dyn ReadRows) -> Result<Option<AddressRecord>, Read
     Ok(row.map(|row| row.record))
 }
 
-/// Returns the log index that last changed the account, the address record or the header; `None` when there is none.
+/// Returns the log index that last changed the subject; `None` when there is none.
 ///
 /// # Errors
 /// If the tables cannot be read.
@@ -134,6 +137,9 @@ pub fn applied_index(rows: &dyn ReadRows) -> Result<Option<u64>, ReadError> {
     }
     if let Some(row) = rows.get(key::ADDRESS)? {
         return Ok(Some(AddressRow::decode(&row)?.index));
+    }
+    if let Some(row) = rows.get(key::DOMAIN)? {
+        return Ok(Some(DomainRow::decode(&row)?.index));
     }
     let row = rows.get(key::HEADER)?;
     Ok(row.map(|row| slots::decode_index(&row)).transpose()?)

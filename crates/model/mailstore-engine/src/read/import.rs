@@ -16,7 +16,7 @@ use mailstore::import::Uidl;
 use mailstore::import::tracked::{ImportStatus, OriginRecord, UidMap};
 use mailstore::ports::ImportedGrant;
 use mailstore::query::{MailboxRef, Vanished};
-use mailstore::rights::Grantee;
+use mailstore::sharing::Visitor;
 use mailstore::uid_set::UidSet;
 
 /// Returns the part of the status of an account or a mailbox that the rows hold.
@@ -47,16 +47,13 @@ pub fn import_status(
                 .extend(row.imports.untracked(&imported(rows, id)?));
         }
         let name = row.mailbox.name;
-        let shared = access(rows, account.id, Some(&name))?.into_iter();
+        let shared = access(rows, &Visitor::unrestricted(account.id), Some(&name))?.into_iter();
         let grants = shared
             .flat_map(|access| access.mailboxes)
             .flat_map(|mailbox| mailbox.grants);
         status.rights.extend(grants.map(|grant| ImportedGrant {
             mailbox: name.clone(),
-            to: match grant.to {
-                Grantee::Anyone => None,
-                Grantee::Account { address, .. } => Some(address),
-            },
+            to: grant.to.address(),
             rights: grant.rights,
             denied: grant.denied,
         }));

@@ -13,6 +13,7 @@ use mailstore::ids::AccountId;
 use mailstore::name::MailboxName;
 use mailstore::query::MailboxRef;
 use mailstore::rights::{AccountAccess, Grant, MailboxAccess, Rights, SharingNotice, rights_of};
+use mailstore::sharing::Visitor;
 
 /// Returns a non-owner's rights in a mailbox; `None` if the mailbox does not exist.
 ///
@@ -20,10 +21,10 @@ use mailstore::rights::{AccountAccess, Grant, MailboxAccess, Rights, SharingNoti
 /// If the tables cannot be read.
 pub fn rights(
     rows: &dyn ReadRows,
-    user: AccountId,
+    user: &Visitor,
     reference: &MailboxRef,
 ) -> Result<Option<Rights>, ReadError> {
-    let Some(owner) = owner(rows)? else {
+    let Some(owner) = owner(rows, user)? else {
         return Ok(None);
     };
     let Some(mailbox) = mailbox(rows, reference)? else {
@@ -35,7 +36,7 @@ pub fn rights(
 
 /// Returns a non-owner's effective rights. No user can change the messages of a suspended account, so those rights are
 /// not reported.
-fn effective(owner: &Profile, grants: &[Grant], user: AccountId) -> Rights {
+fn effective(owner: &Profile, grants: &[Grant], user: &Visitor) -> Rights {
     let rights = rights_of(grants, user);
     match owner.state {
         AccountState::Active => rights,
@@ -50,21 +51,23 @@ const MODIFYING: Rights = Rights::SEEN
     .with(Rights::EXPUNGE)
     .with(Rights::DELETE_MAILBOX);
 
-/// Returns the account's profile, unless the account was removed.
-fn owner(rows: &dyn ReadRows) -> Result<Option<Profile>, ReadError> {
+/// Returns the account's profile, unless the account was removed or lies beyond a border. To the user, it then does not exist.
+fn owner(rows: &dyn ReadRows, user: &Visitor) -> Result<Option<Profile>, ReadError> {
     let Some(profile) = rows.get(key::PROFILE)? else {
         return Ok(None);
     };
     let profile = Profile::decode(&profile)?;
     let is_removed = matches!(profile.state, AccountState::Removed { .. });
-    Ok(Some(profile).filter(|_| !is_removed))
+    let party = || user.rules.party(&profile.address, profile.domain_policy.sharing);
+    let is_reachable = profile.id == user.account || party().shares_with(&user.party);
+    Ok((is_reachable && !is_removed).then_some(profile))
 }
 
 /// Returns a non-owner's rights in the nearest existing ancestor of a name (RFC 4314 §4); empty if there is none.
 ///
 /// # Errors
 /// If the tables cannot be read.
-pub fn rights_above(rows: &dyn ReadRows, user: AccountId, name: &MailboxName) -> Result<Rights, ReadError> {
+pub fn rights_above(rows: &dyn ReadRows, user: &Visitor, name: &MailboxName) -> Result<Rights, ReadError> {
     let mut above = name.parent();
     while let Some(name) = above {
         above = name.parent();
@@ -81,10 +84,10 @@ pub fn rights_above(rows: &dyn ReadRows, user: AccountId, name: &MailboxName) ->
 /// If the tables cannot be read.
 pub fn has_rights_in_any_mailbox(
     rows: &dyn ReadRows,
-    user: AccountId,
+    user: &Visitor,
     rights: Rights,
 ) -> Result<bool, ReadError> {
-    let Some(owner) = owner(rows)? else {
+    let Some(owner) = owner(rows, user)? else {
         return Ok(false);
     };
     let mut found = false;
@@ -109,10 +112,10 @@ fn grants(rows: &dyn ReadRows, key: &[u8]) -> Result<Vec<Grant>, ReadError> {
 /// If the tables cannot be read. The inner result rejects an account or mailbox that does not exist for this user.
 pub fn access(
     rows: &dyn ReadRows,
-    user: AccountId,
+    user: &Visitor,
     name: Option<&MailboxName>,
 ) -> Result<Result<AccountAccess, Rejection>, ReadError> {
-    let Some(profile) = owner(rows)? else {
+    let Some(profile) = owner(rows, user)? else {
         // Respond as if only the mailbox were missing, so as not to reveal whether the account exists.
         return Ok(Err(match name {
             Some(_) => Rejection::NoSuchMailbox,
@@ -143,14 +146,14 @@ const REVEALING: Rights = Rights::LOOKUP
 /// Returns a mailbox if it exists and may be revealed to the user.
 fn named_mailbox(
     rows: &dyn ReadRows,
-    (owner, user): (&Profile, AccountId),
+    (owner, user): (&Profile, &Visitor),
     name: &MailboxName,
 ) -> Result<Option<MailboxAccess>, ReadError> {
     let Some(mailbox) = mailbox(rows, &MailboxRef::Name(name.clone()))? else {
         return Ok(None);
     };
     let mut grants = grants(rows, &key::grants(mailbox.id))?;
-    let rights = match owner.id == user {
+    let rights = match owner.id == user.account {
         true => Rights::ALL,
         false => effective(owner, &grants, user),
     };
@@ -168,7 +171,7 @@ fn named_mailbox(
 fn visible_mailboxes(
     rows: &dyn ReadRows,
     owner: &Profile,
-    user: AccountId,
+    user: &Visitor,
 ) -> Result<Vec<MailboxAccess>, ReadError> {
     let mut found = Vec::new();
     scan(rows, &key::all_grants(), &mut |key, row| {
@@ -188,6 +191,26 @@ fn visible_mailboxes(
         });
     }
     Ok(mailboxes)
+}
+
+/// Returns the ACL entries of all mailboxes.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn all_grants(rows: &dyn ReadRows) -> Result<Vec<(MailboxName, Grant)>, ReadError> {
+    let mut lists = Vec::new();
+    scan(rows, &key::all_grants(), &mut |key, row| {
+        lists.push((key::mailbox_in(key)?, decode_grants(row)?));
+        Ok(true)
+    })?;
+    let mut all = Vec::new();
+    for (id, grants) in lists {
+        let name = mailbox(rows, &MailboxRef::Id(id))?
+            .ok_or(DecodeError::Missing("mailbox"))?
+            .name;
+        all.extend(grants.into_iter().map(|grant| (name.clone(), grant)));
+    }
+    Ok(all)
 }
 
 /// Returns the accounts that share mailboxes with this one.

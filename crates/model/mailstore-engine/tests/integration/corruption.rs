@@ -386,9 +386,11 @@ fn read_everything(rows: &MemoryRows) {
     let _ = read::check_append(rows, &inbox(), 1);
     let _ = read::access_key_of(rows, &inbox());
     let other = AccountId([2; 16]);
-    let _ = read::access(rows, other, None);
-    let _ = read::access(rows, other, Some(&inbox()));
-    let _ = read::has_rights_in_any_mailbox(rows, other, Rights::READ);
+    let visitor = &mailstore::sharing::Visitor::unrestricted(other);
+    let _ = read::all_grants(rows);
+    let _ = read::access(rows, visitor, None);
+    let _ = read::access(rows, visitor, Some(&inbox()));
+    let _ = read::has_rights_in_any_mailbox(rows, visitor, Rights::READ);
     let _ = read::next_sharing_notice(rows);
     let _ = read::scripts(rows);
     let _ = read::active_script(rows);

@@ -48,6 +48,13 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         AccountCommand::ChangeLogin(change) => Kind::AccountChangeLogin(change.into()),
         AccountCommand::SetRestoration(restoration) => Kind::AccountNoteRestoration(restoration.into()),
         AccountCommand::AddBodyKey(key) => Kind::AccountAddBodyKey(key.into()),
+        AccountCommand::SetDomainPolicy(domain, policy) => {
+            Kind::AccountSetDomainPolicy(proto::SetDomainPolicy {
+                domain: bytes_of(&domain.0),
+                policy: Some(policy.into()),
+            })
+        }
+        AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),
     }
 }
 
@@ -277,6 +284,8 @@ impl From<&AccountInfo> for proto::AccountInfo {
             login_rules: Some((&info.login_rules).into()),
             app_passwords: all(&info.app_passwords),
             source_key: info.source_key.as_ref().map(|key| key.as_address().to_string()),
+            domain_policy: Some((&info.domain_policy).into()),
+            suspended_by_domain: info.is_suspended_by_domain,
         }
     }
 }
@@ -293,6 +302,8 @@ impl TryFrom<proto::AccountInfo> for AccountInfo {
             login_rules: optional(info.login_rules)?.unwrap_or_default(),
             app_passwords: each(info.app_passwords)?,
             source_key: info.source_key.as_deref().and_then(SourceKey::parse),
+            domain_policy: optional(info.domain_policy)?.unwrap_or_default(),
+            is_suspended_by_domain: info.suspended_by_domain,
         })
     }
 }

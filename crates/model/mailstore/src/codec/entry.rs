@@ -1,6 +1,7 @@
 //! Log entries and commands.
 
 use super::account::{account_kind, address_kind, removal};
+use super::domain::domain_id;
 use super::field::{account_id, address, all, bytes_of, each, fixed, name, optional, required};
 use super::imapsieve_event::imapsieve_command;
 use super::message_command::{copy_command, message_kind, move_command};
@@ -84,6 +85,7 @@ impl From<&Subject> for proto::Subject {
         let kind = match subject {
             Subject::Account(id) => Kind::Account(bytes_of(&id.0)),
             Subject::Address(address) => Kind::Address(address.as_str().to_owned()),
+            Subject::Domain(id) => Kind::Domain(bytes_of(&id.0)),
             Subject::Header => Kind::Header(proto::Unit {}),
         };
         Self { kind: Some(kind) }
@@ -98,6 +100,7 @@ impl TryFrom<proto::Subject> for Subject {
         match subject.kind.ok_or(DecodeError::Unknown("subject"))? {
             Kind::Account(id) => account_id(&id).map(Self::Account),
             Kind::Address(text) => address(&text).map(Self::Address),
+            Kind::Domain(id) => domain_id(&id).map(Self::Domain),
             Kind::Header(_) => Ok(Self::Header),
         }
     }
@@ -129,6 +132,7 @@ impl From<&Command> for proto::Command {
     fn from(command: &Command) -> Self {
         let kind = match command {
             Command::Address(command) => address_kind(command),
+            Command::Domain(command) => Kind::Domain(command.into()),
             Command::Account(command) => account_kind(command),
             Command::Mailbox(command) => mailbox_kind(command),
             Command::Message(command) => message_kind(command),
@@ -198,8 +202,8 @@ impl TryFrom<Kind> for Command {
             }
             Kind::AddressRelease(id) => of_address(&id, |account| AddressCommand::Release { account })?,
             Kind::AccountCreate(account) => Self::Account(AccountCommand::Create(account.try_into()?)),
-            Kind::AccountSetCredentials(secret) => {
-                Self::Account(AccountCommand::SetCredentials(Credentials(secret)))
+            Kind::AccountSetCredentials(new) => {
+                Self::Account(AccountCommand::SetCredentials(Credentials(new)))
             }
             Kind::AccountUpgradeCredentials(upgrade) => Self::Account(upgrade.into()),
             Kind::AccountSetSuspended(suspended) => Self::Account(AccountCommand::SetSuspended(suspended)),
@@ -212,11 +216,12 @@ impl TryFrom<Kind> for Command {
             Kind::AccountRestore(_) => Self::Account(AccountCommand::Restore),
             Kind::AccountChangeHome(to) => Self::Account(AccountCommand::ChangeBackend(to.try_into()?)),
             Kind::AccountPurge(_) => Self::Account(AccountCommand::Purge),
-            Kind::AccountChangeLogin(change) => {
-                Self::Account(AccountCommand::ChangeLogin(change.try_into()?))
-            }
+            Kind::AccountChangeLogin(to) => Self::Account(AccountCommand::ChangeLogin(to.try_into()?)),
             Kind::AccountNoteRestoration(to) => Self::Account(AccountCommand::SetRestoration(to.try_into()?)),
             Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
+            Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
+            Kind::AccountDropShares(id) => Self::Account(AccountCommand::DropShares(account_id(&id)?)),
+            Kind::Domain(command) => Self::Domain(command.try_into()?),
             Kind::MailboxCreate(mailbox) => Self::Mailbox(mailbox.try_into()?),
             Kind::MailboxDelete(text) => Self::Mailbox(MailboxCommand::Delete { name: name(&text)? }),
             Kind::MailboxRename(rename) => Self::Mailbox(rename.try_into()?),
@@ -227,9 +232,7 @@ impl TryFrom<Kind> for Command {
             Kind::NoteSharing(notice) => Self::Transfer(TransferCommand::RecordSharing(notice.try_into()?)),
             Kind::SharingNoted(acknowledged) => Self::Transfer(acknowledged.try_into()?),
             Kind::ForgetGrantee(id) => Self::Transfer(TransferCommand::RemoveGrantee(account_id(&id)?)),
-            Kind::ChangeAccessKey(change) => {
-                Self::Mailbox(MailboxCommand::ChangeAccessKey(change.try_into()?))
-            }
+            Kind::ChangeAccessKey(to) => Self::Mailbox(MailboxCommand::ChangeAccessKey(to.try_into()?)),
             Kind::Append(append) => Self::Message(append.try_into()?),
             Kind::Store(store) => Self::Message(store.try_into()?),
             Kind::Replace(replace) => Self::Message(replace.try_into()?),

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use super::field::{account_id, bytes_of, optional_uid, required, uid_validity};
 use super::mailbox::states;
 use super::{Outcome, proto};
+use crate::domain::DomainError;
 use crate::error::{DecodeError, Rejection, StoreError};
 use crate::event::Event;
 use crate::ids::{GroupId, MailboxId, ModSeq, Slot, Uid};
@@ -207,6 +208,13 @@ one_to_one! {
     Rejection::ImapSieveQueueFull => TooManyOccasions Rejection::ImapSieveQueueFull,
     Rejection::BeingRestored => BeingRestored Rejection::BeingRestored,
     Rejection::ImpliedMessageLimit => ImpliedMessageLimit Rejection::ImpliedMessageLimit,
+    Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
+    Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),
+    Rejection::Domain(DomainError::InUse) => DomainInUse Rejection::Domain(DomainError::InUse),
+    Rejection::Domain(DomainError::IsAlias) => DomainIsAlias Rejection::Domain(DomainError::IsAlias),
+    Rejection::Domain(DomainError::Suspended) => DomainSuspended Rejection::Domain(DomainError::Suspended),
+    Rejection::Domain(DomainError::TooManyAccounts) => TooManyAccounts Rejection::Domain(DomainError::TooManyAccounts),
+    Rejection::Domain(DomainError::TooMuchAssigned) => TooMuchAssigned Rejection::Domain(DomainError::TooMuchAssigned),
 }
 
 /// Encodes a rejection as its enum number.

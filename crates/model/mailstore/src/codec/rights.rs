@@ -1,5 +1,6 @@
 //! Mailbox rights and sharing notices.
 
+use super::domain::domain_name;
 use super::field::{account_id, address, all, bytes_of, each, name, required};
 use super::proto;
 use crate::error::DecodeError;
@@ -18,10 +19,14 @@ fn bits(rights: Rights) -> u32 {
     u32::from(rights.0)
 }
 
+/// Stands in for the account of a domain grantee. Earlier versions reject it, whereas they would read an empty one as `anyone`.
+const DOMAIN: &[u8] = b"*";
+
 /// Returns the grantee's account and address, both empty for `anyone`.
 fn named(to: &Grantee) -> (bytes::Bytes, String) {
     match to {
         Grantee::Anyone => Default::default(),
+        Grantee::Domain(domain) => (bytes_of(DOMAIN), domain.to_string()),
         Grantee::Account { account, address } => (bytes_of(&account.0), address.as_str().to_owned()),
     }
 }
@@ -29,6 +34,9 @@ fn named(to: &Grantee) -> (bytes::Bytes, String) {
 fn grantee(account: &[u8], text: &str) -> Result<Grantee, DecodeError> {
     if account.is_empty() {
         return Ok(Grantee::Anyone);
+    }
+    if account == DOMAIN {
+        return domain_name(text).map(Grantee::Domain);
     }
     Ok(Grantee::Account {
         account: account_id(account)?,

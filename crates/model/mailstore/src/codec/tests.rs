@@ -1,6 +1,7 @@
 //! Round trips and decoding errors.
 
 mod commands;
+mod domains;
 mod imports;
 mod scripts;
 mod undelete;
@@ -186,7 +187,12 @@ proptest! {
         let again = decode_secret_change(bytes.clone()).expect("a valid encoding");
         prop_assert_eq!(encode_secret_change(&again), bytes);
         let source_key = crate::source_key::SourceKey::new("sql", &account.id.0);
-        let info = query::AccountInfo { account, mailboxes, aliases, login_rules, app_passwords, source_key };
+        let is_suspended = mailboxes % 2 == 0;
+        let domain_policy = crate::domain::DomainPolicy { version: account.modseq.0, is_suspended, sharing: None };
+        let info = query::AccountInfo {
+            account, mailboxes, aliases, login_rules, app_passwords, source_key, domain_policy,
+            is_suspended_by_domain: !is_suspended,
+        };
         check(&info, encode_account_info, decode_account_info);
     }
 

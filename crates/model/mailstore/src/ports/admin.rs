@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use zeroize::Zeroizing;
 
-use super::{BoxStream, ScriptAdministration};
+use super::{BoxStream, ScriptAdministration, TenantAdministration};
 use crate::account::QuotaLimits;
 use crate::address::Address;
 use crate::backend::{BackendChange, BackendServer};
@@ -59,7 +59,7 @@ pub struct AccountAdd {
     pub address: Address,
     /// Its password.
     pub secret: SecretChange,
-    /// The quota limits; `None` uses the configured default.
+    /// The quota limits; `None` uses the defaults of the domain and the site.
     pub limits: Option<QuotaLimits>,
     /// The login rules, in force from creation.
     pub login_rules: LoginRules,
@@ -188,7 +188,7 @@ pub struct StartedTransfer {
 
 /// Administrative operations.
 #[async_trait]
-pub trait Administration: ScriptAdministration {
+pub trait Administration: ScriptAdministration + TenantAdministration {
     /// Creates an account with its special-use mailboxes: reserves the address, creates the account, activates the
     /// address. A retry after a failure completes the remaining steps.
     ///

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use super::backup::{BackupProgress, BackupRequest, NO_BACKUPS};
 use super::{
     BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ExportQuery,
-    ExportedMessage, LoginRequest, Mail, NodeScriptAdmin, NodeStatus, SaslExchange, Scripts, SecretChange,
-    SessionInfo, SessionNotice, TextIndexStatus,
+    ExportedMessage, LoginRequest, Mail, NodeScriptAdmin, NodeStatus, NodeTenants, SaslExchange, Scripts,
+    SecretChange, SessionInfo, SessionNotice, TextIndexStatus,
 };
 use crate::account::Credentials;
 use crate::address::{Address, AddressRecord};
@@ -30,9 +30,15 @@ const NO_DELETED_MAIL: &str = "this storage implementation does not support unde
 
 /// One storage node. Calls that concern a group which the node does not lead fail with
 /// [`StoreError::NotLeader`].
-pub trait StorageNode: Mail + Scripts + NodeLogin + NodeDelivery + NodeAdmin + NodeScriptAdmin {}
+pub trait StorageNode:
+    Mail + Scripts + NodeLogin + NodeDelivery + NodeAdmin + NodeScriptAdmin + NodeTenants
+{
+}
 
-impl<T: Mail + Scripts + NodeLogin + NodeDelivery + NodeAdmin + NodeScriptAdmin> StorageNode for T {}
+impl<T: Mail + Scripts + NodeLogin + NodeDelivery + NodeAdmin + NodeScriptAdmin + NodeTenants> StorageNode
+    for T
+{
+}
 
 /// Whose credentials are being derived. SCRAM requires the same parameters for all credentials of an account.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,21 +1,27 @@
 //! SETACL, DELETEACL, GETACL, LISTRIGHTS and MYRIGHTS (RFC 4314 §3).
 
+use std::time::Duration;
+
 use imap_wire::command::StoreAction;
 use imap_wire::response::{self, ResponseCode};
 use imap_wire::types::MailboxName;
-use mailstore::Rejection;
 use mailstore::address::Address;
 use mailstore::command::MailboxCommand;
 use mailstore::rights::{AccountAccess, Grant, GrantChange, Grantee, Rights};
+use mailstore::{AccountId, Rejection, StoreError};
+use tokio::time::Instant;
 
 use crate::completion::{CommandResult, Completion, Failure};
 use crate::connection::Connection;
 use crate::connection::location::MailboxLocation;
+use crate::convert;
 
 /// The identifier for all authenticated users (RFC 4314 §2).
 const ANYONE: &str = "anyone";
 /// Identifier prefix for negative rights (RFC 4314 §2).
 const DENIED: char = '-';
+/// How long it takes to refuse a grantee. One beyond a sharing border needs more lookups than an unknown one, and must not take longer.
+const REFUSAL_TIME: Duration = Duration::from_millis(250);
 
 pub(super) async fn set_acl(
     connection: &mut Connection,
@@ -40,7 +46,36 @@ pub(super) async fn delete_acl(
     mailbox: &MailboxName,
     identifier: &str,
 ) -> CommandResult {
+    let name = convert::mailbox_name(mailbox, connection.name_style())?;
+    let user = connection.own_store()?.account();
+    if let Some(owner) = connection
+        .account_below(name.as_str())
+        .await?
+        .filter(|owner| !owner.is_own())
+        && is_user(connection, identifier, user).await?
+        && connection.own_store()?.access(Some(&name)).await.is_err()
+    {
+        return match owner.drop_shares(user).await {
+            // The same for an unknown owner and for one who shares nothing.
+            Err(StoreError::Rejected(Rejection::NotPermitted)) => Err(Rejection::NoSuchMailbox.into()),
+            dropped => Ok(dropped.map(|()| Completion::ok("Changed"))?),
+        };
+    }
     change(connection, mailbox, identifier, (Rights::ALL, Rights::NONE)).await
+}
+
+/// Returns whether an identifier is the address of this account.
+async fn is_user(connection: &Connection, identifier: &str, account: AccountId) -> Result<bool, Failure> {
+    let Some(address) = Address::prepared(identifier).filter(|_| !identifier.starts_with(DENIED)) else {
+        return Ok(false);
+    };
+    Ok(connection
+        .services
+        .logins
+        .authentication
+        .account_at(&address)
+        .await?
+        == Some(account))
 }
 
 async fn change(
@@ -50,8 +85,19 @@ async fn change(
     (removed, added): (Rights, Rights),
 ) -> CommandResult {
     let location = connection.location(mailbox).await?;
-    let (_, grants) = administered(&location).await?;
-    let (to, denied) = grantee(connection, identifier, &grants).await?;
+    let user = connection.own_store()?.account();
+    // Users need no right to give up their own.
+    let is_waiver =
+        added == Rights::NONE && !location.store.is_own() && is_user(connection, identifier, user).await?;
+    let grants = match is_waiver {
+        true => Vec::new(),
+        false => administered(&location).await?.1,
+    };
+    let refusal_at = Instant::now() + REFUSAL_TIME;
+    let (name, denied) = split_identifier(identifier);
+    let Some(to) = grantee(connection, name, &grants).await? else {
+        return refuse_grantee(refusal_at).await;
+    };
     if to.account() == Some(location.store.account()) {
         let taken = match denied {
             true => added,
@@ -69,25 +115,36 @@ async fn change(
         removed,
         added,
     };
-    location
+    match location
         .store
         .change_mailboxes(MailboxCommand::Grant(change))
-        .await?;
-    Ok(Completion::ok("Changed"))
+        .await
+    {
+        Err(StoreError::Rejected(Rejection::NoSuchAddress)) => refuse_grantee(refusal_at).await,
+        changed => Ok(changed.map(|_| Completion::ok("Changed"))?),
+    }
 }
 
-/// Resolves an identifier to its grantee and whether it denotes negative rights.
-async fn grantee(
-    connection: &Connection,
-    identifier: &str,
-    grants: &[Grant],
-) -> Result<(Grantee, bool), Failure> {
-    let (name, denied) = match identifier.strip_prefix(DENIED) {
+async fn refuse_grantee(at: Instant) -> CommandResult {
+    tokio::time::sleep_until(at).await;
+    Ok(Completion::no(
+        ResponseCode::NonExistent,
+        "No such user, or sharing with them is not allowed",
+    ))
+}
+
+/// Returns the name in an identifier, and whether it denotes negative rights.
+fn split_identifier(identifier: &str) -> (&str, bool) {
+    match identifier.strip_prefix(DENIED) {
         Some(name) => (name, true),
         None => (identifier, false),
-    };
+    }
+}
+
+/// Resolves a name to its grantee; `None` if there is no such user.
+async fn grantee(connection: &Connection, name: &str, grants: &[Grant]) -> Result<Option<Grantee>, Failure> {
     if name == ANYONE {
-        return Ok((Grantee::Anyone, denied));
+        return Ok(Some(Grantee::Anyone));
     }
     // RFC 4314 §3.
     let Some(address) = Address::prepared(name) else {
@@ -95,15 +152,15 @@ async fn grantee(
     };
     let authentication = &connection.services.logins.authentication;
     if let Some(account) = authentication.account_at(&address).await? {
-        return Ok((Grantee::Account { account, address }, denied));
+        return Ok(Some(Grantee::Account { account, address }));
     }
     // The user's address may have changed, while GETACL still lists the old one.
-    let known = grants.iter().map(|grant| &grant.to);
-    let mut known = known.filter(|to| matches!(to, Grantee::Account { address: old, .. } if *old == address));
-    match known.next() {
-        Some(to) => Ok((to.clone(), denied)),
-        None => Err(Completion::no(ResponseCode::NonExistent, "No such user").into()),
-    }
+    let known = grants
+        .iter()
+        .find(|grant| grant.to.address().as_ref() == Some(&address));
+    Ok(known
+        .map(|grant| grant.to.clone())
+        .or_else(|| Grantee::for_wildcard(&address)))
 }
 
 /// Returns a mailbox's access information and grants, if the user has the administer right.
@@ -121,10 +178,8 @@ pub(super) async fn get_acl(connection: &mut Connection, mailbox: &MailboxName) 
     let (access, grants) = administered(&location).await?;
     let mut entries = vec![(access.owner.as_str().to_owned(), Rights::ALL.to_string())];
     for grant in grants {
-        let name = match &grant.to {
-            Grantee::Anyone => ANYONE,
-            Grantee::Account { address, .. } => address.as_str(),
-        };
+        let address = grant.to.address();
+        let name = address.as_ref().map_or(ANYONE, Address::as_str);
         let allowed = (grant.rights != Rights::NONE).then(|| (name.to_owned(), grant.rights.to_string()));
         let denied =
             (grant.denied != Rights::NONE).then(|| (format!("{DENIED}{name}"), grant.denied.to_string()));
@@ -139,7 +194,8 @@ pub(super) async fn get_acl(connection: &mut Connection, mailbox: &MailboxName) 
     Ok(Completion::ok("Listed"))
 }
 
-/// Each right can be granted individually; the owner always has all of them.
+/// Each right can be granted individually; the owner always has all of them. The response does not reveal whether
+/// another user exists.
 pub(super) async fn list_rights(
     connection: &mut Connection,
     mailbox: &MailboxName,
@@ -147,8 +203,9 @@ pub(super) async fn list_rights(
 ) -> CommandResult {
     let location = connection.location(mailbox).await?;
     let (_, grants) = administered(&location).await?;
-    let (to, denied) = grantee(connection, identifier, &grants).await?;
-    let is_owner = to.account() == Some(location.store.account());
+    let (name, denied) = split_identifier(identifier);
+    let to = grantee(connection, name, &grants).await?;
+    let is_owner = to.and_then(|to| to.account()) == Some(location.store.account());
     let all = Rights::ALL.to_string();
     let (required, optional) = match (is_owner, denied) {
         (true, false) => (all.as_str(), Vec::new()),

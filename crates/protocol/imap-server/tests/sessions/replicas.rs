@@ -445,6 +445,8 @@ impl Scripts for Replica {}
 
 impl NodeScriptAdmin for Replica {}
 
+impl mailstore::ports::NodeTenants for Replica {}
+
 #[async_trait]
 impl NodeLogin for Replica {
     async fn address_record(&self, address: &Address) -> StoreResult<Option<AddressRecord>> {

@@ -52,7 +52,8 @@ fn server(transcript: &Transcript) -> Server {
     if deleted.mailbox.is_some() {
         server.store.keep_deleted(deleted);
     }
-    // The user from the examples of RFC 7628 §4.1, also used for shared mailboxes.
+    // The user that mailboxes are shared with, and the one from the examples of RFC 7628 §4.1.
+    let _ = server.store.add_account("user@example.org", PASSWORD, limits);
     let _ = server.store.add_account("user@example.com", PASSWORD, limits);
     let token = "vF9dft4qmTc2Nvb3RlckBhbHRhdmlzdGEuY29tCg==";
     server.store.add_token(token, "user@example.com");

@@ -36,6 +36,13 @@ impl AccountStore {
             return Err(StoreError::Unauthorized);
         }
         if is_owner {
+            match &command {
+                Command::Mailbox(MailboxCommand::Grant(change)) => self.check_grantee(caller, change).await?,
+                Command::Account(AccountCommand::SetLimits(limits)) => {
+                    self.assign_quota(caller.owner, *limits).await?
+                }
+                _ => {}
+            }
             return Ok(command);
         }
         match self.permitted(caller, command.clone()).await {
@@ -87,6 +94,11 @@ impl AccountStore {
                     .await?;
                 Ok(Command::Transfer(TransferCommand::Begin(new)))
             }
+            Command::Account(AccountCommand::DropShares(user)) if user == caller.actor => {
+                self.authorise_somewhere(caller, Right::Change, Rights::ALL)
+                    .await?;
+                Ok(command)
+            }
             Command::Transfer(_)
             | Command::Script(_)
             | Command::Outgoing(_)
@@ -95,6 +107,7 @@ impl AccountStore {
             | Command::Undelete(_)
             | Command::Account(_)
             | Command::Address(_)
+            | Command::Domain(_)
             | Command::Slots(_)
             | Command::Rows(_) => Err(StoreError::Unauthorized),
         }
@@ -129,9 +142,16 @@ impl AccountStore {
             }
             MailboxCommand::Grant(change) if change.to.account() != Some(caller.owner) => {
                 let mailbox = MailboxRef::Name(change.mailbox.clone());
-                self.require_rights(caller, &mailbox, Rights::ADMINISTER)
-                    .await
-                    .map(drop)
+                // Users can give up their own rights.
+                let needed = match change.is_waiver_by(caller.actor) {
+                    true => Rights::LOOKUP,
+                    false => Rights::ADMINISTER,
+                };
+                let rights = self.rights_in((caller.owner, caller.actor), &mailbox).await?;
+                if !rights.intersects(needed.with(Rights::ADMINISTER)) {
+                    return Err(rights.error_challenge().into());
+                }
+                self.check_grantee(caller, change).await
             }
             // The rest is reserved to the owner: INBOX, subscriptions, special uses, virtual mailbox searches,
             // IMAPSIEVE scripts, the owner's own rights and URLAUTH access keys.
@@ -172,6 +192,7 @@ fn required_right(caller: &Caller, command: &Command) -> Right {
         Command::Account(AccountCommand::SetLimits(_)) => Right::SetLimits,
         Command::Account(_)
         | Command::Address(_)
+        | Command::Domain(_)
         | Command::Transfer(_)
         | Command::Outgoing(_)
         | Command::ImapSieveEvent(_)

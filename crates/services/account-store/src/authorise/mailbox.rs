@@ -63,8 +63,11 @@ impl AccountStore {
         user: AccountId,
         mailbox: &MailboxName,
     ) -> Result<bool, StoreError> {
-        let mailbox = MailboxRef::Name(mailbox.clone());
-        let rights = self.read_account(owner, move |rows| Ok(read::rights(rows, user, &mailbox)?));
+        let (mailbox, user) = (
+            MailboxRef::Name(mailbox.clone()),
+            self.visitor(owner, user).await?,
+        );
+        let rights = self.read_account(owner, move |rows| Ok(read::rights(rows, &user, &mailbox)?));
         Ok(rights
             .await?
             .is_some_and(|rights| rights.intersects(Rights::FILE_INTO)))
@@ -74,7 +77,7 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`Rejection::NotPermitted`] if they have none.
-    async fn authorise_somewhere(
+    pub(super) async fn authorise_somewhere(
         &self,
         caller: &Caller,
         right: Right,
@@ -84,9 +87,9 @@ impl AccountStore {
             return self.authorise(caller, right);
         }
         let group = self.authorise(caller, Right::Session)?;
-        let user = caller.actor;
+        let user = self.visitor(caller.owner, caller.actor).await?;
         let has_one = self.read_account(caller.owner, move |rows| {
-            read::has_rights_in_any_mailbox(rows, user, rights).map_err(StoreError::from)
+            read::has_rights_in_any_mailbox(rows, &user, rights).map_err(StoreError::from)
         });
         match has_one.await? {
             true => Ok(group),
@@ -103,9 +106,9 @@ impl AccountStore {
         if owner == user {
             return Ok(Rights::ALL);
         }
-        let mailbox = mailbox.clone();
+        let (mailbox, user) = (mailbox.clone(), self.visitor(owner, user).await?);
         self.read_account(owner, move |rows| {
-            let rights = read::rights(rows, user, &mailbox).map_err(StoreError::from)?;
+            let rights = read::rights(rows, &user, &mailbox).map_err(StoreError::from)?;
             rights.ok_or_else(|| Rejection::NoSuchMailbox.into())
         })
         .await
@@ -148,9 +151,9 @@ impl AccountStore {
         (owner, user): (AccountId, AccountId),
         name: &MailboxName,
     ) -> Result<Rights, StoreError> {
-        let name = name.clone();
+        let (name, user) = (name.clone(), self.visitor(owner, user).await?);
         let above = self.read_account(owner, move |rows| {
-            read::rights_above(rows, user, &name).map_err(StoreError::from)
+            read::rights_above(rows, &user, &name).map_err(StoreError::from)
         });
         let above = above.await?;
         match above.contains(Rights::CREATE) {

@@ -72,6 +72,9 @@ impl Restorer {
                 .for_each(|damage| unattributed.fail(damage.to_string()));
             unrecorded.insert(*id, damage);
         }
+        if !self.request.is_dry_run {
+            self.restore_domains(&coverage.groups, &mut unattributed).await?;
+        }
         let (successors, mut is_saved) = (&self.successors().await?, false);
         let passes = [Pass::Accounts, Pass::Mail].into_iter();
         for pass in passes.skip(usize::from(self.request.is_dry_run)) {
@@ -103,6 +106,31 @@ impl Restorer {
             (false, true) => Ok(()),
             (false, false) => Err(Rejection::NoSuchAccount.into()),
         }
+    }
+
+    /// Restores the settings of domains. They come first, so that no account of a suspended domain is ever open.
+    async fn restore_domains(&self, groups: &[GroupId], report: &mut Target) -> Result<(), StoreError> {
+        let mut saved = Vec::new();
+        for id in groups {
+            match self.repository.group(*id).domains_at(self.at).await {
+                Ok(domains) => saved.extend(domains),
+                // Reported with the group's accounts.
+                Err(error) if error.is_loss() => {}
+                Err(error) => return Err(store_error(error)),
+            }
+        }
+        // Of two states of one domain, the newer is restored and the other then skipped.
+        saved.sort_by_key(|domain| std::cmp::Reverse(domain.configured));
+        for domain in saved {
+            let name = domain.name.clone();
+            match self.service.router.restore_domain(domain).await {
+                Err(StoreError::Rejected(rejection)) => {
+                    report.fail(format!("settings of the domain {name}: {rejection}"))
+                }
+                outcome => outcome?,
+            }
+        }
+        Ok(())
     }
 
     /// Returns a group at the requested time, and at the end if the pass needs that.

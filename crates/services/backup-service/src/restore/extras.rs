@@ -142,6 +142,9 @@ impl Restorer {
             return Ok(false);
         };
         let grantee = self.service.account_with(to).await?;
+        if grantee.is_none() && Grantee::for_wildcard(to).is_some() {
+            return Ok(false);
+        }
         // If there is none, adding the grant fails with that reason.
         Ok(grantee.is_none_or(|grantee| grantee.restoration.is_some() && grantee.created >= self.began))
     }
@@ -201,7 +204,13 @@ impl Restorer {
             Part::Annotation(annotation) => extras.annotations.push(annotation),
             Part::Grant(mut grant) => {
                 if let Some(to) = &mut grant.to {
-                    *to = target.grantees.get(to).ok_or(Rejection::NoSuchAccount)?.clone();
+                    let of_domain = Grantee::for_wildcard(to).and_then(|domain| domain.address());
+                    *to = target
+                        .grantees
+                        .get(to)
+                        .cloned()
+                        .or(of_domain)
+                        .ok_or(Rejection::NoSuchAccount)?;
                 }
                 extras.rights.push(grant);
             }
@@ -227,17 +236,11 @@ impl Restorer {
 
 /// Returns the accounts that a saved account's ACLs list under each address; `None` if they list several.
 fn grantees(saved: Saved<'_>) -> Result<BTreeMap<Address, Option<AccountId>>, StoreError> {
-    let (rows, mut grantees) = (&saved.state.rows, BTreeMap::new());
-    for entry in read::mailbox_tree(rows)?.entries {
-        let access = read::access(rows, saved.id, Some(&entry.name))?.into_iter();
-        for grant in access
-            .flat_map(|access| access.mailboxes)
-            .flat_map(|mailbox| mailbox.grants)
-        {
-            if let Grantee::Account { account, address } = grant.to {
-                let known = grantees.entry(address).or_insert(Some(account));
-                *known = known.filter(|known| *known == account);
-            }
+    let mut grantees = BTreeMap::new();
+    for (_, grant) in read::all_grants(&saved.state.rows)? {
+        if let Grantee::Account { account, address } = grant.to {
+            let known = grantees.entry(address).or_insert(Some(account));
+            *known = known.filter(|known| *known == account);
         }
     }
     Ok(grantees)

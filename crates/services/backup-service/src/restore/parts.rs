@@ -91,7 +91,7 @@ pub(super) fn parts_of(
                 .map(|backend| ("home".to_owned(), Part::Commands(steps_to(&backend)))),
         );
     }
-    if account.state == AccountState::Suspended {
+    if account.state == AccountState::Suspended && !info.is_suspended_by_domain {
         parts.push(change(
             "suspension".to_owned(),
             Command::Account(AccountCommand::SetSuspended(true)),

@@ -262,7 +262,9 @@ impl State {
             Subject::Account(id) => {
                 apply_in_group(&self.header, self.accounts.entry(id).or_default(), index, &entry)
             }
-            Subject::Address(_) | Subject::Header => apply(&mut self.header, index, &entry),
+            Subject::Address(_) | Subject::Domain(_) | Subject::Header => {
+                apply(&mut self.header, index, &entry)
+            }
         };
         applied.expect("valid rows").reply.expect("accepted");
         self.log.push(Committed {
@@ -332,11 +334,15 @@ impl Source for Replica {
         Ok(behind.take(2).copied().collect())
     }
 
+    async fn domains(&self) -> Result<Vec<mailstore::domain::Domain>, StoreError> {
+        Ok(Vec::new())
+    }
+
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError> {
         let state = self.0.lock().expect("lock is not poisoned");
         let table = match subject {
             Subject::Account(account) => state.accounts.get(&account),
-            Subject::Address(_) => None,
+            Subject::Address(_) | Subject::Domain(_) => None,
             Subject::Header => Some(&state.header),
         };
         let index = table.and_then(|table| read::applied_index(table).expect("valid rows"));

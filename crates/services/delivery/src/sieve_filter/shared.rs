@@ -78,8 +78,13 @@ impl SharedMailboxes {
         let Some((address, rest)) = split_shared(name, self.public_account.as_ref()) else {
             return Ok(None);
         };
-        let owner = user.store.router()?.account_at(&address).await?;
-        Ok(owner.zip(MailboxName::parse(rest).ok()))
+        match user.store.router()?.account_at(&address).await? {
+            // Beyond a border, the action fails at once, as for an unknown owner.
+            Some(owner) if user.store.is_within_borders(owner, user.account).await? => {
+                Ok(Some(owner).zip(MailboxName::parse(rest).ok()))
+            }
+            _ => Ok(None),
+        }
     }
 }
 

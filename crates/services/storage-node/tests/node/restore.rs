@@ -1,5 +1,6 @@
 //! Restores from a backup in a temporary directory.
 
+mod domains;
 mod history;
 mod identity;
 mod repeated;

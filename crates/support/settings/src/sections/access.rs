@@ -142,6 +142,16 @@ section! {
 }
 
 section! {
+    /// Mailboxes that users share with each other (`docs/operate/sharing.md`).
+    Sharing = "sharing" {
+        /// With whom users share mailboxes, unless their domain has its own policy: with nobody, within their domain, or
+        /// anywhere. `auto` means `domain`, but `anywhere` in a cluster that was created before this setting existed. Grants beyond
+        /// the border are kept and have no effect. Must match on all storage nodes.
+        policy: crate::SharingScope = "auto";
+    }
+}
+
+section! {
     /// Default mailboxes and retention periods of accounts.
     Account = "account" {
         /// Mailboxes that are created and subscribed for a new account, with their special-use attributes (RFC 6154).

@@ -20,7 +20,7 @@ use mailstore_engine::rows::ReadRows;
 use parking_lot::Mutex;
 use replicas::{AccountPredicate, Environment, Leadership, ReferencedBlobs, Replication, RowQuery};
 use tokio_util::task::TaskTracker;
-use topology::FeatureLevel;
+use topology::{FeatureLevel, Topology};
 
 use super::{MutatedNode, Mutation};
 use crate::environment::SimEnvironment;
@@ -173,6 +173,10 @@ impl Replication for MutatedReplication {
         self.inner.known_feature_level()
     }
 
+    fn known_topology(&self) -> Option<Arc<Topology>> {
+        self.inner.known_topology()
+    }
+
     async fn propose(&self, group: GroupId, entry: Entry) -> Result<Reply, StoreError> {
         let of_client = entry.request.is_some();
         match self.mutation {
@@ -248,6 +252,10 @@ impl Replication for MutatedReplication {
         limit: usize,
     ) -> Result<Vec<AccountId>, StoreError> {
         self.inner.accounts(group, after, limit).await
+    }
+
+    async fn domains(&self, group: GroupId) -> Result<Vec<Subject>, StoreError> {
+        self.inner.domains(group).await
     }
 
     async fn addresses(&self, group: GroupId) -> Result<Vec<AddressRecord>, StoreError> {

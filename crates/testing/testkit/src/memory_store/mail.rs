@@ -187,7 +187,8 @@ impl Mail for MemoryStore {
         mailbox: Option<&MailboxName>,
     ) -> Result<AccountAccess, StoreError> {
         self.query_rows(caller, |_, rows| {
-            Ok(read::access(rows, caller.actor, mailbox).map_err(internal)??)
+            let user = mailstore::sharing::Visitor::unrestricted(caller.actor);
+            Ok(read::access(rows, &user, mailbox).map_err(internal)??)
         })
     }
 

@@ -86,6 +86,8 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
             used: Some(Timestamp(6)),
         }],
         source_key: None,
+        domain_policy: Default::default(),
+        is_suspended_by_domain: state == AccountState::Suspended,
     }
 }
 

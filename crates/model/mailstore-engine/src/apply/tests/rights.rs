@@ -3,6 +3,7 @@
 use super::*;
 use mailstore::limits::{ACCOUNT_GRANTS_MAX, GRANTS_MAX};
 use mailstore::rights::{GrantChange, Grantee, Rights, SharingNotice};
+use mailstore::sharing::Visitor;
 use mailstore::transfer::{TransferCommand, TransferNumber};
 
 const ADA: AccountId = AccountId([21; 16]);
@@ -36,7 +37,12 @@ impl Fixture {
     }
 
     fn rights(&self, user: AccountId, mailbox: &str) -> Option<Rights> {
-        read::rights(&self.rows, user, &MailboxRef::Name(name(mailbox))).expect("intact rows")
+        read::rights(
+            &self.rows,
+            &Visitor::unrestricted(user),
+            &MailboxRef::Name(name(mailbox)),
+        )
+        .expect("intact rows")
     }
 
     /// Returns the recipient and content of the next sharing notice, and acknowledges it.
@@ -157,7 +163,7 @@ fn removed_account_shares_nothing() {
     assert_eq!(fixture.take_notice(), Some((ADA, true)));
     run(&mut fixture, AccountCommand::Remove { purge_after: START }).expect("accepted");
     assert_eq!(fixture.rights(ADA, "INBOX"), None);
-    let access = read::access(&fixture.rows, ADA, None).expect("intact rows");
+    let access = read::access(&fixture.rows, &Visitor::unrestricted(ADA), None).expect("intact rows");
     assert_eq!(access, Err(Rejection::NoSuchAccount));
     let refused = Err(Rejection::AccountState);
     assert_eq!(

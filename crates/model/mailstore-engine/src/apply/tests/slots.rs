@@ -37,7 +37,7 @@ impl Group {
         let nothing = MemoryRows::new();
         let applied = match &entry.subject {
             Subject::Header => apply_in_group(&nothing, &mut self.header, self.index, &entry),
-            Subject::Account(_) | Subject::Address(_) => {
+            Subject::Account(_) | Subject::Address(_) | Subject::Domain(_) => {
                 apply_in_group(&self.header, &mut self.rows, self.index, &entry)
             }
         };

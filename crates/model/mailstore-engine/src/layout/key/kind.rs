@@ -52,4 +52,7 @@ kinds! {
     LOGIN_RULES = 90,
     APP_PASSWORDS = 91,
     BODY_KEYS = 92,
+    // Domains only.
+    DOMAIN = 100,
+    MEMBER = 101,
 }

@@ -35,7 +35,9 @@ impl Group {
 pub fn applied((header, rows): (&mut MemoryRows, &mut MemoryRows), index: u64, entry: &Entry) -> Outcome {
     let applied = match entry.subject {
         Subject::Header => apply_in_group(&MemoryRows::new(), header, index, entry),
-        Subject::Account(_) | Subject::Address(_) => apply_in_group(&*header, rows, index, entry),
+        Subject::Account(_) | Subject::Address(_) | Subject::Domain(_) => {
+            apply_in_group(&*header, rows, index, entry)
+        }
     };
     applied.expect("intact rows").reply
 }

@@ -37,6 +37,7 @@ pub fn subject() -> impl Strategy<Value = Subject> {
     prop_oneof![
         account_id().prop_map(Subject::Account),
         address().prop_map(Subject::Address),
+        super::domains::domain_name().prop_map(|name| Subject::Domain(name.id())),
         Just(Subject::Header)
     ]
 }
@@ -87,6 +88,7 @@ pub fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
         address_command().prop_map(Command::Address),
         account_command().prop_map(Command::Account),
+        super::domains::domain_command(),
         mailbox_command().prop_map(Command::Mailbox),
         message_command().prop_map(Command::Message),
         transfer_command().prop_map(Command::Transfer),

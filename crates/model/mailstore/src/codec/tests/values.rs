@@ -14,6 +14,7 @@ use crate::address::{Address, AddressRecord, AddressState};
 use crate::annotation::{Annotation, AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
 use crate::backend::{BackendAssignment, BackendServer, BackendState};
 use crate::body_key::{BodyKey, BodyKeyNumber};
+use crate::domain::{DomainError, DomainName};
 use crate::error::{Rejection, StoreError};
 use crate::event::Event;
 use crate::flags::{FlagBits, Keyword, NamedFlags};
@@ -139,6 +140,9 @@ pub fn grantee() -> impl Strategy<Value = Grantee> {
     let account = (account_id(), address());
     prop_oneof![
         Just(Grantee::Anyone),
+        Just(Grantee::Domain(
+            DomainName::parse("example.org").expect("a domain")
+        )),
         account.prop_map(|(account, address)| Grantee::Account { account, address }),
     ]
 }
@@ -573,6 +577,13 @@ pub fn rejection() -> impl Strategy<Value = Rejection> {
         Rejection::ImapSieveQueueFull,
         Rejection::BeingRestored,
         Rejection::ImpliedMessageLimit,
+        Rejection::Domain(DomainError::Missing),
+        Rejection::Domain(DomainError::Exists),
+        Rejection::Domain(DomainError::InUse),
+        Rejection::Domain(DomainError::IsAlias),
+        Rejection::Domain(DomainError::Suspended),
+        Rejection::Domain(DomainError::TooManyAccounts),
+        Rejection::Domain(DomainError::TooMuchAssigned),
     ];
     all.extend(names.map(Rejection::Name));
     prop::sample::select(all)

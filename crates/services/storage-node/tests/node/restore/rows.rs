@@ -37,7 +37,7 @@ enum Rule {
 fn rule(kind: &str) -> Rule {
     const EXCEPTIONS: &[&[&str]] = &[
         // Not part of an account.
-        &["ADDRESS", "ARRIVAL", "HEADER", "SLOT"],
+        &["ADDRESS", "ARRIVAL", "HEADER", "SLOT", "DOMAIN", "MEMBER"],
         // Serve the sessions and retries of the old cluster.
         &[
             "EXPUNGE_LOG",

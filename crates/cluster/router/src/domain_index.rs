@@ -1,0 +1,335 @@
+//! Keeps accounts and their domain in step: the domain's index of accounts, and each account's copy of the domain's policy.
+//!
+//! An account is admitted before it is created or its quota changes, and released after it has left. An interruption can therefore
+//! leave a stale entry but no missing one, and [`Router::reconcile_domain`] corrects it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::stream::try_unfold;
+use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::account::{Account, QuotaLimits};
+use mailstore::address::Address;
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::domain::{
+    Domain, DomainCommand, DomainLookup, DomainName, DomainPolicy, Member, MemberChange, MemberCheck,
+};
+use mailstore::ports::{Administration, BoxStream};
+use mailstore::query::AccountInfo;
+use mailstore::{AccountId, Rejection, StoreError};
+
+use crate::router::Router;
+
+/// Entries of an index that are read at once.
+const PAGE_MEMBERS: u32 = 256;
+/// Maximum concurrent calls for the accounts of one page.
+pub(crate) const CONCURRENT_CALLS_MAX: usize = 32;
+/// Accounts that are indexed together after an upgrade, with one entry for each of their domains.
+const BATCH_ACCOUNTS: usize = 4_096;
+/// Upper bound on the duration of an operation on an account, including clock skew.
+const OPERATION_TIME_MAX: Duration = Duration::from_mins(5);
+
+impl Router {
+    pub(crate) async fn look_up_domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
+        self.at_leader(name.id().slot(), |node| async move { node.domain(name).await })
+            .await
+    }
+
+    /// Returns the domain of an address, if it has one that exists.
+    pub(crate) async fn domain_of(&self, address: &Address) -> Result<Option<Domain>, StoreError> {
+        match DomainName::of(address) {
+            Some(name) => Ok(self.look_up_domain(&name).await?.domain),
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the quota of a new account with this address.
+    pub(crate) async fn default_limits(&self, address: &Address) -> Result<QuotaLimits, StoreError> {
+        let of_domain = self
+            .domain_of(address)
+            .await?
+            .map(|domain| domain.settings.default_limits);
+        Ok(of_domain.unwrap_or_default().or(self.account_defaults().limits))
+    }
+
+    pub(crate) async fn propose_domain(
+        &self,
+        name: &DomainName,
+        command: DomainCommand,
+    ) -> Result<(), StoreError> {
+        self.propose_idempotent(Subject::Domain(name.id()), Command::Domain(command))
+            .await
+    }
+
+    async fn propose_idempotent(&self, subject: Subject, command: Command) -> Result<(), StoreError> {
+        let slot = subject.slot().ok_or(StoreError::Unauthorized)?;
+        let (subject, command) = (&subject, &command);
+        let proposed = self.at_leader(slot, |node| async move {
+            node.propose(subject.clone(), None, command.clone()).await
+        });
+        proposed.await.map(drop)
+    }
+
+    /// Changes the index of a domain, unless the cluster has no indexes yet.
+    async fn change_members(&self, change: MemberChange) -> Result<(), StoreError> {
+        let name = change.name.clone();
+        match self.look_up_domain(&name).await?.is_supported {
+            true => {
+                self.propose_domain(&name, DomainCommand::ChangeMembers(change))
+                    .await
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// Adds an account with these limits to the domain of an address, or updates it there.
+    pub(crate) async fn admit(
+        &self,
+        address: &Address,
+        (account, limits): (AccountId, QuotaLimits),
+        check: MemberCheck,
+    ) -> Result<(), StoreError> {
+        let Some(name) = DomainName::of(address) else {
+            return Ok(());
+        };
+        let storage_bytes = limits.storage_bytes;
+        self.change_members(admission(
+            name,
+            vec![Member {
+                account,
+                storage_bytes,
+            }],
+            check,
+        ))
+        .await
+    }
+
+    /// Drops an account from the domain of an address.
+    pub(crate) async fn release(&self, address: &Address, account: AccountId) -> Result<(), StoreError> {
+        let Some(name) = DomainName::of(address) else {
+            return Ok(());
+        };
+        self.change_members(release(name, account, MemberCheck::Nothing))
+            .await
+    }
+
+    /// Records the quota that an account is about to get in its domain.
+    ///
+    /// # Errors
+    /// [`Rejection::Domain`] if the domain's settings do not allow it, or a storage error.
+    pub async fn assign_quota(
+        &self,
+        account: &Account,
+        limits: QuotaLimits,
+        check: MemberCheck,
+    ) -> Result<(), StoreError> {
+        match Member::of(account) {
+            Some(_) => self.admit(&account.address, (account.id, limits), check).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Gives an admitted account the policy of its domain, unless its `own` has the same effect. Later changes reach it through the
+    /// index.
+    pub(crate) async fn adopt_policy(
+        &self,
+        address: &Address,
+        account: AccountId,
+        own: DomainPolicy,
+    ) -> Result<(), StoreError> {
+        match self.domain_of(address).await? {
+            Some(domain) if !domain.policy().has_same_effect(own) => self.set_policy(&domain, account).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn set_policy(&self, domain: &Domain, account: AccountId) -> Result<(), StoreError> {
+        let set = AccountCommand::SetDomainPolicy(domain.name.id(), domain.policy());
+        match self
+            .propose_idempotent(Subject::Account(account), Command::Account(set))
+            .await
+        {
+            // Its creation reads the policy afterwards, or was abandoned.
+            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    async fn members(
+        &self,
+        name: &DomainName,
+        first: AccountId,
+        limit: u32,
+    ) -> Result<Vec<Member>, StoreError> {
+        self.at_leader(name.id().slot(), |node| async move {
+            node.domain_members(name, first, limit).await
+        })
+        .await
+    }
+
+    /// Reads the index of a domain page by page.
+    pub(crate) fn member_pages(
+        &self,
+        name: &DomainName,
+        after: Option<AccountId>,
+    ) -> BoxStream<Result<Vec<Member>, StoreError>> {
+        let first = after.map_or(Some(AccountId([0; 16])), successor);
+        let pages = try_unfold(
+            (self.clone(), name.clone(), first),
+            |(router, name, first)| async move {
+                let Some(first) = first else {
+                    return Ok(None);
+                };
+                let page = router.members(&name, first, PAGE_MEMBERS).await?;
+                let last = page.last().filter(|_| page.len() == PAGE_MEMBERS as usize);
+                let next = last.and_then(|last| successor(last.account));
+                Ok(Some((page, (router, name, next))))
+            },
+        );
+        pages.boxed()
+    }
+
+    /// Copies a domain's pending policy into its accounts, and yields the number of each page.
+    pub fn apply_domain_policy(&self, domain: &Domain) -> BoxStream<Result<u64, StoreError>> {
+        if !domain.is_policy_pending {
+            return stream::empty().boxed();
+        }
+        let (pages, version) = (self.member_pages(&domain.name, None), domain.policy_version);
+        let steps = try_unfold(
+            (self.clone(), domain.name.clone(), pages),
+            move |(router, name, mut pages)| async move {
+                let Some(page) = pages.try_next().await? else {
+                    router
+                        .propose_domain(&name, DomainCommand::MarkPolicyApplied(version))
+                        .await?;
+                    return Ok(None);
+                };
+                // An account that joined after a later change must not get this earlier one.
+                if let Some(domain) = router.look_up_domain(&name).await?.domain {
+                    let changes: Vec<_> = page
+                        .iter()
+                        .map(|member| router.set_policy(&domain, member.account))
+                        .collect();
+                    stream::iter(changes)
+                        .buffer_unordered(CONCURRENT_CALLS_MAX)
+                        .try_collect::<()>()
+                        .await?;
+                }
+                Ok(Some((page.len() as u64, (router, name, pages))))
+            },
+        );
+        steps.boxed()
+    }
+
+    fn unless_in_progress(&self) -> MemberCheck {
+        MemberCheck::UnchangedSince(self.now().before(OPERATION_TIME_MAX))
+    }
+
+    /// Adds every account to the index of its domain, and returns their number.
+    ///
+    /// # Errors
+    /// If a group is unavailable or does not support domains yet.
+    pub async fn index_all_accounts(&self) -> Result<u64, StoreError> {
+        // Once every leader supports domains, new accounts are admitted by those who create them.
+        self.all_domains().await?;
+        let (check, mut count) = (self.unless_in_progress(), 0);
+        let mut batches = self.account_list().await?.try_chunks(BATCH_ACCOUNTS);
+        while let Some(batch) = batches.try_next().await.map_err(|failed| failed.1)? {
+            let mut domains = BTreeMap::<DomainName, Vec<Member>>::new();
+            for (name, member) in batch.iter().filter_map(|info| Member::of(&info.account)) {
+                domains.entry(name).or_default().push(member);
+                count += 1;
+            }
+            let changes = domains
+                .into_iter()
+                .map(|(name, members)| self.change_members(admission(name, members, check)));
+            let changes: Vec<_> = changes.collect();
+            stream::iter(changes)
+                .buffer_unordered(CONCURRENT_CALLS_MAX)
+                .try_collect::<()>()
+                .await?;
+        }
+        Ok(count)
+    }
+
+    /// Adds an account to the index of its domain if it is missing there, as after a recovery that lost changes.
+    ///
+    /// # Errors
+    /// If the domain's group is unavailable.
+    pub async fn reconcile_member(&self, account: &Account) -> Result<(), StoreError> {
+        let Some((name, member)) = Member::of(account) else {
+            return Ok(());
+        };
+        let listed = self.members(&name, account.id, 1).await?;
+        if listed.iter().any(|listed| listed.account == account.id) {
+            return Ok(());
+        }
+        self.change_members(admission(name, vec![member], self.unless_in_progress()))
+            .await?;
+        self.adopt_policy(&account.address, account.id, DomainPolicy::default())
+            .await
+    }
+
+    /// Checks every entry of a domain's index against its account, with one call each, and corrects both.
+    ///
+    /// # Errors
+    /// If a group is unavailable.
+    pub async fn reconcile_domain(&self, domain: &Domain) -> Result<(), StoreError> {
+        let mut pages = self.member_pages(&domain.name, None);
+        while let Some(page) = pages.try_next().await? {
+            for listed in page {
+                let (name, check) = (domain.name.clone(), self.unless_in_progress());
+                let Some((info, actual)) = self.account_in(&name, listed.account).await? else {
+                    self.change_members(release(name, listed.account, check)).await?;
+                    continue;
+                };
+                if actual != listed {
+                    self.change_members(admission(name, vec![actual], check)).await?;
+                }
+                if !domain.policy().has_same_effect(info.domain_policy) {
+                    self.adopt_policy(&info.account.address, listed.account, info.domain_policy)
+                        .await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns an account and the entry that it should have, if it belongs to this domain.
+    pub(crate) async fn account_in(
+        &self,
+        name: &DomainName,
+        account: AccountId,
+    ) -> Result<Option<(AccountInfo, Member)>, StoreError> {
+        Ok(self.existing_account(account).await?.and_then(|info| {
+            let (own, member) = Member::of(&info.account)?;
+            (own == *name).then_some((info, member))
+        }))
+    }
+}
+
+fn admission(name: DomainName, admitted: Vec<Member>, check: MemberCheck) -> MemberChange {
+    let released = Vec::new();
+    MemberChange {
+        name,
+        admitted,
+        released,
+        check,
+    }
+}
+
+fn release(name: DomainName, account: AccountId, check: MemberCheck) -> MemberChange {
+    let (admitted, released) = (Vec::new(), vec![account]);
+    MemberChange {
+        name,
+        admitted,
+        released,
+        check,
+    }
+}
+
+fn successor(account: AccountId) -> Option<AccountId> {
+    Some(AccountId(
+        u128::from_be_bytes(account.0).checked_add(1)?.to_be_bytes(),
+    ))
+}

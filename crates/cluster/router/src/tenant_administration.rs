@@ -1,0 +1,254 @@
+//! The administration of domains and mailbox rights.
+
+use async_trait::async_trait;
+use futures::{StreamExt, TryStreamExt, future, stream};
+use mailstore::address::Address;
+use mailstore::command::{Command, MailboxCommand, Subject};
+use mailstore::domain::{
+    Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings,
+};
+use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
+use mailstore::query::AccountInfo;
+use mailstore::rights::{GrantChange, Grantee, Rights};
+use mailstore::{AccountId, Rejection, StoreError};
+
+use crate::domain_index::CONCURRENT_CALLS_MAX;
+use crate::router::Router;
+
+const NOT_SUPPORTED: StoreError = StoreError::unavailable("domains need `facteur cluster finalize-upgrade`");
+const NOT_INDEXED: StoreError =
+    StoreError::unavailable("the existing accounts are still being sorted into domains");
+
+#[async_trait]
+impl TenantAdministration for Router {
+    async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError> {
+        if self.indexed_domain(name).await?.is_some() {
+            return Err(DomainError::Exists.into());
+        }
+        if let Some(target) = &settings.alias_of {
+            self.check_alias_target(target).await?;
+        }
+        self.configure(DomainChange::of_all(name.clone(), settings))
+            .await?
+            .try_for_each(|_| future::ok(()))
+            .await
+    }
+
+    async fn domain_list(&self) -> Result<Vec<Domain>, StoreError> {
+        // Any name shows whether the index is complete.
+        if let Some(any) = DomainName::parse("invalid") {
+            self.indexed_domain(&any).await?;
+        }
+        self.all_domains().await
+    }
+
+    async fn domain_show(&self, name: &DomainName) -> Result<Domain, StoreError> {
+        Ok(self.indexed_domain(name).await?.ok_or(DomainError::Missing)?)
+    }
+
+    async fn domain_set(
+        &self,
+        change: DomainChange,
+    ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
+        let domain = self.domain_show(&change.name).await?;
+        if let Some(target) = change
+            .settings
+            .alias_of
+            .as_ref()
+            .filter(|_| change.fields.contains(&DomainField::AliasOf))
+        {
+            if *target == domain.name {
+                return Err(DomainError::IsAlias.into());
+            }
+            self.check_alias_target(target).await?;
+            self.check_unused(&domain).await?;
+        }
+        self.configure(change).await
+    }
+
+    async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError> {
+        self.check_unused(&self.domain_show(name).await?).await?;
+        self.propose_domain(name, DomainCommand::Remove).await
+    }
+
+    async fn domain_accounts(
+        &self,
+        name: &DomainName,
+        page: AccountPage,
+    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
+        self.domain_show(name).await?;
+        let members = self
+            .member_pages(name, page.after)
+            .map_ok(|page| stream::iter(page).map(Ok))
+            .try_flatten();
+        let (router, name) = (self.clone(), name.clone());
+        let lookups = members.map_ok(move |member| {
+            let (router, name) = (router.clone(), name.clone());
+            async move {
+                Ok(router
+                    .account_in(&name, member.account)
+                    .await?
+                    .map(|(info, _)| info))
+            }
+        });
+        let accounts = lookups
+            .try_buffered(CONCURRENT_CALLS_MAX)
+            .try_filter_map(future::ok);
+        // A page with a gap would make the next one skip accounts.
+        let until_error = accounts.scan(false, |has_failed, item| {
+            let has_failed_before = std::mem::replace(has_failed, item.is_err());
+            future::ready((!has_failed_before).then_some(item))
+        });
+        let limit = page.limit.and_then(|limit| usize::try_from(limit).ok());
+        Ok(until_error.take(limit.unwrap_or(usize::MAX)).boxed())
+    }
+
+    async fn acl_list(&self, account: &AccountSelector) -> Result<Vec<AclEntry>, StoreError> {
+        let account = self.select(account).await?;
+        self.at_leader(account, |node| async move { node.acl_entries(account).await })
+            .await
+    }
+
+    async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError> {
+        let account = self.select(account).await?;
+        let is_deletion = change.rights == Some(Rights::NONE) && change.denied == Some(Rights::NONE);
+        let to = match (self.grantee(change.to.as_ref()).await?, &change.to) {
+            (Some(to), _) if to.account() == Some(account) => return Err(Rejection::NotPermitted.into()),
+            (Some(to), _) => to,
+            // The grantee may have been renamed. A change for another account drops the entry under its old address.
+            (None, Some(address)) if is_deletion => Grantee::Account {
+                account: AccountId(self.random()),
+                address: address.clone(),
+            },
+            (None, _) => return Err(Rejection::NoSuchAddress.into()),
+        };
+        self.replace_rights(account, to, change).await
+    }
+}
+
+impl Router {
+    /// Returns a domain once the index has all accounts. In a new cluster, that takes a moment.
+    async fn indexed_domain(&self, name: &DomainName) -> Result<Option<Domain>, StoreError> {
+        let found = self.at_leader(name.id().slot(), |node| async move {
+            match node.domain(name).await? {
+                found if !found.is_supported => Err(NOT_SUPPORTED),
+                found if !found.is_complete => Err(NOT_INDEXED),
+                found => Ok(found.domain),
+            }
+        });
+        found.await
+    }
+
+    /// Returns the domains of all groups, ordered by name.
+    pub(crate) async fn all_domains(&self) -> Result<Vec<Domain>, StoreError> {
+        let groups = self.groups().into_iter();
+        let lists: Vec<_> = groups
+            .map(|group| self.at_leader(group, move |node| async move { node.domains(group).await }))
+            .collect();
+        let mut domains = stream::iter(lists)
+            .buffer_unordered(CONCURRENT_CALLS_MAX)
+            .try_concat()
+            .await?;
+        domains.sort_by(|one, other| one.name.cmp(&other.name));
+        // One whose slot moved meanwhile can be listed twice.
+        domains.dedup_by(|one, other| one.name == other.name);
+        Ok(domains)
+    }
+
+    async fn check_alias_target(&self, target: &DomainName) -> Result<(), StoreError> {
+        match self.domain_show(target).await?.settings.alias_of {
+            Some(_) => Err(DomainError::IsAlias.into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails if a domain has accounts or alias domains.
+    async fn check_unused(&self, domain: &Domain) -> Result<(), StoreError> {
+        let name = &domain.name;
+        let is_alias = |other: &Domain| other.settings.alias_of.as_ref() == Some(name);
+        let first = self
+            .domain_accounts(name, AccountPage::default())
+            .await?
+            .try_next()
+            .await?;
+        if first.is_some() || self.all_domains().await?.iter().any(is_alias) {
+            return Err(DomainError::InUse.into());
+        }
+        // Drops the entries that interrupted operations have left. Those that stay belong to one in progress.
+        self.reconcile_domain(domain).await?;
+        match self.domain_show(name).await?.accounts {
+            0 => Ok(()),
+            _ => Err(StoreError::unavailable(
+                "an account of the domain has just changed; try again in five minutes",
+            )),
+        }
+    }
+
+    async fn configure(
+        &self,
+        change: DomainChange,
+    ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
+        let name = change.name.clone();
+        self.propose_domain(&name, DomainCommand::Configure(change))
+            .await?;
+        let domain = self
+            .look_up_domain(&name)
+            .await?
+            .domain
+            .ok_or(DomainError::Missing)?;
+        Ok(self.apply_domain_policy(&domain))
+    }
+
+    /// Gives a domain its settings from a backup, unless it was configured in this cluster.
+    ///
+    /// # Errors
+    /// A rejection or a storage error.
+    pub async fn restore_domain(&self, saved: Domain) -> Result<(), StoreError> {
+        let known = self.look_up_domain(&saved.name).await?.domain;
+        if known.is_some_and(|known| known.configured.is_some()) {
+            return Ok(());
+        }
+        self.configure(DomainChange::of_all(saved.name, saved.settings))
+            .await?
+            .try_for_each(|_| future::ok(()))
+            .await
+    }
+
+    /// Resolves an ACL identifier; `None` if nobody has the address.
+    pub(crate) async fn grantee(&self, address: Option<&Address>) -> Result<Option<Grantee>, StoreError> {
+        let Some(address) = address else {
+            return Ok(Some(Grantee::Anyone));
+        };
+        Ok(
+            match self.record_named(&mut self.attempts(), address.as_str()).await? {
+                Some(record) => Some(Grantee::Account {
+                    account: record.account,
+                    address: address.clone(),
+                }),
+                None => Grantee::for_wildcard(address),
+            },
+        )
+    }
+
+    /// Replaces the rights and the negative rights of a grantee, as far as the change has them.
+    pub(crate) async fn replace_rights(
+        &self,
+        account: AccountId,
+        to: Grantee,
+        change: AclChange,
+    ) -> Result<(), StoreError> {
+        for (denied, added) in [(false, change.rights), (true, change.denied)] {
+            let Some(added) = added else { continue };
+            let grant = MailboxCommand::Grant(GrantChange {
+                mailbox: change.mailbox.clone(),
+                to: to.clone(),
+                denied,
+                removed: Rights::ALL,
+                added,
+            });
+            self.propose(Subject::Account(account), Command::Mailbox(grant))
+                .await?;
+        }
+        Ok(())
+    }
+}

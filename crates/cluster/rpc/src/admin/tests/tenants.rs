@@ -1,0 +1,131 @@
+//! Round trips of the calls for domains and mailbox rights.
+
+use async_trait::async_trait;
+use futures::{StreamExt, stream};
+use mailstore::account::AccountState;
+use mailstore::domain::{Domain, DomainChange, DomainError, DomainName, DomainSettings};
+use mailstore::name::MailboxName;
+use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
+use mailstore::query::AccountInfo;
+use mailstore::rights::Rights;
+use mailstore::sharing::SharingPolicy;
+use mailstore::time::Timestamp;
+use mailstore::{AccountId, StoreError};
+
+use super::recorder::{Recorder, account, address, demo};
+use super::{DEMO, Fixture};
+
+fn domain() -> Domain {
+    Domain {
+        name: DomainName::parse("bücher.example").expect("a domain"),
+        settings: DomainSettings {
+            default_limits: account(AccountState::Active).account.limits,
+            accounts_max: Some(1),
+            assigned_bytes_max: Some(2),
+            is_suspended: true,
+            sharing: Some(SharingPolicy::Off),
+            alias_of: DomainName::parse("example.org"),
+        },
+        configured: Some(Timestamp(3)),
+        accounts: 4,
+        unlimited_accounts: 5,
+        assigned_bytes: 6,
+        policy_version: 7,
+        is_policy_pending: true,
+    }
+}
+
+fn entry() -> AclEntry {
+    AclEntry {
+        mailbox: MailboxName::inbox(),
+        to: Some(address("*@example.org")),
+        rights: Rights::ALL,
+        denied: Rights::READ,
+        is_blocked: true,
+    }
+}
+
+#[async_trait]
+impl TenantAdministration for Recorder {
+    async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError> {
+        self.record(format!("add {name} {settings:?}")).await;
+        Ok(())
+    }
+
+    async fn domain_list(&self) -> Result<Vec<Domain>, StoreError> {
+        Ok(vec![domain()])
+    }
+
+    async fn domain_show(&self, name: &DomainName) -> Result<Domain, StoreError> {
+        let name = name.clone();
+        Ok(Domain { name, ..domain() })
+    }
+
+    async fn domain_set(
+        &self,
+        change: DomainChange,
+    ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
+        self.record(format!("set {change:?}")).await;
+        Ok(stream::iter([Ok(256), Err(StoreError::Overloaded)]).boxed())
+    }
+
+    async fn domain_remove(&self, _: &DomainName) -> Result<(), StoreError> {
+        Err(DomainError::InUse.into())
+    }
+
+    async fn domain_accounts(
+        &self,
+        name: &DomainName,
+        page: AccountPage,
+    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
+        self.record(format!("accounts {name} {page:?}")).await;
+        Ok(stream::iter([Ok(account(AccountState::Suspended))]).boxed())
+    }
+
+    async fn acl_list(&self, _: &AccountSelector) -> Result<Vec<AclEntry>, StoreError> {
+        Ok(vec![entry()])
+    }
+
+    async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError> {
+        self.record(format!("acl {account:?} {change:?}")).await;
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn tenant_calls_round_trip() {
+    let served = Fixture::start();
+    let (client, Domain { name, settings, .. }) = (&served.client, domain());
+    assert_eq!(client.domain_add(&name, settings.clone()).await, Ok(()));
+    served.assert_called(&format!("add {name} {settings:?}")).await;
+    assert_eq!(client.domain_list().await, Ok(vec![domain()]));
+    assert_eq!(client.domain_show(&name).await, Ok(domain()));
+    let change = DomainChange::of_all(name.clone(), settings);
+    let steps = client.domain_set(change.clone()).await.expect("steps");
+    assert_eq!(
+        steps.collect::<Vec<_>>().await,
+        [Ok(256), Err(StoreError::Overloaded)]
+    );
+    served.assert_called(&format!("set {change:?}")).await;
+    assert_eq!(client.domain_remove(&name).await, Err(DomainError::InUse.into()));
+    let page = AccountPage {
+        after: Some(AccountId([7; 16])),
+        limit: Some(9),
+    };
+    let accounts = client.domain_accounts(&name, page).await.expect("a list");
+    assert_eq!(
+        accounts.collect::<Vec<_>>().await,
+        [Ok(account(AccountState::Suspended))]
+    );
+    served.assert_called(&format!("accounts {name} {page:?}")).await;
+    assert_eq!(client.acl_list(&demo()).await, Ok(vec![entry()]));
+    let change = AclChange {
+        mailbox: MailboxName::inbox(),
+        to: None,
+        rights: Some(Rights::NONE),
+        denied: None,
+    };
+    assert_eq!(client.acl_set(&demo(), change.clone()).await, Ok(()));
+    served.assert_called(&format!("acl {DEMO} {change:?}")).await;
+    served.finish().await;
+}

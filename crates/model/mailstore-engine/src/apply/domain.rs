@@ -1,0 +1,156 @@
+//! Commands on domains. They are idempotent, so they need no request records.
+
+use std::collections::BTreeMap;
+
+use super::{Abort, Applied, ApplyError};
+use crate::layout::domain::{DomainRow, MemberRow};
+use crate::layout::key;
+use crate::rows::Rows;
+use mailstore::domain::{Domain, DomainChange, DomainCommand, DomainError, MemberChange, MemberCheck};
+use mailstore::error::Rejection;
+use mailstore::ids::AccountId;
+use mailstore::reply::Reply;
+use mailstore::time::Timestamp;
+
+/// Applies a command to the rows of one domain.
+pub(super) fn apply(
+    rows: &mut dyn Rows,
+    index: u64,
+    time: Timestamp,
+    command: &DomainCommand,
+) -> Result<Applied, ApplyError> {
+    let row = rows
+        .get(key::DOMAIN)?
+        .map(|bytes| DomainRow::decode(&bytes))
+        .transpose()?;
+    if row.as_ref().is_some_and(|row| index <= row.index) {
+        return Ok(Applied::without_events(Err(Rejection::OutcomeUnknown)));
+    }
+    match changed(rows, time, row.map(|row| row.domain), command) {
+        Ok(Some(domain)) => rows.put(key::DOMAIN.to_vec(), DomainRow { domain, index }.encode()),
+        Ok(None) => rows.delete(key::DOMAIN.to_vec()),
+        Err(Abort::Rejected(rejection)) => return Ok(Applied::without_events(Err(rejection))),
+        Err(Abort::Failed(error)) => return Err(error),
+    }
+    Ok(Applied::without_events(Ok(Reply::Done)))
+}
+
+/// Returns the domain after the command; `None` if there is none.
+fn changed(
+    rows: &mut dyn Rows,
+    time: Timestamp,
+    known: Option<Domain>,
+    command: &DomainCommand,
+) -> Result<Option<Domain>, Abort> {
+    match (command, known) {
+        (DomainCommand::Configure(change), known) => {
+            let domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
+            Ok(Some(configure(domain, change, time)?))
+        }
+        (DomainCommand::Remove, Some(domain)) if domain.accounts > 0 => {
+            Err(Rejection::from(DomainError::InUse).into())
+        }
+        (DomainCommand::Remove, _) => Ok(None),
+        (DomainCommand::ChangeMembers(change), None) if change.admitted.is_empty() => Ok(None),
+        (DomainCommand::ChangeMembers(change), known) => {
+            let mut domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
+            change_members(rows, &mut domain, change, time)?;
+            Ok(Some(domain))
+        }
+        (DomainCommand::MarkPolicyApplied(version), known) => Ok(known.map(|domain| Domain {
+            is_policy_pending: domain.is_policy_pending && *version < domain.policy_version,
+            ..domain
+        })),
+    }
+}
+
+fn configure(mut domain: Domain, change: &DomainChange, time: Timestamp) -> Result<Domain, Rejection> {
+    let (policy, was_alias) = (domain.policy(), domain.settings.alias_of.is_some());
+    change.apply_to(&mut domain.settings);
+    if domain.settings.alias_of.is_some() && !was_alias && domain.accounts > 0 {
+        return Err(DomainError::InUse.into());
+    }
+    if !domain.policy().has_same_effect(policy) {
+        domain.policy_version = policy.version.saturating_add(1).max(time.0);
+        domain.is_policy_pending = domain.accounts > 0;
+    }
+    domain.configured = domain.configured.max(Some(time));
+    Ok(domain)
+}
+
+/// Writes the index only if the whole change is accepted.
+fn change_members(
+    rows: &mut dyn Rows,
+    domain: &mut Domain,
+    change: &MemberChange,
+    time: Timestamp,
+) -> Result<(), Abort> {
+    let admitted = change.admitted.iter().map(|member| {
+        let row = MemberRow {
+            storage_bytes: member.storage_bytes,
+            changed: time,
+        };
+        (member.account, Some(row))
+    });
+    let released = change.released.iter().map(|account| (*account, None));
+    let wanted: BTreeMap<AccountId, Option<MemberRow>> = admitted.chain(released).collect();
+    let mut writes = Vec::new();
+    for (account, new) in wanted {
+        let key = key::member(account);
+        let old = rows
+            .get(&key)?
+            .map(|bytes| MemberRow::decode(&bytes))
+            .transpose()?;
+        if matches!((change.check, old), (MemberCheck::UnchangedSince(since), Some(old)) if old.changed > since)
+        {
+            continue;
+        }
+        count(domain, old, new);
+        if let (MemberCheck::Limits, Some(new)) = (change.check, new) {
+            check_limits(domain, old, new).map_err(Rejection::from)?;
+        }
+        writes.push((key, new));
+    }
+    for (key, row) in writes {
+        match row {
+            Some(row) => rows.put(key, row.encode()),
+            None => rows.delete(key),
+        }
+    }
+    Ok(())
+}
+
+fn count(domain: &mut Domain, old: Option<MemberRow>, new: Option<MemberRow>) {
+    let amounts = |row: Option<MemberRow>| {
+        let bytes = row.map(|row| row.storage_bytes);
+        (
+            u64::from(row.is_some()),
+            u64::from(bytes == Some(None)),
+            u128::from(bytes.flatten().unwrap_or(0)),
+        )
+    };
+    let (old, new) = (amounts(old), amounts(new));
+    domain.accounts = domain.accounts.saturating_sub(old.0).saturating_add(new.0);
+    domain.unlimited_accounts = domain
+        .unlimited_accounts
+        .saturating_sub(old.1)
+        .saturating_add(new.1);
+    domain.assigned_bytes = domain.assigned_bytes.saturating_sub(old.2).saturating_add(new.2);
+}
+
+/// Checks a domain that already counts the change. A reduction is never rejected.
+fn check_limits(domain: &Domain, old: Option<MemberRow>, new: MemberRow) -> Result<(), DomainError> {
+    let settings = &domain.settings;
+    let size = |row: MemberRow| row.storage_bytes.map_or(u128::MAX, u128::from);
+    let is_too_much = |max| new.storage_bytes.is_none() || domain.assigned_bytes > u128::from(max);
+    match old {
+        None if settings.alias_of.is_some() => Err(DomainError::IsAlias),
+        None if settings.is_suspended => Err(DomainError::Suspended),
+        None if settings.accounts_max.is_some_and(|max| domain.accounts > max) => {
+            Err(DomainError::TooManyAccounts)
+        }
+        Some(old) if size(new) <= size(old) => Ok(()),
+        _ if settings.assigned_bytes_max.is_some_and(is_too_much) => Err(DomainError::TooMuchAssigned),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,56 @@
+//! Rows of a domain.
+
+use bytes::Bytes;
+
+use super::row::{read, write};
+use mailstore::codec::{proto, required};
+use mailstore::domain::Domain;
+use mailstore::error::DecodeError;
+use mailstore::time::Timestamp;
+
+/// A domain, and the entry that last changed it.
+pub(crate) struct DomainRow {
+    pub(crate) domain: Domain,
+    pub(crate) index: u64,
+}
+
+impl DomainRow {
+    pub(crate) fn encode(&self) -> Bytes {
+        write(&proto::DomainRow {
+            domain: Some((&self.domain).into()),
+            index: self.index,
+        })
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::DomainRow = read(bytes)?;
+        Ok(Self {
+            domain: required(row.domain, "domain")?,
+            index: row.index,
+        })
+    }
+}
+
+/// An account in the index of its domain.
+#[derive(Clone, Copy)]
+pub(crate) struct MemberRow {
+    pub(crate) storage_bytes: Option<u64>,
+    pub(crate) changed: Timestamp,
+}
+
+impl MemberRow {
+    pub(crate) fn encode(self) -> Bytes {
+        write(&proto::MemberRow {
+            storage_bytes: self.storage_bytes,
+            changed: self.changed.0,
+        })
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::MemberRow = read(bytes)?;
+        Ok(Self {
+            storage_bytes: row.storage_bytes,
+            changed: Timestamp(row.changed),
+        })
+    }
+}

@@ -1,0 +1,159 @@
+//! Administration of domains and of mailbox rights.
+
+use async_trait::async_trait;
+
+use super::{AccountSelector, BoxStream};
+use crate::address::Address;
+use crate::domain::{Domain, DomainChange, DomainLookup, DomainName, DomainSettings, Member};
+use crate::error::StoreError;
+use crate::ids::{AccountId, GroupId};
+use crate::name::MailboxName;
+use crate::query::AccountInfo;
+use crate::rights::Rights;
+
+const NO_TENANTS: StoreError =
+    StoreError::unavailable("this storage implementation does not support domains");
+
+/// A part of the accounts of a domain, which are ordered by id.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct AccountPage {
+    /// The last account of the previous page.
+    pub after: Option<AccountId>,
+    /// Maximum number of accounts; `None` for all.
+    pub limit: Option<u64>,
+}
+
+/// An ACL entry as shown to administrators.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AclEntry {
+    /// The mailbox.
+    pub mailbox: MailboxName,
+    /// The grantee's address or `*@domain`; `None` for `anyone`.
+    pub to: Option<Address>,
+    /// The rights granted.
+    pub rights: Rights,
+    /// The negative rights.
+    pub denied: Rights,
+    /// Whether a sharing policy keeps the entry from having any effect.
+    pub is_blocked: bool,
+}
+
+/// An administrator's change to an ACL entry.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AclChange {
+    /// The mailbox.
+    pub mailbox: MailboxName,
+    /// The grantee, as in [`AclEntry::to`].
+    pub to: Option<Address>,
+    /// Replaces the rights granted.
+    pub rights: Option<Rights>,
+    /// Replaces the negative rights.
+    pub denied: Option<Rights>,
+}
+
+/// Administrative operations on domains and mailbox rights. Those on domains are unavailable until an upgrade is finalized and its
+/// accounts are indexed.
+#[async_trait]
+pub trait TenantAdministration: Send + Sync {
+    /// Creates a domain.
+    ///
+    /// # Errors
+    /// [`Rejection::Domain`](crate::Rejection::Domain), or a storage error.
+    async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError>;
+
+    /// Lists all domains, ordered by name.
+    ///
+    /// # Errors
+    /// If a group is unavailable.
+    async fn domain_list(&self) -> Result<Vec<Domain>, StoreError>;
+
+    /// Returns one domain.
+    ///
+    /// # Errors
+    /// As [`domain_add`](Self::domain_add).
+    async fn domain_show(&self, name: &DomainName) -> Result<Domain, StoreError>;
+
+    /// Changes settings of a domain. If its policy has changed, the stream applies that to the accounts and yields how many each step
+    /// covered. What it leaves undone is completed by the next call, or in the background.
+    ///
+    /// # Errors
+    /// As [`domain_add`](Self::domain_add).
+    async fn domain_set(
+        &self,
+        change: DomainChange,
+    ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError>;
+
+    /// Removes a domain that has neither accounts nor alias domains.
+    ///
+    /// # Errors
+    /// As [`domain_add`](Self::domain_add).
+    async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError>;
+
+    /// Lists accounts of a domain, except removed ones. The cost does not depend on other domains.
+    ///
+    /// # Errors
+    /// As [`domain_add`](Self::domain_add). The stream ends with an error at the first unavailable group.
+    async fn domain_accounts(
+        &self,
+        name: &DomainName,
+        page: AccountPage,
+    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
+
+    /// Lists the ACL entries of an account's mailboxes.
+    ///
+    /// # Errors
+    /// As [`account_show`](super::Administration::account_show).
+    async fn acl_list(&self, account: &AccountSelector) -> Result<Vec<AclEntry>, StoreError>;
+
+    /// Changes an ACL entry, whatever the sharing policies say.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) for an unknown grantee,
+    /// [`Rejection::NotPermitted`](crate::Rejection::NotPermitted) for the owner, another rejection, or a storage error.
+    async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError>;
+}
+
+/// Domains and mailbox rights at one node, for the groups that it leads.
+#[async_trait]
+pub trait NodeTenants: Send + Sync {
+    /// Looks up a domain. Unlike the other calls, this one is open to every role.
+    ///
+    /// # Errors
+    /// If the node is unavailable.
+    async fn domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
+        let _ = name;
+        Ok(DomainLookup::default())
+    }
+
+    /// Lists the domains of a group.
+    ///
+    /// # Errors
+    /// If the node is unavailable, or not every node supports domains.
+    async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
+        let _ = group;
+        Err(NO_TENANTS)
+    }
+
+    /// Returns up to `limit` entries of a domain's index, from the account `first` on.
+    ///
+    /// # Errors
+    /// If the node is unavailable.
+    async fn domain_members(
+        &self,
+        name: &DomainName,
+        first: AccountId,
+        limit: u32,
+    ) -> Result<Vec<Member>, StoreError> {
+        let (_, _, _) = (name, first, limit);
+        Err(NO_TENANTS)
+    }
+
+    /// Lists the ACL entries of an account's mailboxes.
+    ///
+    /// # Errors
+    /// If the node, or the group of a grantee, is unavailable.
+    async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
+        let _ = account;
+        Err(NO_TENANTS)
+    }
+}

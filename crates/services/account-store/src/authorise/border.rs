@@ -1,0 +1,198 @@
+//! The borders within which mailboxes are shared (`mailstore::sharing`).
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use lru::LruCache;
+use mailstore::address::Address;
+use mailstore::ports::{AccountSelector, AclEntry, Administration, Caller};
+use mailstore::query::AccountInfo;
+use mailstore::rights::{GrantChange, Grantee, Rights};
+use mailstore::sharing::{Party, SharingPolicy, SharingRules, Visitor};
+use mailstore::{AccountId, ErrorKind, Rejection, StoreError};
+use mailstore_engine::read;
+use parking_lot::Mutex;
+use topology::FeatureLevel;
+
+use crate::store::AccountStore;
+use crate::tables;
+
+/// How long the side of an account in a group that another node leads is cached.
+const PARTY_LIFETIME: Duration = Duration::from_secs(5);
+/// Maximum number of those accounts.
+const PARTIES_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
+
+/// The site's settings for sharing.
+#[derive(Clone, Debug, Default)]
+pub struct SharingOptions {
+    /// The policy of domains without their own. `None` means within the domain, but anywhere in an upgraded cluster.
+    pub policy: Option<SharingPolicy>,
+    /// The owner of the public folders.
+    pub public_account: Option<Address>,
+}
+
+/// The sides of accounts on other nodes, each with the uptime at which it was requested.
+pub(crate) struct RemoteParties(Mutex<LruCache<AccountId, (Party, Duration)>>);
+
+impl Default for RemoteParties {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::new(PARTIES_MAX)))
+    }
+}
+
+impl AccountStore {
+    fn sharing_rules(&self) -> SharingRules {
+        let options = &self.options().sharing;
+        let founding_level = self
+            .replication()
+            .known_topology()
+            .map(|known| known.founding_level);
+        let default = match founding_level >= Some(FeatureLevel::TENANTS) {
+            true => SharingPolicy::Domain,
+            false => SharingPolicy::Anywhere,
+        };
+        SharingRules {
+            policy: options.policy.unwrap_or(default),
+            public_account: options.public_account.clone(),
+        }
+    }
+
+    /// Returns the side of an account in any group; `None` if it does not exist.
+    async fn party(&self, account: AccountId) -> Result<Option<Party>, StoreError> {
+        let party_of = |found: Result<AccountInfo, StoreError>| match found {
+            Ok(info) => Ok(Some(
+                self.sharing_rules()
+                    .party(&info.account.address, info.domain_policy.sharing),
+            )),
+            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
+            Err(error) => Err(error),
+        };
+        if self.replication().leads(self.group_of(account)) {
+            match self.read_account(account, tables::account_info).await {
+                // The caller must not take a redirect for one that concerns its own account.
+                Err(error) if error.kind() == ErrorKind::Transient => {}
+                found => return party_of(found),
+            }
+        }
+        let (now, RemoteParties(cache)) = (self.environment().uptime(), self.remote_parties());
+        let cached = cache.lock().get(&account).cloned();
+        if let Some((party, _)) = cached.filter(|(_, since)| now < *since + PARTY_LIFETIME) {
+            return Ok(Some(party));
+        }
+        let party = party_of(self.router()?.account_show(&AccountSelector::Id(account)).await)?;
+        if let Some(party) = &party {
+            cache.lock().put(account, (party.clone(), now));
+        }
+        Ok(party)
+    }
+
+    /// Returns a user as the visitor of an account.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchMailbox`] if the user no longer exists, or if their group is unavailable.
+    pub async fn visitor(&self, owner: AccountId, user: AccountId) -> Result<Visitor, StoreError> {
+        if owner == user {
+            return Ok(Visitor::unrestricted(user));
+        }
+        Ok(Visitor {
+            account: user,
+            party: self.party(user).await?.ok_or(Rejection::NoSuchMailbox)?,
+            rules: self.sharing_rules(),
+        })
+    }
+
+    /// Returns whether a user is on the same side of every border as an account, in any groups.
+    ///
+    /// # Errors
+    /// If the group of either is unavailable.
+    pub async fn is_within_borders(&self, owner: AccountId, user: AccountId) -> Result<bool, StoreError> {
+        if owner == user {
+            return Ok(true);
+        }
+        let parties = self.party(owner).await?.zip(self.party(user).await?);
+        Ok(parties.is_some_and(|(owner, user)| owner.shares_with(&user)))
+    }
+
+    /// Returns whether the borders let a grant by this side take effect for anybody.
+    async fn reaches(&self, from: &Party, to: &Grantee) -> Result<bool, StoreError> {
+        Ok(match to {
+            Grantee::Anyone => from.allows(from.domain.as_ref()),
+            Grantee::Domain(domain) => from.allows(Some(domain)),
+            Grantee::Account { account, .. } => self
+                .party(*account)
+                .await?
+                .is_some_and(|user| from.shares_with(&user)),
+        })
+    }
+
+    /// Checks that an ACL change stays within the borders of the owner and of the user who makes it. An existing entry can always be
+    /// reduced.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAddress`], so that a user beyond the border seems not to exist.
+    pub(super) async fn check_grantee(
+        &self,
+        caller: &Caller,
+        change: &GrantChange,
+    ) -> Result<(), StoreError> {
+        if change.added == Rights::NONE
+            && (change.to.account().is_none() || self.is_listed(caller.owner, change).await?)
+        {
+            return Ok(());
+        }
+        let owner = self.party(caller.owner).await?.ok_or(Rejection::NoSuchMailbox)?;
+        let mut is_allowed = self.reaches(&owner, &change.to).await?;
+        if is_allowed && caller.actor != caller.owner {
+            let actor = self.visitor(caller.owner, caller.actor).await?.party;
+            is_allowed = match change.to {
+                // It would reach as far as the owner does.
+                Grantee::Anyone => {
+                    actor.policy == SharingPolicy::Anywhere
+                        || (!owner.is_public && owner.policy != SharingPolicy::Anywhere)
+                }
+                _ => self.reaches(&actor, &change.to).await?,
+            };
+        }
+        match is_allowed {
+            true => Ok(()),
+            false => Err(Rejection::NoSuchAddress.into()),
+        }
+    }
+
+    /// Returns whether the ACL has an entry for the grantee of a change, or under their address.
+    async fn is_listed(&self, owner: AccountId, change: &GrantChange) -> Result<bool, StoreError> {
+        let mailbox = change.mailbox.clone();
+        let access = self.read_account(owner, move |rows| {
+            tables::access(rows, &Visitor::unrestricted(owner), Some(&mailbox))
+        });
+        let mut grants = access
+            .await?
+            .mailboxes
+            .into_iter()
+            .flat_map(|mailbox| mailbox.grants);
+        Ok(grants.any(|grant| grant.to.is_same(&change.to) || grant.to.address() == change.to.address()))
+    }
+
+    /// Returns the ACL entries of an account's mailboxes, ordered by mailbox.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAccount`], or if the group of the account or of a grantee is unavailable.
+    pub async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
+        let grants = self
+            .read_messages(account, u64::MAX, |rows| Ok(read::all_grants(rows)?))
+            .await?;
+        let owner = self.party(account).await?.ok_or(Rejection::NoSuchAccount)?;
+        let mut entries = Vec::with_capacity(grants.len());
+        for (mailbox, grant) in grants {
+            entries.push(AclEntry {
+                is_blocked: !self.reaches(&owner, &grant.to).await?,
+                mailbox,
+                to: grant.to.address(),
+                rights: grant.rights,
+                denied: grant.denied,
+            });
+        }
+        entries.sort_by(|one, other| one.mailbox.cmp(&other.mailbox));
+        Ok(entries)
+    }
+}

@@ -1,0 +1,111 @@
+//! The domains of the groups that this node leads: the port, and the jobs that keep their indexes right.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::{TryStreamExt, future};
+use mailstore::command::Subject;
+use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
+use mailstore::{AccountId, GroupId, StoreError};
+use mailstore_engine::read;
+use router::Router;
+use topology::FeatureLevel;
+
+use crate::node::Node;
+
+/// Maximum number of index entries in one response.
+const MEMBERS_MAX: u32 = 4_096;
+/// Pause between the searches for domains whose change of policy was interrupted.
+const PENDING_POLICY_PAUSE: Duration = Duration::from_mins(10);
+
+#[async_trait]
+impl NodeTenants for Node {
+    async fn domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
+        // Checked before the read, which then sees the whole index.
+        let is_complete = self.has_domain_index();
+        let domain = self
+            .store
+            .read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain(rows)?));
+        Ok(DomainLookup {
+            domain: domain.await?,
+            is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
+            is_complete,
+        })
+    }
+
+    async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
+        self.store.replication().read_barrier(group).await?;
+        match self.store.feature_level() >= FeatureLevel::TENANTS {
+            true => self.store.local_domains(group).await,
+            false => Err(StoreError::unavailable("not every node supports domains yet")),
+        }
+    }
+
+    async fn domain_members(
+        &self,
+        name: &DomainName,
+        first: AccountId,
+        limit: u32,
+    ) -> Result<Vec<Member>, StoreError> {
+        let (subject, limit) = (Subject::Domain(name.id()), limit.min(MEMBERS_MAX) as usize);
+        self.store
+            .read_subject(subject, move |rows| Ok(read::domain_members(rows, first, limit)?))
+            .await
+    }
+
+    async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
+        self.store.acl_entries(account).await
+    }
+}
+
+impl Node {
+    fn has_domain_index(&self) -> bool {
+        let topology = self.store.replication().known_topology();
+        self.store.feature_level() >= FeatureLevel::TENANTS
+            && topology.is_none_or(|known| known.has_domain_index)
+    }
+
+    /// Checks the domains and the accounts of those `groups` that this node leads against each other, with one call for each index
+    /// entry and each account.
+    ///
+    /// # Errors
+    /// If a group is unavailable.
+    pub async fn reconcile_domains(&self, router: &Router, groups: &[GroupId]) -> Result<(), StoreError> {
+        for &group in groups {
+            if !self.has_domain_index() || !self.store.replication().leads(group) {
+                continue;
+            }
+            let mut accounts = self.accounts(group).await?;
+            while let Some(info) = accounts.try_next().await? {
+                router.reconcile_member(&info.account).await?;
+            }
+            for domain in self.domains(group).await? {
+                router.reconcile_domain(&domain).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Completes the changes of policy that were interrupted. Never returns.
+    pub(crate) async fn apply_pending_policies(&self, router: &Router) {
+        loop {
+            tokio::time::sleep(PENDING_POLICY_PAUSE).await;
+            let groups = self.store.replication().groups().into_iter();
+            for group in groups
+                .filter(|group| self.store.replication().leads(*group))
+                .collect::<Vec<_>>()
+            {
+                for domain in self.store.local_domains(group).await.unwrap_or_default() {
+                    if let Err(error) = router
+                        .apply_domain_policy(&domain)
+                        .try_for_each(|_| future::ok(()))
+                        .await
+                    {
+                        tracing::warn!(group = group.0, %error, "failed to apply the policy of a domain to its accounts; will retry");
+                    }
+                }
+            }
+        }
+    }
+}
