@@ -40,7 +40,7 @@ x-proxy: &proxy
 
 x-storage-health: &storage-health
   # Unlike `facteur status`, this fails only if the node in this container does not answer.
-  test: ["CMD", "facteur", "cluster", "status"]
+  test: ["CMD", "facteur", "cluster", "members"]
   interval: 30s
   timeout: 10s
   # A node is not unhealthy while it replays a long log.

@@ -59,7 +59,11 @@ pub fn metric(server: &Server, name: &str) -> Option<f64> {
 }
 
 /// Returns the metrics address that the server printed.
-fn address(server: &Server) -> SocketAddr {
+///
+/// # Panics
+/// If it printed none.
+#[must_use]
+pub fn address(server: &Server) -> SocketAddr {
     wait::until("the metrics address", || {
         let output = server.output();
         let mut lines = output.lines();

@@ -51,6 +51,11 @@ pub enum AdminCommand {
     Quota(CommandGroup<QuotaCommand>),
     /// Show the status of every storage node; exit with 75 if any is unreachable
     Status(CommonArguments),
+    /// Check the whole cluster and the services that it uses, and print a fix for each problem
+    ///
+    /// Checks nodes, proxies, zones, certificates, disks, backups, user sources, the smarthost and the collector, within
+    /// 10 seconds. Changes nothing. Exits with 75 if it finds a problem or cannot check everything.
+    Doctor(CommonArguments),
     /// List and terminate sessions
     Session(CommandGroup<SessionCommand>),
     /// Inspect, retry and remove queued outgoing mail from Sieve scripts
@@ -443,7 +448,7 @@ impl AdminCommand {
             Self::Node(family) => &family.common,
             Self::Group(family) => &family.common,
             Self::Layout(family) => &family.common,
-            Self::Status(common) => common,
+            Self::Status(common) | Self::Doctor(common) => common,
         }
     }
 }

@@ -8,11 +8,16 @@ use mailstore::ids::NodeId;
 use mailstore::ports::Administration;
 use mailstore::ports::backup::Backups;
 use mailstore::{GroupId, StoreError};
-use rpc::{ClusterAdmin, ClusterAdminClient, Dialer, DirectoryClient, NodeReport};
+use rpc::{
+    ClusterAdmin, ClusterAdminClient, Dialer, DirectoryClient, NodeReport, ProcessChecks,
+    ProcessChecksClient, ProcessReport,
+};
 use topology::{Command, CommandApplied, Rejection, Topology, codec};
 
 /// Timeout for fetching the topology. A node without one never responds.
 const TOPOLOGY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Commands show the current state of external services; only a burst of them shares one check.
+const CHECK_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The cluster as seen by the connected node.
 #[async_trait]
@@ -38,6 +43,13 @@ pub trait ClusterService: Send + Sync {
     /// Fails if the node does not respond.
     async fn report(&self) -> Result<Vec<NodeReport>, StoreError>;
 
+    /// Returns what each process finds when it checks itself and its external services.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node does not respond, or runs an earlier version.
+    async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError>;
+
     /// Transfers a group's leadership to its replica on `node`.
     ///
     /// # Errors
@@ -61,6 +73,7 @@ pub struct Services<'a> {
 pub(crate) struct RemoteCluster {
     topology: DirectoryClient,
     admin: ClusterAdminClient,
+    checks: ProcessChecksClient,
 }
 
 impl RemoteCluster {
@@ -68,6 +81,7 @@ impl RemoteCluster {
         Self {
             topology: DirectoryClient::new(dialer),
             admin: ClusterAdminClient::new(dialer),
+            checks: ProcessChecksClient::new(dialer),
         }
     }
 }
@@ -91,6 +105,10 @@ impl ClusterService for RemoteCluster {
 
     async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
         self.admin.report().await
+    }
+
+    async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError> {
+        self.checks.check_all(CHECK_AGE_MAX).await
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {

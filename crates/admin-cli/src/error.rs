@@ -132,6 +132,12 @@ pub enum CliError {
     /// These storage nodes did not report their status.
     #[error("no status from {}", .0.join(", "))]
     NodesUnreachable(Vec<String>),
+    /// The doctor found problems, or could not check everything.
+    #[error("{0}")]
+    Unhealthy(String),
+    /// The connected node did not respond in time.
+    #[error("the connected node did not respond within {} seconds", .0.as_secs())]
+    NoResponse(std::time::Duration),
     /// A list lacks the entries of these storage nodes.
     #[error("the list is incomplete: no response from {}", .0.join(", "))]
     ListIncomplete(Vec<String>),
@@ -272,11 +278,12 @@ impl CliError {
             | Self::ScriptRefused => Exit::Data,
             Self::Refused(rejection) => exit_of_topology(*rejection),
             Self::Cluster(error) => error.exit(),
-            Self::NoCluster => Exit::Unavailable,
+            Self::NoCluster | Self::NoResponse(_) => Exit::Unavailable,
             Self::NoSuchNode(_) => Exit::NoHost,
-            Self::NodesUnreachable(_) | Self::ListIncomplete(_) | Self::MovesLeft { .. } => {
-                Exit::TemporaryFailure
-            }
+            Self::NodesUnreachable(_)
+            | Self::Unhealthy(_)
+            | Self::ListIncomplete(_)
+            | Self::MovesLeft { .. } => Exit::TemporaryFailure,
             Self::NotInBackup(_) => Exit::NoUser,
             Self::BackupDamaged(_) | Self::PartiallyRestored(_) | Self::BackupIncomplete => Exit::Internal,
             Self::BackupFailed(_)

@@ -1,6 +1,6 @@
 //! The administration commands: `facteur account`, `alias`, `domain`, `mailbox`, `acl`, `undelete`, `backup`, `restore`,
-//! `quota`, `status`, `session`, `queue`, `cluster`, `node`, `group`, `layout`, and the `sieve` subcommands for users'
-//! scripts.
+//! `quota`, `status`, `doctor`, `session`, `queue`, `cluster`, `node`, `group`, `layout`, and the `sieve` subcommands
+//! for users' scripts.
 //!
 //! [`AdminCommand`] defines the command line and is flattened into the binary's own. [`run()`] executes a
 //! command against the administration service and returns an [`Exit`] code. It writes tables or

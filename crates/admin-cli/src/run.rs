@@ -9,8 +9,8 @@ use futures::future::LocalBoxFuture;
 use crate::arguments::AdminCommand;
 use crate::cluster_service::Services;
 use crate::commands::{
-    account, acl, alias, backup, backup_health, cluster, domain, group, layout, mailbox, node, queue, quota,
-    restore, session, sieve, status, undelete,
+    account, acl, alias, backup, backup_health, cluster, doctor, domain, group, layout, mailbox, node, queue,
+    quota, restore, session, sieve, status, undelete,
 };
 use crate::console::Console;
 use crate::error::{CliError, Exit};
@@ -29,7 +29,13 @@ pub fn run<'a>(
             let clients = command.common().connection.connect(socket).await?;
             execute(command, clients.services(), console).await
         };
-        let outcome = outcome.await;
+        let outcome = match command {
+            AdminCommand::Doctor(common) => {
+                let outcome = doctor::within_deadline(outcome).await;
+                doctor::explain_failure(outcome, common.output, console)
+            }
+            _ => outcome.await,
+        };
         report(outcome, console)
     })
 }
@@ -59,6 +65,7 @@ async fn dispatch(
 ) -> Result<(), CliError> {
     let format = command.common().output;
     let (service, cluster) = (services.administration, services.cluster);
+    domain::check_available(command, cluster).await?;
     match command {
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,
         AdminCommand::Alias(family) => alias::run(&family.command, format, service, console).await?,
@@ -79,6 +86,7 @@ async fn dispatch(
         AdminCommand::Node(family) => node::run(&family.command, format, cluster, console).await?,
         AdminCommand::Group(family) => group::run(&family.command, format, services, console).await?,
         AdminCommand::Layout(family) => layout::run(&family.command, format, cluster, console).await?,
+        AdminCommand::Doctor(_) => doctor::run(format, cluster, console).await?,
         AdminCommand::Status(_) => status::run(format, services, console).await?,
     }
     Ok(console.output.flush()?)

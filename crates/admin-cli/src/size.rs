@@ -1,12 +1,7 @@
-//! Parses and formats human-readable sizes and limits.
+//! Parses human-readable sizes and limits.
 
-/// The units, largest first.
-const UNITS: [(&str, u64); 4] = [
-    ("TiB", 1 << 40),
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-];
+use host::size::UNITS;
+pub use host::size::human;
 
 /// A limit on the command line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,16 +45,6 @@ pub(crate) fn parse_size(text: &str) -> Option<u64> {
     number.checked_mul(*bytes)
 }
 
-/// Formats a size with at most one decimal, rounding down.
-#[must_use]
-pub fn human(bytes: u64) -> String {
-    let Some((name, unit)) = UNITS.iter().find(|(_, unit)| bytes >= *unit) else {
-        return format!("{bytes} B");
-    };
-    let tenths = u128::from(bytes) * 10 / u128::from(*unit);
-    format!("{}.{} {name}", tenths / 10, tenths % 10)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -87,20 +72,5 @@ mod tests {
         assert_eq!(storage_limit("none"), Ok(Limit(None)));
         assert_eq!(count_limit("7"), Ok(Limit(Some(7))));
         assert!(count_limit("7M").is_err());
-    }
-
-    #[test]
-    fn sizes_are_formatted() {
-        let cases = [
-            (0, "0 B"),
-            (1023, "1023 B"),
-            (1024, "1.0 KiB"),
-            (1_048_575, "1023.9 KiB"),
-            (1 << 31, "2.0 GiB"),
-            (u64::MAX, "16777215.9 TiB"),
-        ];
-        for (bytes, expected) in cases {
-            assert_eq!(human(bytes), expected);
-        }
     }
 }

@@ -1,26 +1,31 @@
 //! A snapshot of the topology and node reports, and rebalancing plans derived from it.
 
-use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::time::Duration;
 
+use diagnosis::ClusterState;
+pub(crate) use diagnosis::name_of;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
-use rpc::{CertificateView, NodeReport, ReplicaReport};
 use topology::{
-    ChangeReason, Command, Group, NodeLiveness, NodeState, PlanLimits, PlannedChange, Topology, apply, plan,
+    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
 };
 
 use crate::cluster_service::ClusterService;
 use crate::error::CliError;
-use crate::size::human;
 
 /// Maximum number of planning rounds per group.
 const ROUNDS_PER_GROUP_MAX: usize = 16;
 
 /// The topology and each node's own report.
-pub(crate) struct ClusterSnapshot {
-    pub(crate) topology: Topology,
-    pub(crate) reports: BTreeMap<NodeId, NodeReport>,
+pub(crate) struct ClusterSnapshot(pub(crate) ClusterState);
+
+impl Deref for ClusterSnapshot {
+    type Target = ClusterState;
+
+    fn deref(&self) -> &ClusterState {
+        &self.0
+    }
 }
 
 /// All planned replica changes and the resulting topology.
@@ -50,58 +55,14 @@ pub(crate) fn named(topology: &Topology, name: &str) -> Result<NodeId, CliError>
     node.ok_or_else(|| CliError::NoSuchNode(name.to_owned()))
 }
 
-/// Returns the name of a node.
-pub(crate) fn name_of(topology: &Topology, node: NodeId) -> String {
-    let known = topology.nodes.get(&node);
-    known.map_or_else(|| format!("node {node}"), |known| known.name.clone())
-}
-
 impl ClusterSnapshot {
     pub(crate) async fn take(service: &dyn ClusterService) -> Result<Self, CliError> {
         let topology = known(service).await?;
-        let reports = service.report().await?.into_iter();
-        Ok(Self {
-            topology,
-            reports: reports.map(|report| (report.node, report)).collect(),
-        })
-    }
-
-    pub(crate) fn name(&self, node: NodeId) -> String {
-        name_of(&self.topology, node)
+        Ok(Self(ClusterState::new(topology, service.report().await?)))
     }
 
     pub(crate) fn group(&self, id: GroupId) -> Result<&Group, CliError> {
         self.topology.groups.get(&id).ok_or(CliError::NoSuchGroup(id.0))
-    }
-
-    /// Returns the report of a replica on a node.
-    pub(crate) fn replica(&self, node: NodeId, replica: ReplicaId) -> Option<&ReplicaReport> {
-        let mut replicas = self.reports.get(&node)?.replicas.iter();
-        replicas.find(|report| report.replica == replica)
-    }
-
-    /// Returns a group's leader and its node. The highest term wins, because a partitioned leader may not know that it
-    /// was replaced.
-    pub(crate) fn leader(&self, group: GroupId) -> Option<(NodeId, &ReplicaReport)> {
-        let reports = self.reports.values();
-        let replicas = reports.flat_map(|node| node.replicas.iter().map(|replica| (node.node, replica)));
-        let leaders = replicas.filter(|(_, replica)| replica.group == group && replica.leads);
-        leaders.max_by_key(|(_, replica)| replica.term)
-    }
-
-    /// Returns the message bytes in a complete replica of the group.
-    pub(crate) fn size(&self, group: GroupId) -> u64 {
-        self.known_size(group).unwrap_or(0)
-    }
-
-    /// As [`size`](Self::size); `None` if no leader reports it.
-    pub(crate) fn known_size(&self, group: GroupId) -> Option<u64> {
-        self.leader(group).and_then(|(_, leader)| leader.content_bytes)
-    }
-
-    /// Formats the size for a table.
-    pub(crate) fn size_cell(&self, group: GroupId) -> String {
-        self.known_size(group).map_or_else(|| "-".to_owned(), human)
     }
 
     /// Returns the bytes copied so far to the replica being added.
@@ -112,41 +73,6 @@ impl ClusterSnapshot {
             self.replica(*known.replicas.get(&add)?, add)
         });
         added.and_then(|added| added.content_bytes).unwrap_or(0)
-    }
-
-    /// Returns how many groups a node leads.
-    pub(crate) fn leads(&self, node: NodeId) -> usize {
-        let groups = self.topology.groups.keys();
-        groups
-            .filter(|group| self.leader(**group).is_some_and(|(leader, _)| leader == node))
-            .count()
-    }
-
-    /// Returns whether a node responds.
-    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
-        self.reports.get(&node).is_some_and(|report| report.reachable)
-    }
-
-    /// Returns the unreachable nodes, and how long each has been unreachable.
-    pub(crate) fn silent(&self) -> BTreeMap<NodeId, Duration> {
-        let reports = self.reports.values().filter(|report| !report.reachable);
-        reports.map(|report| (report.node, report.silent)).collect()
-    }
-
-    /// Returns each reporting node's name and its earliest-expiring certificate.
-    pub(crate) fn certificates(&self) -> impl Iterator<Item = (String, &CertificateView)> {
-        let reports = self.reports.values();
-        reports.filter_map(|report| Some((self.name(report.node), report.certificate.as_ref()?)))
-    }
-
-    /// Describes how a node's settings differ from those of the oldest node, if they do.
-    pub(crate) fn settings_mismatch(&self, node: NodeId) -> Option<String> {
-        let mismatch = self.reports.get(&node)?.settings_mismatch.as_ref()?;
-        let (name, reference) = (self.name(node), self.name(mismatch.reference));
-        Some(format!(
-            "{name} differs from {reference} in settings that must match: {}",
-            mismatch.names.join(", ")
-        ))
     }
 
     fn begun(&self, id: GroupId) -> Option<ReplicaChange> {
@@ -215,15 +141,6 @@ impl ClusterSnapshot {
             steps,
             end: copy.unwrap_or_else(|| self.topology.clone()),
         }
-    }
-
-    /// Returns whether a node can keep hosting voters.
-    pub(crate) fn is_usable(&self, node: NodeId) -> bool {
-        let state = self.topology.nodes.get(&node).map(|node| node.state);
-        matches!(
-            state,
-            Some(NodeState::Active | NodeState::Cordoned | NodeState::Drained)
-        )
     }
 }
 

@@ -223,7 +223,20 @@ fn account_id(text: &str) -> Result<AccountId, &'static str> {
 }
 
 fn rights(text: &str) -> Result<Rights, &'static str> {
-    Rights::parse(text).ok_or("expected letters from lrswipkxtea")
+    // These words consist of letters of rights, and would grant far more than they say.
+    let is_word = [
+        "all",
+        "create",
+        "delete",
+        "edit",
+        "list",
+        "read",
+        "readwrite",
+        "write",
+    ]
+    .contains(&text);
+    let rights = Rights::parse(text).filter(|_| !is_word);
+    rights.ok_or("expected letters from lrswipkxtea, such as lrs for reading")
 }
 
 fn grantee(text: &str) -> Result<Address, &'static str> {

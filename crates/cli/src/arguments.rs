@@ -101,7 +101,7 @@ pub struct ServeArguments {
 pub enum ConfigCommand {
     /// Validate the settings and print one line per problem
     Check {
-        /// Also connect to the user sources and test the backup destination and key
+        /// Also test the user sources, the backup destination and key, the smarthost and the collector
         #[arg(long)]
         connect: bool,
     },

@@ -48,7 +48,7 @@ pub async fn seed(server: &Server, warning: Option<&str>) -> Result<(), Failure>
     }
     let authority = context.certificates.authority_path();
     output::print(&banner::banner(
-        server.addresses(),
+        (server.addresses(), server.addresses().metrics.first().copied()),
         &password,
         authority.as_deref(),
         context.data.path(),

@@ -7,6 +7,7 @@
 
 pub mod addresses;
 mod certificate_check;
+mod checks;
 pub mod connections;
 mod external_auth;
 mod frontends;

@@ -9,6 +9,7 @@
 pub mod compose;
 mod machine;
 pub mod options;
+pub mod probes;
 mod serve;
 
 pub use machine::Machine;

@@ -164,6 +164,11 @@ LIMITS = Row(
             runbooks=("ClientsRefused",),
         ),
         Panel(
+            "CPU",
+            "CPU cores used by each process.",
+            (Query(rate("facteur_process_cpu_seconds_total{$where}", PROCESS), PROCESS_LEGEND),),
+        ),
+        Panel(
             "Memory",
             "Resident memory of each process.",
             (Query(f"sum by ({PROCESS}) (facteur_process_resident_bytes{{$where}})", PROCESS_LEGEND),),

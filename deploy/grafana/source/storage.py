@@ -222,6 +222,11 @@ DISKS = Row(
             unit=Unit.BYTES,
         ),
         Panel(
+            "CPU",
+            "CPU cores used by each process.",
+            (Query(rate("facteur_process_cpu_seconds_total{$where}", PROCESS), PROCESS_LEGEND),),
+        ),
+        Panel(
             "Memory",
             "Resident memory of each process.",
             (each("facteur_process_resident_bytes"),),

@@ -32,6 +32,7 @@ mod sending;
 mod shared_address;
 mod sieve;
 mod sieve_connect;
+mod status_page;
 mod swaks;
 mod terminal;
 mod thunderbird;

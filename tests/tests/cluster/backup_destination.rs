@@ -51,11 +51,8 @@ fn saved_inbox(directory: &Path, cluster: &str) -> String {
 fn nodes_report_unshared_destination() {
     let scratch = Scratch::new();
     let (share, unmounted) = (scratch.join("share"), scratch.join("unmounted"));
-    let plan = Plan {
-        proxies: 0,
-        ..Plan::default()
-    };
-    let cluster = Cluster::build(plan, |party, options| match party {
+    let cluster = Cluster::build(Plan::default(), |party, options| match party {
+        Party::Proxy(_) => options,
         Party::Node(2) => saving_to(options.slow_elections(), &unmounted),
         _ => saving_to(options.slow_elections(), &share),
     });

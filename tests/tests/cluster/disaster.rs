@@ -269,8 +269,10 @@ fn needed_node_is_replaced_only_by_force_and_can_then_be_recovered() {
     Imap::login(cluster.access()).append_to_inbox(&mail::message("kept", "by two nodes"));
     wait::until("the node to be declared lost", || {
         let forced = cluster.nodes[2].administer(&replace, "");
-        (forced.status.success() || cluster.nodes[2].output().contains("no longer a cluster member"))
-            .then_some(())
+        // The node may learn of it, and exit, before it has replied.
+        let output = cluster.nodes[2].output();
+        let notices = ["no longer a cluster member", "was removed from the cluster"];
+        (forced.status.success() || notices.iter().any(|notice| output.contains(notice))).then_some(())
     });
     cluster.nodes[0].kill();
     cluster.nodes[2].kill();

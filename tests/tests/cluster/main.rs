@@ -7,6 +7,7 @@ mod bootstrap;
 mod chaos;
 mod demo;
 mod disaster;
+mod doctor;
 mod domains;
 mod encryption;
 mod imports;

@@ -25,7 +25,6 @@ fn await_all_is_well(node: &Server) {
 fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_repaired() {
     let plan = Plan {
         nodes: 4,
-        proxies: 0,
         ..Plan::default()
     };
     let cluster = Cluster::build(plan, |party, options| {

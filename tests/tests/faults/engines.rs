@@ -209,7 +209,7 @@ fn offline_commands_and_key_rotation_work() {
     let mut server = Server::start_with(encrypted(on_fjall(), &scratch));
     let mut client = Imap::login(server.access());
     client.ok("CREATE UnmistakableName");
-    client.ok("SETMETADATA INBOX (/private/vendor/unmistakable \"value\")");
+    client.ok("SETMETADATA INBOX (/private/vendor/test/unmistakable \"value\")");
     client.append_all("INBOX", &vec![mail::message("Kept", "by every command"); 3]);
     server.admin_ok(&["encryption", "rotate"]);
     wait::until("another data key", || {

@@ -65,6 +65,19 @@ fn failures(server: &Server) -> u64 {
 }
 
 #[test]
+fn doctor_finds_a_working_collector_by_each_protocol() {
+    for protocol in PROTOCOLS {
+        let receiver = Receiver::start();
+        let server = Server::start_with(exporting(&format!("http://{}", receiver.address), protocol));
+        let report = wait::until("a healthy server", || {
+            let ended = server.administer(&["doctor", "--output", "json"], "");
+            ended.status.success().then(|| ended.text())
+        });
+        assert!(report.contains(r#""collector": "ok""#), "{report}");
+    }
+}
+
+#[test]
 fn three_signals_arrive_over_mutual_tls_with_headers() {
     for protocol in PROTOCOLS {
         let scratch = Scratch::new();

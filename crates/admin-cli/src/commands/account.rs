@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::list::list;
 use super::quota::{changed, warn_of_zero, write_quota_cells};
-use super::{account_file, confirm, domain, login, migration, named};
+use super::{account_file, confirm, domain, login, migration, named, rename};
 use crate::arguments::{AccountCommand, Format, SecretArguments};
 use crate::consent::Answer;
 use crate::console::Console;
@@ -91,9 +91,7 @@ pub(crate) async fn run(
             suspend(&argument.account, false, format, (service, console)).await
         }
         AccountCommand::Rename { account, address } => {
-            service.account_rename(&account.account, address.clone()).await?;
-            let name = named(&account.account);
-            confirm(format, console, &format!("Renamed {name} to {address}."))
+            rename::run(&account.account, address, format, service, console).await
         }
         AccountCommand::Remove {
             account,

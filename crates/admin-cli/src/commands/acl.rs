@@ -57,6 +57,7 @@ pub(crate) async fn run(
             list(lists.boxed(), Vec::clone, (COLUMNS, row), (format, console)).await
         }
         AclCommand::Set { entry, rights, deny } => {
+            let kind = if *deny { "negative rights" } else { "rights" };
             change(
                 entry,
                 ((!deny).then_some(*rights), deny.then_some(*rights)),
@@ -76,7 +77,7 @@ pub(crate) async fn run(
             confirm(
                 format,
                 console,
-                &format!("Changed the rights of {}.", describe(entry)),
+                &format!("Set the {kind} of {} to \"{rights}\".", describe(entry)),
             )
         }
         AclCommand::Delete(entry) => {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use mailstore::GroupId;
+use diagnosis::{Diagnosis, describe_expiry, zone_summary};
 use mailstore::ids::NodeId;
 use rpc::CertificateView;
 use serde_json::json;
 use topology::{Command, FeatureLevel, NodeState, Topology};
 
 use super::list::write_array;
-use super::{confirm, redundancy};
+use super::{confirm, doctor};
 use crate::arguments::Format;
 use crate::cluster_arguments::ClusterCommand;
 use crate::cluster_service::ClusterService;
@@ -19,8 +19,6 @@ use crate::error::CliError;
 use crate::json;
 use crate::snapshot::{ClusterSnapshot, known};
 use crate::table::{Align, Column, TableWriter, write_fields};
-
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 const MEMBER_COLUMNS: [Column; 9] = [
     ("NODE", Align::Left),
@@ -47,137 +45,15 @@ pub(crate) async fn run(
                  cluster members`.";
             confirm(format, console, sentence)
         }
-        ClusterCommand::Status => status(&ClusterSnapshot::take(service).await?, format, console),
+        ClusterCommand::Status => status(&doctor::diagnose(service).await?, format, console),
         ClusterCommand::Members => members(&ClusterSnapshot::take(service).await?, format, console),
         ClusterCommand::FinalizeUpgrade => finalize(format, service, console).await,
     }
 }
 
-/// Describes the cluster's problems, most severe first.
-fn problems(snapshot: &ClusterSnapshot) -> Vec<String> {
-    let mut problems = Vec::new();
-    let groups = &snapshot.topology.groups;
-    let without = groups.keys().filter(|id| snapshot.leader(**id).is_none());
-    let without: Vec<GroupId> = without.copied().collect();
-    if let Some(which) = format_groups(&without) {
-        let have = if without.len() == 1 { "has" } else { "have" };
-        problems.push(format!("{which} {have} no reachable leader"));
-    }
-    problems.extend(disk_space_problems(snapshot));
-    for report in snapshot
-        .reports
-        .values()
-        .filter(|report| !report.disk_stall.is_zero())
-    {
-        let (node, stall) = (
-            snapshot.name(report.node),
-            humantime::format_duration(report.disk_stall),
-        );
-        problems.push(format!(
-            "the disk of {node} is hung: a write has waited for {stall}"
-        ));
-    }
-    for (node, silent) in snapshot.silent() {
-        let silent = humantime::format_duration(silent);
-        problems.push(format!(
-            "{} has been unreachable for at least {silent}",
-            snapshot.name(node)
-        ));
-    }
-    for node in snapshot.topology.nodes.values() {
-        if node.state == NodeState::Lost {
-            problems.push(format!("{} is lost and not replaced yet", node.name));
-        }
-    }
-    problems.extend(redundancy::problems(snapshot));
-    problems.extend(
-        snapshot
-            .reports
-            .keys()
-            .filter_map(|node| snapshot.settings_mismatch(*node)),
-    );
-    let late = snapshot.certificates().filter(|(_, end)| end.is_overdue);
-    problems.extend(late.map(|(node, end)| {
-        let (used_for, when) = (&end.used_for, describe_expiry(end));
-        format!("the certificate of {node} for {used_for} {when}")
-    }));
-    problems.extend(super::backup_health::problems(snapshot));
-    if snapshot.topology.nodes.len() == 1 {
-        // A single-node server is not expected to have more voters.
-        return problems;
-    }
-    let wanted = usize::try_from(snapshot.topology.voters).unwrap_or(usize::MAX);
-    let fewer = groups
-        .iter()
-        .filter(|(_, group)| group.current_voters().len() < wanted);
-    let fewer: Vec<GroupId> = fewer.map(|(id, _)| *id).collect();
-    if let Some(which) = format_groups(&fewer) {
-        let nodes = snapshot.topology.nodes.keys();
-        let usable = nodes.filter(|node| snapshot.is_usable(**node)).count();
-        let advice = match usable < wanted {
-            true => format!("; usable nodes: {usable}"),
-            false => String::new(),
-        };
-        problems.push(format!("{which}: fewer than {wanted} voters{advice}"));
-    }
-    problems
-}
-
-/// Reports disks that have reached their free-space reserve, and groups that reject new mail as a result.
-fn disk_space_problems(snapshot: &ClusterSnapshot) -> Vec<String> {
-    let full = |node: &NodeId| {
-        snapshot
-            .reports
-            .get(node)
-            .is_some_and(|report| report.disk_at_reserve)
-    };
-    let stuck = snapshot.topology.groups.iter().filter(|(id, group)| {
-        let voters = group.voters();
-        // A blob must be stored on a quorum that includes the leader.
-        id.0 != 0 && voters.values().filter(|node| full(node)).count() * 2 >= voters.len()
-    });
-    let stuck: Vec<GroupId> = stuck.map(|(id, _)| *id).collect();
-    let take = if stuck.len() == 1 { "takes" } else { "take" };
-    let refusing = format_groups(&stuck)
-        .map(|which| format!("{which} {take} no new mail: too many of their nodes are out of disk space"));
-    let nodes = snapshot.topology.nodes.keys().filter(|node| full(node));
-    let disks = nodes.map(|node| format!("the disk of {} has reached its reserve", snapshot.name(*node)));
-    refusing.into_iter().chain(disks).collect()
-}
-
-/// Describes when a certificate expires.
-fn describe_expiry(end: &CertificateView) -> String {
-    match end.left.as_secs() / DAY.as_secs() {
-        0 if end.left.is_zero() => "has expired".to_owned(),
-        0 => "expires within a day".to_owned(),
-        1 => "expires in 1 day".to_owned(),
-        days => format!("expires in {days} days"),
-    }
-}
-
-/// Formats a list of groups, collapsing consecutive numbers into ranges.
-pub(super) fn format_groups(groups: &[GroupId]) -> Option<String> {
-    let mut runs: Vec<(u32, u32)> = Vec::new();
-    for group in groups {
-        match runs.last_mut() {
-            Some((_, last)) if *last + 1 == group.0 => *last = group.0,
-            _ => runs.push((group.0, group.0)),
-        }
-    }
-    let texts = runs.iter().map(|(first, last)| match first == last {
-        true => first.to_string(),
-        false => format!("{first}-{last}"),
-    });
-    let texts = texts.collect::<Vec<_>>().join(", ");
-    match groups.len() {
-        0 => None,
-        1 => Some(format!("group {texts}")),
-        _ => Some(format!("groups {texts}")),
-    }
-}
-
-fn status(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
-    let (topology, problems) = (&snapshot.topology, problems(snapshot));
+fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
+    let (snapshot, topology) = (&diagnosis.state, &diagnosis.state.topology);
+    let problems: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
     let changes = topology.changes_in_progress();
     let id: String = topology
         .cluster
@@ -190,6 +66,7 @@ fn status(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>)
     if format == Format::Json {
         let value = json!({
             "problems": problems,
+            "unchecked": diagnosis.unchecked,
             "cluster": id,
             "epoch": topology.epoch.0,
             "nodes": topology.nodes.len(),
@@ -205,24 +82,19 @@ fn status(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>)
         });
         return Ok(json::write_value(console.output, &value)?);
     }
-    match problems.is_empty() {
-        true if topology.nodes.len() == 1 => writeln!(
-            console.output,
-            "All is well. It has a single node, whose disk holds the only copy of the mail."
-        )?,
-        true => writeln!(console.output, "All is well.")?,
-        false => {
-            for problem in &problems {
-                writeln!(console.output, "PROBLEM: {problem}")?;
-            }
-        }
+    if problems.is_empty() {
+        writeln!(console.output, "{}", diagnosis.verdict())?;
     }
+    for problem in &problems {
+        writeln!(console.output, "PROBLEM: {problem}")?;
+    }
+    doctor::write_unchecked(diagnosis, console)?;
     writeln!(console.output)?;
     let fields = [
         ("Cluster", id),
         ("Epoch", topology.epoch.0.to_string()),
         ("Nodes", topology.nodes.len().to_string()),
-        ("Zones", redundancy::zone_summary(topology)),
+        ("Zones", zone_summary(topology)),
         (
             "Groups",
             format!("{}, target voters {}", topology.groups.len(), topology.voters),

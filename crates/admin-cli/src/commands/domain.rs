@@ -5,17 +5,19 @@ use mailstore::domain::{Domain, DomainChange, DomainError, DomainField, DomainNa
 use mailstore::ports::Administration;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
+use topology::{FeatureLevel, Topology};
 
 use super::confirm;
 use super::list::list_all;
-use crate::arguments::Format;
+use crate::arguments::{AccountCommand, AdminCommand, Format};
+use crate::cluster_service::ClusterService;
 use crate::consent::Answer;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::json;
 use crate::size::human;
 use crate::table::{Align, Column, write_fields};
-use crate::tenant_arguments::DomainCommand;
+use crate::tenant_arguments::{AclCommand, DomainCommand};
 
 const COLUMNS: [Column; 8] = [
     ("DOMAIN", Align::Left),
@@ -115,6 +117,7 @@ pub(crate) async fn run(
             format!("Changed {}.", domain.domain)
         }
         DomainCommand::Suspend(argument) => {
+            check_has_accounts(&argument.domain, service).await?;
             set(suspension(&argument.domain, true), service).await?;
             format!("Suspended {} and its accounts.", argument.domain)
         }
@@ -146,6 +149,44 @@ fn suspension(name: &DomainName, is_suspended: bool) -> DomainChange {
             ..DomainSettings::default()
         },
         fields: vec![DomainField::Suspended],
+    }
+}
+
+/// Rejects an alias domain, whose suspension would have no effect.
+async fn check_has_accounts(name: &DomainName, service: &dyn Administration) -> Result<(), CliError> {
+    let domain = service
+        .domain_show(name)
+        .await
+        .map_err(|error| explain(error, name))?;
+    match domain.settings.alias_of {
+        Some(_) => Err(explain(DomainError::IsAlias.into(), name)),
+        None => Ok(()),
+    }
+}
+
+/// Fails at once if the command needs domains, and an upgrade is not finalized. The server would wait for them, because a
+/// new cluster has them within moments.
+pub(crate) async fn check_available(
+    command: &AdminCommand,
+    cluster: &dyn ClusterService,
+) -> Result<(), CliError> {
+    let needs_domains = match command {
+        AdminCommand::Domain(_) => true,
+        AdminCommand::Account(family) => {
+            matches!(&family.command, AccountCommand::List(list) if list.domain.is_some())
+        }
+        AdminCommand::Acl(family) => {
+            matches!(&family.command, AclCommand::Set { entry, .. } if entry.grantee.as_str().starts_with("*@"))
+        }
+        _ => false,
+    };
+    let is_too_early =
+        |known: Topology| known.feature_level.max(known.founding_level) < FeatureLevel::TENANTS;
+    match needs_domains && cluster.topology().await?.is_some_and(is_too_early) {
+        true => Err(CliError::InvalidState(
+            "domains need `facteur cluster finalize-upgrade`",
+        )),
+        false => Ok(()),
     }
 }
 
@@ -211,6 +252,10 @@ fn warn_of_excess(domain: &Domain, console: &mut Console<'_>) {
             "the storage limit of {name} does not cover its accounts without a quota; use `facteur quota set`"
         ));
     }
+    let limits_accounts = settings.accounts_max.is_some() || settings.assigned_bytes_max.is_some();
+    if settings.alias_of.is_some() && limits_accounts {
+        warnings.push(format!("{name} is an alias domain, so its limits have no effect"));
+    }
     for warning in warnings {
         // A failure to print a warning does not fail the command.
         let _ = writeln!(console.errors, "facteur: warning: {warning}");
@@ -238,7 +283,9 @@ pub(crate) fn remedy(error: DomainError, name: &DomainName) -> String {
         DomainError::Suspended => format!("run `facteur domain resume {name}`"),
         DomainError::IsAlias | DomainError::TooManyAccounts => format!("see `facteur domain show {name}`"),
         DomainError::TooMuchAssigned => {
-            format!("each account needs a storage quota that fits, see `facteur domain show {name}`")
+            format!(
+                "each account needs a storage quota that fits, and gets no default if another limit is given; see `facteur domain show {name}`"
+            )
         }
     }
 }

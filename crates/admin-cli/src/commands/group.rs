@@ -224,7 +224,7 @@ async fn add(
     service: &dyn ClusterService,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let ClusterSnapshot { topology, reports } = ClusterSnapshot::take(service).await?;
+    let diagnosis::ClusterState { topology, reports } = ClusterSnapshot::take(service).await?.0;
     let next = topology.next_group();
     let group = next.ok_or(CliError::InvalidState(
         "the maximum number of groups has been reached",

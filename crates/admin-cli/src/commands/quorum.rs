@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use diagnosis::{ClusterState, Voter, format_groups, voter};
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use tokio::time::Instant;
 use topology::{Group, NodeState};
 
-use super::cluster::format_groups;
 use super::node::POLL_INTERVAL;
-use super::redundancy::{Voter, voter};
 use crate::cluster_arguments::ForceArguments;
 use crate::cluster_error::ClusterError;
 use crate::cluster_service::ClusterService;
@@ -70,7 +69,7 @@ pub(super) enum Counting {
 
 /// Fails if the disruption is unsafe in this state of the cluster.
 pub(super) fn check(
-    snapshot: &ClusterSnapshot,
+    snapshot: &ClusterState,
     disruption: Disruption<'_>,
     counting: Counting,
 ) -> Result<(), ClusterError> {
@@ -137,7 +136,7 @@ pub(super) fn check(
 }
 
 /// Returns the nodes that vote now, including a new replica that is promoted but not yet recorded as such.
-fn voters(snapshot: &ClusterSnapshot, group: &Group) -> BTreeSet<NodeId> {
+fn voters(snapshot: &ClusterState, group: &Group) -> BTreeSet<NodeId> {
     let recorded = group.current_voters();
     let voting = group.replicas.iter().filter(|(replica, node)| {
         recorded.contains_key(*replica)
@@ -150,7 +149,7 @@ fn voters(snapshot: &ClusterSnapshot, group: &Group) -> BTreeSet<NodeId> {
 
 /// Returns a group's voters after the disruption and the one among them that stops, or `None` if it is not affected.
 fn outcome(
-    snapshot: &ClusterSnapshot,
+    snapshot: &ClusterState,
     disruption: Disruption<'_>,
     group: GroupId,
     before: &BTreeSet<NodeId>,
@@ -179,7 +178,7 @@ fn outcome(
     (after != *before).then_some((after, None))
 }
 
-fn state(snapshot: &ClusterSnapshot, node: NodeId) -> Option<NodeState> {
+fn state(snapshot: &ClusterState, node: NodeId) -> Option<NodeState> {
     snapshot.topology.nodes.get(&node).map(|node| node.state)
 }
 
@@ -188,9 +187,13 @@ mod tests {
     use topology::FeatureLevel;
 
     use super::*;
-    use crate::commands::redundancy::tests::snapshot;
 
-    fn refusal(snapshot: &ClusterSnapshot, disruption: Disruption<'_>) -> String {
+    fn snapshot(level: FeatureLevel, missing_blobs: Option<u64>) -> ClusterState {
+        let (topology, reports) = simulation::three_nodes(level, missing_blobs);
+        ClusterState::new(topology, reports)
+    }
+
+    fn refusal(snapshot: &ClusterState, disruption: Disruption<'_>) -> String {
         let refused = check(snapshot, disruption, Counting::UpToDate).err();
         refused.map(|error| error.to_string()).unwrap_or_default()
     }

@@ -44,7 +44,15 @@ fn show(quota: &QuotaView, format: Format, console: &mut Console<'_>) -> Result<
     }
     let names = ["storage", "messages", "mailboxes"];
     let mut table = TableWriter::begin(console.output, COLUMNS);
-    for (name, [used, limit]) in names.into_iter().zip(write_quota_cells(quota)) {
+    let mut cells = write_quota_cells(quota);
+    let of_storage = QuotaLimits {
+        storage_bytes: quota.storage_bytes_limit,
+        ..QuotaLimits::default()
+    };
+    if let (None, Some(implied)) = (quota.messages_limit, of_storage.with_implied_messages().messages) {
+        cells[1][1] = format!("{implied} (implied)");
+    }
+    for (name, [used, limit]) in names.into_iter().zip(cells) {
         table.push([name.to_owned(), used, limit])?;
     }
     Ok(table.finish()?)

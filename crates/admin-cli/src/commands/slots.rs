@@ -226,7 +226,7 @@ impl SlotMovePlan<'_> {
                 let remaining = self.remaining(&snapshot);
                 progress.show(&remaining, console)?;
                 if remaining.is_empty() {
-                    break snapshot.topology;
+                    break snapshot.0.topology;
                 }
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -72,6 +72,7 @@ mod commands {
         alias,
         backup,
         cluster,
+        doctor,
         domain,
         layout,
         login,
@@ -248,6 +249,21 @@ async fn size_of_a_leaderless_group_is_unknown() {
     for command in ["group list", "layout plan"] {
         let text = run_on(&cluster, command).await;
         assert!(text.contains(" -\n") && !text.contains(" 0 B"), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn domain_commands_name_the_missing_step_of_an_upgrade() {
+    for command in [
+        "domain list",
+        "account list --domain example.org",
+        "acl set a@example.org INBOX *@example.org l",
+    ] {
+        let text = run_on(&FakeCluster::default().upgraded(), command).await;
+        assert!(
+            text.contains("domains need `facteur cluster finalize-upgrade`"),
+            "{text}"
+        );
     }
 }
 

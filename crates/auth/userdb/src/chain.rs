@@ -10,6 +10,7 @@ use sasl::{
     AuthError, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret, StoredAccounts, Verifiers,
 };
 
+use crate::cache::LookupResult;
 use crate::client::{SourceClient, SourceLimits};
 use crate::error::IdentityError;
 use crate::ldap::{LdapOptions, LdapSource};
@@ -93,13 +94,15 @@ impl IdentitySources {
     }
 
     /// Queries every external source, without stopping at the first match, and returns their names and results.
+    /// It bypasses the cache, which would hide an outage.
     pub async fn answers(
         &self,
         query: &IdentityQuery,
     ) -> Vec<(&'static str, Result<Option<KnownUser>, AuthError>)> {
         let mut answers = Vec::new();
         for client in self.others() {
-            answers.push((client.name(), self.find(client, query).await));
+            let found = client.find_uncached(query).await;
+            answers.push((client.name(), self.user(client, query, found)));
         }
         answers
     }
@@ -116,10 +119,16 @@ impl IdentitySources {
         client: &SourceClient,
         query: &IdentityQuery,
     ) -> Result<Option<KnownUser>, AuthError> {
-        let found = client
-            .find(query)
-            .await
-            .map_err(|error| unavailable(client, &error))?;
+        self.user(client, query, client.find(query).await)
+    }
+
+    fn user(
+        &self,
+        client: &SourceClient,
+        query: &IdentityQuery,
+        found: Result<LookupResult, IdentityError>,
+    ) -> Result<Option<KnownUser>, AuthError> {
+        let found = found.map_err(|error| unavailable(client, &error))?;
         let user = found.map(|entry| entry.user(query, &self.default_scheme));
         user.transpose()
     }

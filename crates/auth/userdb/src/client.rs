@@ -98,16 +98,8 @@ impl SourceClient {
         {
             return Ok(result);
         }
-        let found = self.request(self.source.find(query), |found| match found {
-            Some(_) => "known",
-            None => "unknown",
-        });
-        match found.await {
-            Ok(found) => {
-                for field in found.iter().flat_map(|entry| &entry.restrictions.ignored) {
-                    self.warn_of_field(field);
-                }
-                let result = found.map(Arc::new);
+        match self.find_uncached(query).await {
+            Ok(result) => {
                 self.cache.insert(query, result.clone());
                 Ok(result)
             }
@@ -116,6 +108,22 @@ impl SourceClient {
                 last.ok_or(error)
             }
         }
+    }
+
+    /// Looks a user up in the source itself.
+    ///
+    /// # Errors
+    /// Fails if the source does.
+    pub(crate) async fn find_uncached(&self, query: &IdentityQuery) -> Result<LookupResult, IdentityError> {
+        let found = self.request(self.source.find(query), |found| match found {
+            Some(_) => "known",
+            None => "unknown",
+        });
+        let found = found.await?;
+        for field in found.iter().flat_map(|entry| &entry.restrictions.ignored) {
+            self.warn_of_field(field);
+        }
+        Ok(found.map(Arc::new))
     }
 
     /// Checks the password of a user who was just looked up; `None` if the source does not have the user. While the

@@ -32,6 +32,7 @@ backup: list show verify
 restore
 quota: show set
 status
+doctor
 session: list kick
 queue: list show retry remove*
 cluster: init status members finalize-upgrade

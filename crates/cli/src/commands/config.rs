@@ -1,6 +1,6 @@
 //! `facteur config`.
 
-mod backup;
+pub(super) mod connect;
 mod files;
 
 use host::exit::{Exit, Failure, OrExit};
@@ -8,7 +8,7 @@ use host::output;
 use host::service_user::ServiceUser;
 use server::options::memory::MemoryBudget;
 use server::options::otlp::Otlp;
-use settings::{Effective, Role, Settings};
+use settings::{Effective, Settings};
 
 use crate::arguments::{ConfigCommand, Format, SettingsArguments};
 use crate::commands;
@@ -76,16 +76,11 @@ fn check(arguments: &SettingsArguments, settings: &Settings, connect: bool) -> R
     if !connect {
         return Ok(expiries);
     }
-    let backups = match &service {
-        _ if !file_check.has_any_role(&[Role::Storage]) => Ok(Vec::new()),
-        Some(service) => service.run_as(|| backup::probe(settings))?,
-        None => backup::probe(settings),
+    let services = match &service {
+        Some(service) => service.run_as(|| connect::probe_all(settings))?,
+        None => connect::probe_all(settings),
     };
-    match (commands::identity::probe_sources(settings), backups) {
-        (Ok(sources), Ok(backups)) => Ok([expiries, sources, backups].concat()),
-        (Err(first), Err(second)) => Err(second.lines().iter().fold(first, Failure::advise)),
-        (Err(failure), Ok(_)) | (Ok(_), Err(failure)) => Err(failure),
-    }
+    Ok([expiries, services?].concat())
 }
 
 fn render(settings: &Settings, format: Format) -> String {

@@ -1,21 +1,13 @@
 //! `facteur identity`: queries the user sources from this machine.
 
-use host::exit::{Exit, Failure, chain};
+use host::exit::{Exit, Failure};
 use host::output;
-use mailstore::address::Address;
-use sasl::{AuthError, IdentityQuery, KnownUser, PasswordLocation, Verifiers};
-use server::compose::user_sources;
-use server::options;
-use settings::{Settings, UserSource};
+use sasl::{IdentityQuery, KnownUser, PasswordLocation, Verifiers};
+use server::probes::user_sources::{self, Responses, failures, qualified};
+use settings::Settings;
 
 use crate::arguments::{IdentityCommand, SettingsArguments};
 use crate::commands;
-
-/// An address that cannot exist (RFC 2606 §2).
-const NOBODY: &str = "nobody@facteur.invalid";
-
-/// The response of each source.
-type Responses = Vec<(&'static str, Result<Option<KnownUser>, AuthError>)>;
 
 /// Looks up a user.
 ///
@@ -48,118 +40,8 @@ pub fn run(arguments: &SettingsArguments, command: &IdentityCommand) -> Result<(
     failures(&responses).map_or(Ok(()), Err)
 }
 
-/// Probes every source and returns one line for each.
-///
-/// # Errors
-///
-/// Returns the sources that are unavailable.
-pub fn probe_sources(settings: &Settings) -> Result<Vec<String>, Failure> {
-    let query = IdentityQuery::for_mail(qualified(settings, NOBODY)?);
-    let login = IdentityQuery {
-        protocol: "imap",
-        secure: true,
-        ..query.clone()
-    };
-    let problems = lookup_problems(settings);
-    if !problems.is_empty() {
-        return Err(Failure::of_lines(Exit::Config, problems));
-    }
-    let mut responses = query_sources(settings, &query)?;
-    if failures(&responses).is_none() {
-        // A query may use other columns for a login.
-        responses = query_sources(settings, &login)?;
-        probe_each_directory(settings, &query)?;
-    }
-    match failures(&responses) {
-        Some(failure) => Err(failure),
-        None => Ok(responses
-            .iter()
-            .map(|(source, _)| format!("{source}: reachable"))
-            .collect()),
-    }
-}
-
-/// Queries the LDAP servers one by one, because failover hides a broken one.
-fn probe_each_directory(settings: &Settings, query: &IdentityQuery) -> Result<(), Failure> {
-    let mut single = settings.clone();
-    single
-        .identity
-        .sources
-        .retain(|source| *source == UserSource::Ldap);
-    for url in &settings.ldap.urls {
-        single.ldap.urls = vec![url.clone()];
-        if let Some(failure) = failures(&query_sources(&single, query)?) {
-            return Err(Failure::new(
-                Exit::Unavailable,
-                format!("{url}: {}", failure.lines().concat()),
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Returns the settings that cannot work, although the lookup of an unknown user succeeds with them.
-fn lookup_problems(settings: &Settings) -> Vec<String> {
-    let uses = |source| settings.identity.sources.contains(&source);
-    let has_name = |text: &str| ["%u", "%n", "%Lu", "%Ln"].iter().any(|name| text.contains(name));
-    let query = &settings.sql.query;
-    let lower = query.to_ascii_lowercase();
-    let mut words = lower.split(|c: char| !c.is_alphanumeric() && c != '_');
-    let has_user =
-        words.any(|word| word == "user") || ["select *", ".*", ", *"].iter().any(|all| lower.contains(all));
-    let hash = Verifiers::import(&format!("{{{}}}", settings.identity.default_scheme));
-    let problems = [
-        (
-            uses(UserSource::Ldap) && !has_name(&settings.ldap.filter),
-            "`ldap.filter` has neither %u nor %n",
-        ),
-        (
-            uses(UserSource::Sql) && !has_name(query),
-            "`sql.query` has neither %u nor %n",
-        ),
-        (
-            uses(UserSource::Sql) && !has_user,
-            "`sql.query` returns no column `user`",
-        ),
-        (
-            matches!(hash, Err(AuthError::UnsupportedHash)),
-            "`identity.default_scheme` is not a supported scheme",
-        ),
-    ];
-    let found = problems.into_iter().filter(|(is_found, _)| *is_found);
-    found.map(|(_, problem)| format!("settings: {problem}")).collect()
-}
-
-/// Normalizes a name and appends the default domain, as the server does.
-fn qualified(settings: &Settings, name: &str) -> Result<Address, Failure> {
-    let domain = options::logins::default_domain(settings).filter(|_| !name.contains('@'));
-    let name = domain.map_or_else(|| name.to_owned(), |domain| format!("{name}@{domain}"));
-    Address::prepared(&name)
-        .ok_or_else(|| Failure::new(Exit::Usage, format!("{name:?} is not a valid user name")))
-}
-
 fn query_sources(settings: &Settings, query: &IdentityQuery) -> Result<Responses, Failure> {
-    let runtime = server::runtime(settings)?;
-    runtime.block_on(async {
-        match user_sources::sources(settings)? {
-            Some(sources) => Ok(sources.answers(query).await),
-            None => Ok(Responses::new()),
-        }
-    })
-}
-
-/// Returns the errors of the sources that failed.
-fn failures(responses: &Responses) -> Option<Failure> {
-    let failed = responses.iter().filter_map(|(source, response)| {
-        let error = response.as_ref().err()?;
-        Some(match error {
-            // The detail starts with the source's name.
-            AuthError::SourceUnavailable { detail } => detail.clone(),
-            error => format!("{source}: {}", chain(error)),
-        })
-    });
-    let failed: Vec<String> = failed.collect();
-    (!failed.is_empty()).then(|| Failure::of_lines(Exit::Unavailable, failed))
+    server::runtime(settings)?.block_on(user_sources::query_sources(settings, query))
 }
 
 /// Formats a source's record of a user.
@@ -223,6 +105,7 @@ mod tests {
     use testkit::settings_of;
 
     use super::*;
+    use crate::commands::config::connect::probe_all;
 
     #[test]
     fn each_source_reports_its_record() {
@@ -251,12 +134,9 @@ mod tests {
         );
         assert!(describe_user("bob").contains("invalid quota \"lots\" is ignored"));
         assert_eq!(describe_user("ann@example.com"), "user not found");
-        assert_eq!(
-            probe_sources(&settings).expect("reached"),
-            ["passwd-file: reachable"]
-        );
+        assert_eq!(probe_all(&settings).expect("reached"), ["passwd-file: reachable"]);
         fs::remove_file(&file).expect("removed");
-        let failure = probe_sources(&settings).expect_err("away");
+        let failure = probe_all(&settings).expect_err("away");
         assert!(failure.lines()[0].starts_with("passwd-file: "), "{failure:?}");
     }
 }

@@ -9,9 +9,10 @@ use server::compose::addresses::Addresses;
 
 use super::account::USER;
 
-/// Returns the banner, which is the same at every start on one data directory.
+/// Returns the banner, which is the same at every start on one data directory. `status_page` is the metrics address of
+/// a storage node.
 pub fn banner(
-    addresses: &Addresses,
+    (addresses, status_page): (&Addresses, Option<SocketAddr>),
     password: &str,
     authority: Option<&Path>,
     data: &Path,
@@ -30,6 +31,9 @@ pub fn banner(
         let authority = quoted(&authority.display().to_string());
         let _ = writeln!(text, "{}", curl(*address, password, &authority));
         let _ = writeln!(text, "{}", mutt(*address, password, &authority));
+    }
+    if let Some(address) = status_page {
+        let _ = writeln!(text, "status page: http://{address}/status");
     }
     text.push_str(&metrics.lines());
     let _ = writeln!(
@@ -94,7 +98,7 @@ mod tests {
             ..Addresses::default()
         };
         let text = banner(
-            &addresses,
+            (&addresses, addresses.metrics.first().copied()),
             "secret",
             Some(Path::new("/srv/demo/tls/ca.pem")),
             Path::new("/srv/demo"),
@@ -114,6 +118,7 @@ mod tests {
             "mutt -n -F /dev/null -e \"set ssl_ca_certificates_file='/srv/demo/tls/ca.pem' \
              imap_user=demo@example.org imap_pass=secret folder=imaps://127.0.0.1:40993/\" \
              -f imaps://127.0.0.1:40993/INBOX",
+            "status page: http://127.0.0.1:40464/status",
             "metrics: http://127.0.0.1:40464/metrics",
             "data: /srv/demo (change with --data-dir or FACTEUR_DATA_DIR)",
             "stop: Ctrl-C",

@@ -923,6 +923,9 @@ pub struct BackupHealth {
     /// The problem is that other nodes use a different destination.
     #[prost(bool, tag = "4")]
     pub is_split: bool,
+    /// The only problem is an unfinished restore.
+    #[prost(bool, tag = "5")]
+    pub is_restoring: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CertificateEnd {
@@ -1065,6 +1068,108 @@ pub mod control {
         super::SharedSettingsRequest,
         super::SharedSettingsResponse,
     > = Method::new("/facteur.node.v1.Control/SharedSettings");
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckAllRequest {
+    /// A node may reuse a check of its services that is at most this old.
+    #[prost(uint64, tag = "1")]
+    pub age_max_seconds: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckAllResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub processes: ::prost::alloc::vec::Vec<ProcessReport>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckNodeRequest {
+    /// As in `CheckAllRequest`.
+    #[prost(uint64, tag = "1")]
+    pub age_max_seconds: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckNodeResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub processes: ::prost::alloc::vec::Vec<ProcessReport>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProcessHeartbeatRequest {
+    #[prost(message, optional, tag = "1")]
+    pub report: ::core::option::Option<ProcessReport>,
+    /// The process is shutting down on request, so it must not be reported as missing.
+    #[prost(bool, tag = "2")]
+    pub is_leaving: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProcessHeartbeatResponse {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProcessReport {
+    /// Its name in the cluster.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Tells processes with one name apart, and survives a restart.
+    #[prost(string, tag = "2")]
+    pub instance: ::prost::alloc::string::String,
+    /// Its pod, if it runs on Kubernetes.
+    #[prost(string, optional, tag = "3")]
+    pub pod: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub version: ::prost::alloc::string::String,
+    /// As in `server.roles`.
+    #[prost(string, repeated, tag = "5")]
+    pub roles: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Time since its last heartbeat; 0 for a storage node.
+    #[prost(uint64, tag = "6")]
+    pub silent_seconds: u64,
+    /// Its certificate that expires first.
+    #[prost(message, optional, tag = "7")]
+    pub certificate: ::core::option::Option<CertificateEnd>,
+    /// Why one of its protocols has no listener.
+    #[prost(string, optional, tag = "8")]
+    pub listener_problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// Free space in a storage node's data directory.
+    #[prost(uint64, optional, tag = "9")]
+    pub disk_free_bytes: ::core::option::Option<u64>,
+    /// Absent unless it is a storage node with a backup destination.
+    #[prost(message, optional, tag = "10")]
+    pub last_backup: ::core::option::Option<LastBackup>,
+    /// The external services that it is configured to use.
+    #[prost(message, repeated, tag = "11")]
+    pub services: ::prost::alloc::vec::Vec<ServiceReport>,
+}
+/// The last complete backup of the groups that a node leads.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastBackup {
+    #[prost(uint64, tag = "1")]
+    pub age_seconds: u64,
+    /// It, or the archive of the changes since, is much older than its interval.
+    #[prost(bool, tag = "2")]
+    pub is_overdue: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceReport {
+    /// The check's name in `facteur doctor`, such as `smarthost`.
+    #[prost(string, tag = "1")]
+    pub check: ::prost::alloc::string::String,
+    /// Absent if the service works.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// What each process finds when it checks itself and the services that it depends on. Served by every storage node.
+pub mod process_checks {
+    use crate::call::Method;
+    /// Collects the reports of all processes.
+    pub const CHECK_ALL: Method<super::CheckAllRequest, super::CheckAllResponse> = Method::new(
+        "/facteur.node.v1.ProcessChecks/CheckAll",
+    );
+    /// Returns this node's report, and those of the processes that send it heartbeats.
+    pub const CHECK_NODE: Method<super::CheckNodeRequest, super::CheckNodeResponse> = Method::new(
+        "/facteur.node.v1.ProcessChecks/CheckNode",
+    );
+    /// Delivers the report of a process that is not a storage node, and therefore cannot be called.
+    pub const HEARTBEAT: Method<
+        super::ProcessHeartbeatRequest,
+        super::ProcessHeartbeatResponse,
+    > = Method::new("/facteur.node.v1.ProcessChecks/Heartbeat");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportClusterRequest {}

@@ -14,8 +14,10 @@ pub struct BackupHealth {
     pub problem: Option<String>,
     /// Whether the problem is that other nodes use a different destination.
     pub is_split: bool,
+    /// Whether the only problem is an unfinished restore.
+    pub is_restoring: bool,
 }
 
 messages! {
-    BackupHealth => BackupHealth { is_configured, marker, problem, is_split };
+    BackupHealth => BackupHealth { is_configured, marker, problem, is_split, is_restoring };
 }

@@ -187,6 +187,7 @@ mod tests {
                 marker: Some("1-ab".to_owned()),
                 problem: Some("not shared".to_owned()),
                 is_split: true,
+                is_restoring: true,
             }),
             certificate: reachable.then(|| CertificateView {
                 used_for: "storage".to_owned(),

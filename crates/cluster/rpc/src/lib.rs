@@ -25,6 +25,7 @@ mod control;
 mod generated;
 mod multiplexer;
 mod node;
+mod process_checks;
 mod raft;
 mod shared_settings;
 mod slots;
@@ -41,6 +42,7 @@ pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaRep
 pub use content::{ContentClient, ContentHandler, Replication};
 pub use control::{CertificateView, ControlClient, GroupControl, GroupView, MemberView, ReplicaProgress};
 pub use node::{NodeClient, serve_node};
+pub use process_checks::{LastBackup, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport};
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};
 pub use slots::{

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::addresses::Addresses;
 use super::certificate_check::CertificateCheck;
+use super::checks::{Checks, OwnReport, StatusPage};
 use super::frontends::{Frontends, StorageAccess};
 use super::health::{ClusterView, Phase, ReplicasCell, SharedPhase, health};
 use super::listeners::Listeners;
@@ -42,7 +43,7 @@ pub struct Server {
     started: CancellationToken,
     presence: Arc<Presence>,
     tasks: Tasks,
-    /// Stops the admin listeners.
+    /// Stops the admin listeners and the heartbeats.
     administration: CancellationToken,
 }
 
@@ -61,7 +62,11 @@ impl Server {
         // Health probes are answered during a long log replay.
         let cluster = ClusterView::new(&context, Arc::clone(&opened));
         let known = cluster.known.clone();
-        let health = health(progress.clone(), listeners.listener_status.clone(), cluster);
+        let (listening, page) = (listeners.listener_status.clone(), StatusPage::default());
+        let mut health = health(progress.clone(), listening.clone(), cluster);
+        if context.has_role(Role::Storage) {
+            health = page.serve_with(health);
+        }
         let sockets = std::mem::take(&mut listeners.metrics);
         serve_health(sockets, health, metrics.clone(), &mut tasks);
         // Peers and administrators learn immediately that this process is starting.
@@ -82,24 +87,22 @@ impl Server {
             Some(start) => Some(Storage::open(&context, start.placement.clone(), access.known()).await?),
             None => None,
         };
+        let own = OwnReport::new(&context, storage.as_ref(), listening)?;
+        let checks = Arc::new(Checks::new(
+            own,
+            access.known().clone(),
+            Arc::clone(&topology_clients),
+        ));
         if let Some(storage) = &storage {
             opened.get_or_init(|| storage.replicas.clone());
             let local = LocalTopology(storage.topology_handler());
             topology_clients.set_local(context.name.as_str(), Arc::new(local));
-            offer.replace(storage.services(&context.address_book));
+            offer.replace(storage.services(&context.address_book, checks.clone()));
         }
         if context.topology.nodes.is_empty() && storage.is_none() {
             wait_for_topology(&access).await;
         }
-        let storage_access = StorageAccess {
-            local: storage.as_ref().map(|storage| &storage.node),
-            known: access.known().follow(),
-        };
-        let frontends = Frontends::open(&context, &storage_access, metrics.as_ref())?;
-        if let Some(metrics) = &metrics {
-            let routers = frontends.routers();
-            gauges::observe(metrics, &context, access.known(), storage.as_ref(), routers);
-        }
+        let frontends = open_frontends(&context, storage.as_ref(), &access, metrics.as_ref())?;
         let mut server = Self {
             presence: Arc::new(context.data.presence()),
             addresses,
@@ -114,7 +117,8 @@ impl Server {
             administration,
         };
         server.start_replicas();
-        server.serve_administration(&admin)?;
+        server.serve_administration(&admin, &checks, &page)?;
+        server.send_heartbeats(checks);
         server.maintain()?;
         server.frontends.serve(listeners, &mut server.tasks);
         server.watch_files();
@@ -192,6 +196,24 @@ impl Server {
             storage.close().await;
         }
     }
+}
+
+/// Opens the client-facing roles, and registers the gauges of the whole process.
+fn open_frontends(
+    context: &ProcessContext,
+    storage: Option<&Storage>,
+    access: &TopologyAccess,
+    metrics: Option<&Metrics>,
+) -> Result<Frontends, Failure> {
+    let storage_access = StorageAccess {
+        local: storage.map(|storage| &storage.node),
+        known: access.known().follow(),
+    };
+    let frontends = Frontends::open(context, &storage_access, metrics)?;
+    if let Some(metrics) = metrics {
+        gauges::observe(metrics, context, access.known(), storage, frontends.routers());
+    }
+    Ok(frontends)
 }
 
 /// Serves the RPC and admin listeners. Their services are swapped as startup proceeds.

@@ -20,7 +20,7 @@ use replicas::{
     StoredContent, StoredContentHandler, StoredContentParts,
 };
 use router::TopologyCache;
-use rpc::{AddressBook, Members, Services, TopologyHandler};
+use rpc::{AddressBook, Members, ProcessChecks, Services, TopologyHandler};
 use sasl::{ExternalVerifiers, IdentitySource};
 use storage_node::{Node, NodeEvents, NodeParts, SieveFilter, SiteScripts, TextIndexes};
 use userdb::IdentitySources;
@@ -158,8 +158,9 @@ impl Storage {
     }
 
     /// Returns the gRPC services for other cluster processes.
-    pub fn services(&self, book: &AddressBook) -> Services {
+    pub fn services(&self, book: &AddressBook, checks: Arc<dyn ProcessChecks>) -> Services {
         let mut services = Services::default();
+        services.add_process_checks(checks);
         services.add_addresses(book.clone());
         rpc::serve_node(&mut services, Arc::new(self.node.clone()));
         services.add_raft(self.replicas.raft_service());

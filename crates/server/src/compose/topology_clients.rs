@@ -85,7 +85,8 @@ impl TopologyClients {
         Some(Arc::clone(node))
     }
 
-    fn dialer(&self, name: Option<&str>, address: &str) -> Option<Dialer> {
+    /// Returns the dialer of a storage node, or `None` in a standalone process.
+    pub fn dialer(&self, name: Option<&str>, address: &str) -> Option<Dialer> {
         let cluster = Arc::clone(self.cluster.as_ref()?);
         let dialer = match name {
             Some(name) => Dialer::storage(address.to_owned(), name.parse().ok()?, cluster),

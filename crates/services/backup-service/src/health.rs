@@ -181,10 +181,9 @@ impl BackupAgent {
         // The lock orders concurrent calls, so that an older marker never overwrites a newer one.
         let attached = self.attached.lock();
         let is_split = matches!(*self.destination_state.lock(), DestinationState::Split(_));
-        let problems = self
-            .problem()
-            .into_iter()
-            .chain(self.restore_problem.lock().clone());
+        let (of_backups, of_restores) = (self.problem(), self.restore_problem.lock().clone());
+        let is_restoring = of_backups.is_none() && of_restores.is_some();
+        let problems = of_backups.into_iter().chain(of_restores);
         self.replicas.publish_backup_health(BackupHealth {
             is_configured: true,
             marker: attached
@@ -193,6 +192,7 @@ impl BackupAgent {
                 .map(str::to_owned),
             problem: problems.reduce(|first, second| format!("{first}; {second}")),
             is_split,
+            is_restoring,
         });
     }
 }

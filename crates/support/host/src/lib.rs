@@ -18,6 +18,7 @@ mod parent_watch;
 pub mod service_manager;
 pub mod service_user;
 pub mod signals;
+pub mod size;
 pub mod socket_discovery;
 mod system;
 pub mod tcp_socket;

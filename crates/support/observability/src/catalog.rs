@@ -484,6 +484,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Batches of traces, metrics or logs that were dropped because the OTLP collector did not accept them.",
     ),
+    in_seconds(counter(
+        "facteur_process_cpu",
+        &[],
+        "CPU time that the process has used, in user and kernel mode.",
+    )),
     gauge(
         "facteur_process_open_files",
         &[],

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+
 /// The result of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
@@ -29,6 +31,7 @@ pub struct GroupHealth {
 type Check = Arc<dyn Fn() -> State + Send + Sync>;
 type GroupsCheck = Arc<dyn Fn() -> Vec<GroupHealth> + Send + Sync>;
 type SpaceCheck = Arc<dyn Fn() -> bool + Send + Sync>;
+type StatusPage = Arc<dyn Fn() -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
 /// The three health checks, as callbacks that must not block.
 ///
@@ -41,6 +44,7 @@ pub struct Health {
     ready: Check,
     groups: GroupsCheck,
     has_free_space: SpaceCheck,
+    pub(crate) status_page: Option<StatusPage>,
 }
 
 impl Health {
@@ -55,6 +59,7 @@ impl Health {
             ready: Arc::new(ready),
             groups: Arc::new(groups),
             has_free_space: Arc::new(|| true),
+            status_page: None,
         }
     }
 
@@ -62,6 +67,16 @@ impl Health {
     #[must_use]
     pub fn with_space_check(mut self, has_free_space: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.has_free_space = Arc::new(has_free_space);
+        self
+    }
+
+    /// Sets the source of `/status`, which returns HTML, or else the reason why there is none yet.
+    #[must_use]
+    pub fn with_status_page(
+        mut self,
+        page: impl Fn() -> BoxFuture<'static, Result<String, String>> + Send + Sync + 'static,
+    ) -> Self {
+        self.status_page = Some(Arc::new(page));
         self
     }
 

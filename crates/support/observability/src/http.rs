@@ -1,9 +1,9 @@
-//! The HTTP endpoints `/metrics`, `/livez`, `/readyz` and `/groupz`.
+//! The HTTP endpoints `/metrics`, `/livez`, `/readyz`, `/groupz` and `/status`.
 
 use axum::Router;
 use axum::extract::State as Shared;
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFRESH};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::future::BoxFuture;
@@ -13,6 +13,11 @@ use tokio_util::sync::CancellationToken;
 use crate::error::Error;
 use crate::health::{Health, State};
 use crate::metrics::Metrics;
+
+/// The status page runs no script and loads nothing.
+const STATUS_PAGE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
+/// Interval at which a browser reloads the status page.
+const REFRESH_SECONDS: &str = "10";
 
 #[derive(Clone)]
 struct Sources {
@@ -27,6 +32,7 @@ pub fn router(metrics: Option<Metrics>, health: Health) -> Router {
         .route("/livez", get(live))
         .route("/readyz", get(ready))
         .route("/groupz", get(groups))
+        .route("/status", get(status_page))
         .with_state(Sources { metrics, health })
 }
 
@@ -72,6 +78,25 @@ fn state_response(state: State) -> Response {
         State::Good => (StatusCode::OK, "ok\n").into_response(),
         State::Impaired(reason) => (StatusCode::OK, format!("ok, but {reason}\n")).into_response(),
         State::Bad(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+    }
+}
+
+async fn status_page(Shared(sources): Shared<Sources>) -> Response {
+    let Some(page) = sources.health.status_page else {
+        return (
+            StatusCode::NOT_FOUND,
+            "only storage nodes serve the status page\n",
+        )
+            .into_response();
+    };
+    let headers = [
+        (CONTENT_SECURITY_POLICY, STATUS_PAGE_POLICY),
+        (CACHE_CONTROL, "no-store"),
+        (REFRESH, REFRESH_SECONDS),
+    ];
+    match page().await {
+        Ok(html) => (headers, [(CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response(),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, headers, format!("{reason}\n")).into_response(),
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod collector;
 mod exporter;
+mod probe;
 mod transport;
 
 use std::sync::Arc;
@@ -46,7 +47,7 @@ pub struct OtlpOptions {
 }
 
 /// Builds an exporter. The builders of the three signals have no trait in common.
-macro_rules! exporter {
+macro_rules! build_exporter {
     ($exporter:ty, $signal:literal, $collector:expr, $failures:expr) => {{
         let (builder, transport) = (<$exporter>::builder(), Transport::new($collector)?);
         let inner = if $collector.is_grpc {
@@ -74,6 +75,8 @@ macro_rules! exporter {
     }};
 }
 
+use build_exporter;
+
 /// The pipelines must be created within a tokio runtime, which then runs their connections.
 impl OtlpOptions {
     pub(crate) fn span_processor(
@@ -87,7 +90,7 @@ impl OtlpOptions {
         if let Some(spans) = self.trace_queue_max {
             batches = batches.with_max_queue_size(spans);
         }
-        let exporter = exporter!(SpanExporter, "traces", collector, failures);
+        let exporter = build_exporter!(SpanExporter, "traces", collector, failures);
         let mut processor = BatchSpanProcessor::builder(exporter)
             .with_batch_config(batches.build())
             .build();
@@ -102,7 +105,7 @@ impl OtlpOptions {
         let Some(collector) = &self.logs else {
             return Ok(None);
         };
-        let exporter = exporter!(LogExporter, "logs", collector, failures);
+        let exporter = build_exporter!(LogExporter, "logs", collector, failures);
         let provider = SdkLoggerProvider::builder().with_resource(self.resource());
         Ok(Some(provider.with_batch_exporter(exporter).build()))
     }
@@ -112,7 +115,8 @@ impl OtlpOptions {
         let Some(collector) = &self.metrics else {
             return Ok(provider);
         };
-        let mut reader = PeriodicReader::builder(exporter!(MetricExporter, "metrics", collector, failures));
+        let mut reader =
+            PeriodicReader::builder(build_exporter!(MetricExporter, "metrics", collector, failures));
         if let Some(interval) = self.metrics_interval {
             reader = reader.with_interval(interval);
         }

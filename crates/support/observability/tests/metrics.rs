@@ -154,6 +154,7 @@ fn cpu_and_memory_metrics_are_exported() {
     for name in [
         "facteur_process_resident_bytes ",
         "facteur_process_anonymous_bytes ",
+        "facteur_process_cpu_seconds_total ",
         "facteur_process_open_files ",
         "facteur_process_start_seconds ",
     ] {

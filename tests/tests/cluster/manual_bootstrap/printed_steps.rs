@@ -49,11 +49,11 @@ impl Deployment {
         )
     }
 
-    fn await_all_is_well(&self) {
-        wait::until("a healthy cluster", || {
+    fn await_status(&self, verdict: &str) {
+        wait::until(verdict, || {
             self.administer("facteur cluster status")
                 .text()
-                .starts_with("All is well")
+                .starts_with(verdict)
                 .then_some(())
         });
     }
@@ -137,7 +137,7 @@ fn deliver(address: SocketAddr, user: usize) -> String {
 fn added_node_with_another_cluster_secret_is_named() {
     let deployment = Deployment::new();
     let _nodes = NODES.map(|node| deployment.start(node, &[]));
-    deployment.await_all_is_well();
+    deployment.await_status("PROBLEM: no proxy is running, so users cannot log in\n\n");
     let instructions = deployment.administer("facteur node add").text();
     deployment.prepare_new_node(&instructions);
     let other = deployment.scratch.folder("other");
@@ -166,7 +166,7 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
             ("lmtp", access.lmtp),
         ],
     );
-    deployment.await_all_is_well();
+    deployment.await_status("All is well");
     wait::until("the proxy", || {
         proxy.output().contains("serve: listening").then_some(())
     });
@@ -210,7 +210,7 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
     deployment.add_passwd_file(NEW);
     let _added = deployment.start(NEW, &[]);
     expect(&deployment.administer(join), 0, "has joined");
-    deployment.await_all_is_well();
+    deployment.await_status("All is well");
     for user in 0..=USERS {
         let code = if user < USERS { "250 " } else { "550 " };
         wait::until("a final reply", || {

@@ -235,7 +235,12 @@ pub const TABLE: &[Row] = &[
             "topology",
         ],
     ),
-    row(5, "admin-cli", &["host", "sasl", "rpc", "mailstore", "topology"]),
+    row(5, "diagnosis", &["host", "rpc", "mailstore", "topology"]),
+    row(
+        5,
+        "admin-cli",
+        &["diagnosis", "host", "sasl", "rpc", "mailstore", "topology"],
+    ),
     row(5, "pki", &["data-dir", "host", "rpc", "sasl", "settings", "tls"]),
     row(5, "rspamd", &["host", "http-client", "tls"]),
     row(
@@ -247,6 +252,7 @@ pub const TABLE: &[Row] = &[
             "blobstore",
             "consensus",
             "data-dir",
+            "diagnosis",
             "host",
             "http-client",
             "imap-server",

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::{GroupId, StoreError};
-use rpc::{CertificateView, NodeReport, ReplicaReport};
+use rpc::{CertificateView, NodeReport, ProcessReport, ReplicaReport, ServiceReport};
 use topology::{
     Announcement, ClusterId, Command, CommandApplied, DiskId, Epoch, FeatureLevel, Group, MoveOutcome, Node,
     NodeLiveness, NodeState, PlanLimits, Rejection, SlotMap, Topology, apply, plan,
@@ -106,6 +106,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl FakeCluster {
+    /// Makes it a cluster that an earlier version has bootstrapped.
+    pub(super) fn upgraded(self) -> Self {
+        lock(&self.topology).as_mut().expect("founded").founding_level = FeatureLevel(0);
+        self
+    }
+
     /// Leaves a group without a leader that responds.
     pub(super) fn lose_leader(&self, group: GroupId) {
         lock(&self.leaders).insert(group, SILENT);
@@ -220,6 +226,19 @@ impl ClusterService for FakeCluster {
             }
         });
         Ok(reports.collect())
+    }
+
+    async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError> {
+        let node = |name: &str| ProcessReport {
+            name: name.to_owned(),
+            roles: vec!["storage".to_owned(), "proxy".to_owned()],
+            services: vec![ServiceReport {
+                check: "smarthost".to_owned(),
+                problem: Some("smarthost relay.example.org:587: no response within 5s".to_owned()),
+            }],
+            ..ProcessReport::default()
+        };
+        Ok(vec![node("node-1"), node("node-2")])
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {

@@ -225,7 +225,7 @@ impl FileCheck<'_> {
     }
 
     /// Returns whether the process has any of these roles.
-    pub fn has_any_role(&self, any: &[Role]) -> bool {
+    fn has_any_role(&self, any: &[Role]) -> bool {
         self.settings.server.roles.iter().any(|role| any.contains(role))
     }
 

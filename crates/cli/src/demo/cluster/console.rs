@@ -1,6 +1,7 @@
 //! Console output of the cluster demo.
 
 use std::fmt::Write;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use host::exit::{Exit, Failure};
@@ -23,6 +24,7 @@ pub struct ClusterBanner {
     proxies: Vec<(Member, Addresses)>,
     nodes: usize,
     admin_socket: Option<PathBuf>,
+    status_page: Option<SocketAddr>,
     authority: PathBuf,
     directory: PathBuf,
 }
@@ -41,18 +43,20 @@ impl ClusterBanner {
             proxies.push((member.clone(), addresses(&settings)));
             first_proxy.get_or_insert(settings);
         }
-        let admin_socket = match layout.nodes.first() {
+        let (admin_socket, status_page) = match layout.nodes.first() {
             Some(node) => {
-                let socket = settings(node, arguments)?.listen.admin_socket;
-                socket.map(|socket| node.directory.join(socket))
+                let listen = settings(node, arguments)?.listen;
+                let socket = listen.admin_socket.map(|socket| node.directory.join(socket));
+                (socket, listen.metrics.first().copied())
             }
-            None => None,
+            None => (None, None),
         };
         Ok(Self {
             first_proxy: first_proxy.ok_or_else(|| Failure::new(Exit::Software, "the demo has no proxy"))?,
             proxies,
             nodes: layout.nodes.len(),
             admin_socket,
+            status_page,
             authority: layout.data.join("tls/ca.pem"),
             directory: layout.data.path().to_owned(),
         })
@@ -66,7 +70,7 @@ impl ClusterBanner {
             ..first.unwrap_or_default()
         };
         let mut text = banner::banner(
-            &addresses,
+            (&addresses, self.status_page),
             password,
             Some(&self.authority),
             &self.directory,
@@ -95,7 +99,7 @@ impl ClusterBanner {
         text
     }
 
-    fn imap(&self, member: &Member) -> Option<std::net::SocketAddr> {
+    fn imap(&self, member: &Member) -> Option<SocketAddr> {
         let (_, addresses) = self.proxies.iter().find(|(proxy, _)| proxy == member)?;
         addresses.imap.first().copied()
     }

@@ -11,6 +11,7 @@ use rpc::{ReplaceableServices, Services};
 use storage_node::{BackupService, Membership, Node};
 
 use super::Server;
+use crate::compose::checks::{Checks, StatusPage};
 use crate::compose::joining::InitialState;
 use crate::compose::moved_nodes::KnownPeers;
 use crate::compose::storage::{self, Storage};
@@ -38,8 +39,13 @@ impl Server {
         });
     }
 
-    /// Serves the admin API, which only storage nodes offer.
-    pub(super) fn serve_administration(&mut self, admin: &ReplaceableServices) -> Result<(), Failure> {
+    /// Serves the admin API and the status page, which only storage nodes offer.
+    pub(super) fn serve_administration(
+        &mut self,
+        admin: &ReplaceableServices,
+        checks: &Arc<Checks>,
+        page: &StatusPage,
+    ) -> Result<(), Failure> {
         let Some(storage) = &self.storage else {
             return Ok(());
         };
@@ -59,11 +65,24 @@ impl Server {
         }
         services.add_topology(Arc::new(TopologyService::new(replicas, self.access.clone())));
         services.add_cluster_admin(Arc::clone(&reporter) as _);
+        services.add_process_checks(Arc::clone(checks) as _);
+        page.connect(Arc::clone(&reporter), Arc::clone(checks));
         admin.replace(services.for_members(members));
         let stop = self.tasks.stop_token();
         self.tasks
             .spawn_until_stopped(async move { reporter.probe_loop(stop).await });
         Ok(())
+    }
+
+    /// Tells the storage nodes about this process, unless it is one of them.
+    pub(super) fn send_heartbeats(&mut self, checks: Arc<Checks>) {
+        if self.storage.is_none() {
+            let leaving = self.administration.clone();
+            self.tasks.spawn(async move {
+                checks.send_heartbeats(leaving).await;
+                Ok(())
+            });
+        }
     }
 
     /// Spawns the maintenance tasks of the local storage node, if any.

@@ -1,0 +1,139 @@
+//! `facteur doctor`.
+
+use std::time::Duration;
+
+use diagnosis::{Check, CheckState, ClusterState, Diagnosis, Fix, Problem};
+use mailstore::plural::counted;
+use serde_json::{Value, json};
+
+use crate::arguments::Format;
+use crate::cluster_service::ClusterService;
+use crate::console::Console;
+use crate::error::{CliError, Exit};
+use crate::json;
+use crate::snapshot::known;
+use crate::table::{Align, TableWriter};
+
+/// Time for the whole command, including the connection. The manual promises 10 seconds.
+const DEADLINE: Duration = Duration::from_secs(9);
+
+/// Collects all reports concurrently, and diagnoses them.
+pub(super) async fn diagnose(service: &dyn ClusterService) -> Result<Diagnosis, CliError> {
+    let (topology, nodes, processes) = tokio::join!(known(service), service.report(), service.processes());
+    // The diagnosis names the nodes whose checks are missing.
+    let processes = processes.unwrap_or_default();
+    Ok(Diagnosis::of(ClusterState::new(topology?, nodes?), processes))
+}
+
+pub(crate) async fn run(
+    format: Format,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let diagnosis = diagnose(service).await?;
+    let (problems, unchecked) = (&diagnosis.problems, &diagnosis.unchecked);
+    if format == Format::Json {
+        write_json(|check| diagnosis.check_state(check), problems, unchecked, console)?;
+    } else {
+        let mut table = TableWriter::begin(console.output, [("CHECK", Align::Left), ("STATE", Align::Left)]);
+        for check in Check::ALL {
+            table.push([check.label(), diagnosis.check_state(check).as_str().to_owned()])?;
+        }
+        table.finish()?;
+        writeln!(console.output)?;
+        if problems.is_empty() {
+            writeln!(console.output, "{}", diagnosis.verdict())?;
+        }
+        for problem in problems {
+            write_problem(problem, console)?;
+        }
+        write_unchecked(&diagnosis, console)?;
+    }
+    console.output.flush()?;
+    match (problems.len(), unchecked.len()) {
+        (0, 0) => Ok(()),
+        (0, _) => Err(CliError::Unhealthy("not everything could be checked".to_owned())),
+        (count, _) => Err(CliError::Unhealthy(format!(
+            "found {}",
+            counted(count, "problem")
+        ))),
+    }
+}
+
+/// Limits the time of the command, because the connected node may hang too.
+pub(crate) async fn within_deadline(
+    command: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    let outcome = tokio::time::timeout(DEADLINE, command).await;
+    outcome.unwrap_or(Err(CliError::NoResponse(DEADLINE)))
+}
+
+/// Prints the failure to get a diagnosis as a problem like any other, and returns it.
+pub(crate) fn explain_failure(
+    outcome: Result<(), CliError>,
+    format: Format,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let error = match &outcome {
+        Ok(()) | Err(CliError::Unhealthy(_)) => return outcome,
+        Err(error) if matches!(error.exit(), Exit::Unavailable | Exit::TemporaryFailure) => error,
+        Err(_) => return outcome,
+    };
+    let advice = "Check that the storage node is running, or ask another one with --server.";
+    let text = format!("nothing could be checked: {}", error.line());
+    let problem = Problem::new(Check::Nodes, &text, Fix::new(advice, "systemctl status facteur"));
+    let state = |check| match check == Check::Nodes {
+        true => CheckState::Problem,
+        false => CheckState::Unknown,
+    };
+    match format {
+        Format::Json => write_json(state, &[problem], &[], console)?,
+        Format::Table => write_problem(&problem, console)?,
+    }
+    console.output.flush()?;
+    outcome
+}
+
+fn write_problem(problem: &Problem, console: &mut Console<'_>) -> Result<(), CliError> {
+    let Fix { advice, command, on } = &problem.fix;
+    let place = on
+        .as_ref()
+        .map_or_else(|| "Run".to_owned(), |on| format!("On {on}, run"));
+    Ok(writeln!(
+        console.output,
+        "PROBLEM: {}\n  {advice}\n  {place}: {command}\n",
+        problem.text
+    )?)
+}
+
+pub(super) fn write_unchecked(diagnosis: &Diagnosis, console: &mut Console<'_>) -> Result<(), CliError> {
+    for what in &diagnosis.unchecked {
+        writeln!(console.output, "NOT CHECKED: {what}")?;
+    }
+    Ok(())
+}
+
+fn write_json(
+    state: impl Fn(Check) -> CheckState,
+    problems: &[Problem],
+    unchecked: &[String],
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let checks = Check::ALL.map(|check| (check.as_str(), state(check).as_str()));
+    let described = problems.iter().map(|problem| {
+        json!({
+            "check": problem.check.as_str(),
+            "problem": problem.text,
+            "advice": problem.fix.advice,
+            "command": problem.fix.command,
+            "on": problem.fix.on,
+        })
+    });
+    let value = json!({
+        "healthy": problems.is_empty() && unchecked.is_empty(),
+        "checks": Value::from_iter(checks),
+        "problems": Value::from_iter(described),
+        "unchecked": unchecked,
+    });
+    Ok(json::write_value(console.output, &value)?)
+}

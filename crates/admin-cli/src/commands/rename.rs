@@ -1,0 +1,61 @@
+//! `facteur account rename`.
+
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
+use mailstore::ports::{AccountSelector, AclEntry, Administration};
+use mailstore::query::AccountInfo;
+use mailstore::rights::Rights;
+
+use super::{confirm, named};
+use crate::arguments::Format;
+use crate::console::Console;
+use crate::error::CliError;
+use crate::views::AccountView;
+
+pub(super) async fn run(
+    account: &AccountSelector,
+    address: &Address,
+    format: Format,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    // The rename reports any error itself.
+    let before = service.account_show(account).await.ok();
+    service.account_rename(account, address.clone()).await?;
+    if let Some(before) = before.filter(|old| DomainName::of(&old.account.address) != DomainName::of(address))
+    {
+        for warning in effects_of_new_domain(&before, address, service).await {
+            // A failure to print a warning does not fail the command.
+            let _ = writeln!(console.errors, "facteur: warning: {warning}");
+        }
+    }
+    confirm(
+        format,
+        console,
+        &format!("Renamed {} to {address}.", named(account)),
+    )
+}
+
+/// Describes who gains access because the account has moved to another domain.
+async fn effects_of_new_domain(
+    before: &AccountInfo,
+    address: &Address,
+    service: &dyn Administration,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if AccountView::from(before).suspended_by_domain {
+        warnings.push(format!(
+            "the suspension of its old domain no longer applies to {address}"
+        ));
+    }
+    // An earlier version has no borders, and cannot list the entries.
+    let entries = service.acl_list(&AccountSelector::Id(before.account.id)).await;
+    let grants = |entry: &AclEntry| !entry.is_blocked && entry.rights != Rights::NONE;
+    if entries.is_ok_and(|entries| entries.iter().any(grants)) {
+        warnings.push(format!(
+            "its grants, including those to `anyone`, now apply within the borders of the new domain; check \
+             `facteur acl list {address}`"
+        ));
+    }
+    warnings
+}

@@ -1,0 +1,34 @@
+//! `facteur config check --connect`.
+
+use futures::future::join_all;
+use host::exit::{Exit, Failure, OrExit};
+use server::compose::user_sources;
+use server::probes::{Probed, Probes};
+use settings::Settings;
+
+/// Tests the external services with the calling thread's permissions. Returns one line per finding.
+///
+/// # Errors
+///
+/// Returns every service that does not work, with the cause.
+pub fn probe_all(settings: &Settings) -> Probed {
+    // Its blocking threads inherit this thread's credentials.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.or_exit(Exit::TemporaryFailure, "failed to start the runtime")?;
+    let probed = runtime.block_on(async {
+        let probes = Probes::new(settings, user_sources::sources(settings)?)?;
+        let outcomes = join_all(probes.all().map(|(_, probe)| probe)).await;
+        outcomes.into_iter().reduce(combined).unwrap_or(Ok(Vec::new()))
+    });
+    // A call to a hung network share never returns.
+    runtime.shutdown_background();
+    probed
+}
+
+fn combined(first: Probed, second: Probed) -> Probed {
+    match (first, second) {
+        (Ok(first), Ok(second)) => Ok([first, second].concat()),
+        (Err(first), Err(second)) => Err(second.lines().iter().fold(first, Failure::advise)),
+        (Err(failure), Ok(_)) | (Ok(_), Err(failure)) => Err(failure),
+    }
+}

@@ -1,0 +1,30 @@
+//! The rules that turn reports into problems, one module per subject.
+
+pub(crate) mod backups;
+mod certificates;
+mod disks;
+mod nodes;
+pub(crate) mod processes;
+pub(crate) mod redundancy;
+mod services;
+
+use crate::problem::Problem;
+use crate::verdict::Diagnosis;
+
+/// Returns all problems, most severe first.
+pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 11] = [
+        nodes::leaderless_groups,
+        processes::proxies,
+        disks::problems,
+        nodes::absent,
+        services::problems,
+        redundancy::problems,
+        nodes::differing_settings,
+        certificates::problems,
+        backups::problems,
+        redundancy::missing_voters,
+        processes::missing_reports,
+    ];
+    rules.iter().flat_map(|rule| rule(cluster)).collect()
+}

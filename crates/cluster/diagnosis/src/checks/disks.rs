@@ -1,0 +1,48 @@
+//! Disks that are full or hung, and groups that reject new mail as a result.
+
+use mailstore::GroupId;
+use mailstore::ids::NodeId;
+
+use crate::fix::{Fix, word};
+use crate::problem::{Check, Problem};
+use crate::verdict::Diagnosis;
+use crate::wording::{format_groups, span};
+
+pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
+    let state = &cluster.state;
+    let is_full = |node: &&NodeId| {
+        state
+            .reports
+            .get(node)
+            .is_some_and(|report| report.disk_at_reserve)
+    };
+    let stuck = state.topology.groups.iter().filter(|(id, group)| {
+        let voters = group.voters();
+        // A blob must be stored on a quorum that includes the leader.
+        id.0 != 0 && voters.values().filter(is_full).count() * 2 >= voters.len()
+    });
+    let stuck: Vec<GroupId> = stuck.map(|(id, _)| *id).collect();
+    let take = if stuck.len() == 1 { "takes" } else { "take" };
+    let refusing = format_groups(&stuck)
+        .map(|which| format!("{which} {take} no new mail: too many of their nodes are out of disk space"));
+    let full = state.topology.nodes.keys().filter(is_full);
+    let full = full.map(|node| format!("the disk of {} has reached its reserve", state.name(*node)));
+    let without_space = refusing.into_iter().chain(full).map(|text| {
+        let advice =
+            "Free space or enlarge the volume. Otherwise add a node, then run `facteur layout apply`.";
+        Problem::new(Check::Disks, &text, Fix::new(advice, "facteur node add"))
+    });
+    let hung = state
+        .reports
+        .values()
+        .filter(|report| !report.disk_stall.is_zero());
+    let hung = hung.map(|report| {
+        let (node, stall) = (state.name(report.node), span(report.disk_stall));
+        let advice =
+            "Check the kernel log and the volume. If hangs recur, keep leadership away from the node.";
+        let fix = Fix::new(advice, format!("facteur node drain {}", word(&node)));
+        let text = format!("the disk of {node} is hung: a write has waited for {stall}");
+        Problem::new(Check::Disks, &text, fix)
+    });
+    without_space.chain(hung).collect()
+}

@@ -1,0 +1,78 @@
+//! Groups without a leader, and storage nodes that are absent or configured differently.
+
+use mailstore::GroupId;
+use topology::NodeState;
+
+use crate::fix::{Fix, word};
+use crate::problem::{Check, Problem};
+use crate::verdict::Diagnosis;
+use crate::wording::{format_groups, span};
+
+pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
+    let (state, groups) = (&cluster.state, &cluster.state.topology.groups);
+    let without = groups.keys().filter(|id| state.leader(**id).is_none());
+    let without: Vec<GroupId> = without.copied().collect();
+    let Some((which, first)) = format_groups(&without).zip(without.first()) else {
+        return Vec::new();
+    };
+    let mut voters = without.iter().flat_map(|id| groups[id].voters().into_values());
+    let fix = match voters.find(|node| !state.is_reachable(*node)) {
+        Some(node) => cluster.process_of(node).restart(
+            "Start the unreachable nodes with their existing data directories, or repair the network between them. \
+             Do not replace a node now.",
+        ),
+        None => Fix::new(
+            "An election takes a few seconds. If this persists, check the network between the voters.",
+            format!("facteur group show {}", first.0),
+        ),
+    };
+    let have = if without.len() == 1 { "has" } else { "have" };
+    let text = format!("{which} {have} no reachable leader");
+    vec![Problem::new(Check::Nodes, &text, fix)]
+}
+
+pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
+    let (state, nodes) = (&cluster.state, &cluster.state.topology.nodes);
+    let has_leaders = state.topology.groups.keys().all(|id| state.leader(*id).is_some());
+    let replace_disk = || {
+        let advice = "Start it with an empty data directory, or add another node.";
+        Fix::new(advice, "facteur node add")
+    };
+    let unreachable = state.silent().into_iter().map(|(node, silent)| {
+        let (name, silent) = (state.name(node), span(silent));
+        let mut advice = "Start it, or repair the network to it.".to_owned();
+        if has_leaders {
+            advice += &format!(
+                " If its disk is lost, run `facteur node replace {}`.",
+                word(&name)
+            );
+        }
+        let fix = match nodes.get(&node).map(|node| node.state) {
+            Some(NodeState::Lost) => replace_disk(),
+            _ => cluster.process_of(node).restart(advice),
+        };
+        (format!("{name} has been unreachable for at least {silent}"), fix)
+    });
+    let lost = nodes.values().filter(|node| node.state == NodeState::Lost);
+    let lost = lost.map(|node| {
+        (
+            format!("{} is lost and not replaced yet", node.name),
+            replace_disk(),
+        )
+    });
+    let found = unreachable.chain(lost);
+    found
+        .map(|(text, fix)| Problem::new(Check::Nodes, &text, fix))
+        .collect()
+}
+
+pub(super) fn differing_settings(cluster: &Diagnosis) -> Vec<Problem> {
+    let problems = cluster.state.reports.keys().filter_map(|node| {
+        let text = cluster.state.settings_mismatch(*node)?;
+        let advice =
+            "Give these settings the same values on both nodes, and restart the one that you change.";
+        let fix = cluster.process_of(*node).run(advice, "config show");
+        Some(Problem::new(Check::Nodes, &text, fix))
+    });
+    problems.collect()
+}

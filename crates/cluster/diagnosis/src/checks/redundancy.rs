@@ -1,0 +1,137 @@
+//! Reduced redundancy: voters that are missing, incomplete or in one zone.
+
+use mailstore::GroupId;
+use mailstore::ids::{NodeId, ReplicaId};
+use topology::{FeatureLevel, NodeState, Topology};
+
+use crate::fix::Fix;
+use crate::problem::{Check, Problem};
+use crate::state::ClusterState;
+use crate::verdict::Diagnosis;
+use crate::wording::{format_groups, printable};
+
+pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
+    let state = &cluster.state;
+    let nodes = state.topology.nodes.keys();
+    let voters = nodes.flat_map(|node| incomplete_voters(state, *node));
+    let zones = format_groups(&state.topology.zone_violations()).map(|groups| {
+        let text = format!("{groups}: voters share a zone although another zone has a node (layout apply)");
+        let fix = Fix::new(
+            "Move the replicas apart; `facteur layout plan` shows how.",
+            "facteur layout apply",
+        );
+        Problem::new(Check::Zones, &text, fix)
+    });
+    voters.chain(zones).collect()
+}
+
+pub(super) fn missing_voters(cluster: &Diagnosis) -> Vec<Problem> {
+    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let wanted = usize::try_from(topology.voters).unwrap_or(usize::MAX);
+    let fewer = topology
+        .groups
+        .iter()
+        .filter(|(_, group)| group.current_voters().len() < wanted);
+    let fewer: Vec<GroupId> = fewer.map(|(id, _)| *id).collect();
+    // A single-node server is not expected to have more voters.
+    let Some(which) = format_groups(&fewer).filter(|_| topology.nodes.len() > 1) else {
+        return Vec::new();
+    };
+    let usable = topology
+        .nodes
+        .keys()
+        .filter(|node| state.is_usable(**node))
+        .count();
+    let mut text = format!("{which}: fewer than {wanted} voters");
+    let fix = if usable < wanted {
+        text += &format!("; usable nodes: {usable}");
+        Fix::new("Add a storage node.", "facteur node add")
+    } else {
+        let advice = "Replicas are added automatically, except on nodes that are unreachable or cordoned.";
+        Fix::new(advice, "facteur group list")
+    };
+    vec![Problem::new(Check::Nodes, &text, fix)]
+}
+
+/// A voter's self-reported state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Voter {
+    /// It has caught up, and has all message bodies.
+    Complete,
+    /// It lacks this many message bodies.
+    LacksBodies(u64),
+    /// It is unreachable, starting or behind its leader.
+    Behind,
+}
+
+/// Returns the state of a group's replica on a node.
+#[must_use]
+pub fn voter(state: &ClusterState, group: GroupId, (replica, node): (ReplicaId, NodeId)) -> Voter {
+    // Earlier versions count missing bodies only on new replicas, and group 0 has none.
+    let level = state.topology.nodes.get(&node).map(|node| node.feature_level_max);
+    let counts_bodies = level >= Some(FeatureLevel::SAFEGUARDS) && group != GroupId(0);
+    match state.replica(node, replica).map(|report| report.missing_blobs) {
+        Some(Some(0)) => Voter::Complete,
+        Some(Some(missing)) => Voter::LacksBodies(missing),
+        Some(None) if !counts_bodies => Voter::Complete,
+        Some(None) | None => Voter::Behind,
+    }
+}
+
+/// Describes the voters on a reachable node that lack bodies or are behind.
+fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
+    let topology = &state.topology;
+    let is_reachable = state.reports.get(&id).is_some_and(|report| report.reachable);
+    let node = topology.nodes.get(&id);
+    let Some(node) = node.filter(|node| is_reachable && node.state != NodeState::Lost) else {
+        return Vec::new();
+    };
+    let (mut bodies, mut lacking, mut behind) = (0, Vec::new(), Vec::new());
+    for (group, placed) in &topology.groups {
+        let is_moving = |replica| {
+            placed
+                .change
+                .is_some_and(|change| [change.add, change.remove].contains(&Some(replica)))
+        };
+        let Some(replica) = placed.on(id).filter(|replica| !is_moving(*replica)) else {
+            continue;
+        };
+        match voter(state, *group, (replica, id)) {
+            Voter::Complete => {}
+            Voter::LacksBodies(missing) => {
+                bodies += missing;
+                lacking.push(*group);
+            }
+            // A group without a leader is a finding of its own.
+            Voter::Behind => behind.extend(state.leader(*group).map(|_| *group)),
+        }
+    }
+    let (name, noun) = (&node.name, if bodies == 1 { "body" } else { "bodies" });
+    let findings = [
+        (format!("{name} lacks {bodies} message {noun}"), lacking),
+        (format!("{name} is still catching up"), behind),
+    ];
+    let problems = findings.into_iter().filter_map(|(finding, groups)| {
+        let text = format!("{finding} in {}", format_groups(&groups)?);
+        let advice = "It catches up by itself; stop no other node meanwhile. If it makes no progress, its log says why.";
+        let fix = Fix::new(advice, format!("facteur group show {}", groups.first()?.0));
+        Some(Problem::new(Check::Nodes, &text, fix))
+    });
+    problems.collect()
+}
+
+/// Lists the zones, and warns if there are too few for every voter to have its own.
+#[must_use]
+pub fn zone_summary(topology: &Topology) -> String {
+    let zones: Vec<String> = topology.zones().into_iter().map(printable).collect();
+    match zones.len() {
+        0 => "none set".to_owned(),
+        count if count < topology.voters_among(topology.nodes.len()) => {
+            format!(
+                "{}; fewer than the voters of a group, so some share one",
+                zones.join(", ")
+            )
+        }
+        _ => zones.join(", "),
+    }
+}

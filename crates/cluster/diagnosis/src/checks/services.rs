@@ -1,0 +1,76 @@
+//! External services that processes cannot use.
+
+use std::collections::BTreeMap;
+
+use rpc::ProcessReport;
+
+use crate::fix::Process;
+use crate::problem::{Check, Problem};
+use crate::verdict::Diagnosis;
+
+/// Returns one problem for each distinct cause, with the processes that have it.
+pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
+    let mut affected: BTreeMap<(Check, &str), Vec<Process>> = BTreeMap::new();
+    for process in cluster.running() {
+        for service in &process.services {
+            let Some(cause) = &service.problem else { continue };
+            // A later version may check more.
+            let check = Check::ALL
+                .into_iter()
+                .find(|check| check.as_str() == service.check);
+            let check = check.unwrap_or(Check::Nodes);
+            if check != Check::Backups || !reports_backup_failure(cluster, process) {
+                affected.entry((check, cause)).or_default().push(process.into());
+            }
+        }
+    }
+    let problems = affected.into_iter().filter_map(|((check, cause), processes)| {
+        let names: Vec<&str> = processes.iter().map(|process| process.name.as_str()).collect();
+        let (names, fix) = (
+            names.join(", "),
+            processes.first()?.run(advice(check), "config check --connect"),
+        );
+        let problem = Problem::new(check, &format!("{names} cannot use {}", subject(check)), fix);
+        Some(problem.in_detail(&format!("{names}: {cause}")))
+    });
+    problems.collect()
+}
+
+/// Returns whether the backup check already has a finding about this node.
+fn reports_backup_failure(cluster: &Diagnosis, process: &ProcessReport) -> bool {
+    let node = cluster.state.topology.node_named(&process.name);
+    let backup = node.and_then(|(id, _)| cluster.state.reports.get(&id)?.backup.as_ref());
+    backup.is_some_and(|backup| backup.problem.is_some() && !backup.is_restoring)
+}
+
+fn subject(check: Check) -> &'static str {
+    match check {
+        Check::Backups => "the backup destination",
+        Check::UserSources => "a user source",
+        Check::Smarthost => "the smarthost",
+        Check::Collector => "the collector",
+        Check::Nodes | Check::Proxies | Check::Zones | Check::Certificates | Check::Disks => "a service",
+    }
+}
+
+pub(super) fn advice(check: Check) -> &'static str {
+    match check {
+        Check::Backups => {
+            "Mount the share or repair the bucket, or correct `[backup]` and restart the node. Test it, then run \
+             `facteur backup`."
+        }
+        Check::UserSources => {
+            "Repair the source, or correct its settings and restart the node. Then test it."
+        }
+        Check::Smarthost => {
+            "Repair the smarthost, or correct `[submission]` and restart the node. Then test it; outgoing mail stays \
+             queued meanwhile."
+        }
+        Check::Collector => {
+            "Repair the collector, or correct `[telemetry]` and restart the process. Then test it."
+        }
+        Check::Nodes | Check::Proxies | Check::Zones | Check::Certificates | Check::Disks => {
+            "Repair the service, then test it."
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! What to do about a problem, and the command for it under systemd or on Kubernetes.
+
+use crate::wording::printable;
+
+/// Where the packages keep the settings. In a pod, the environment names the file.
+const SETTINGS_FILE: &str = "/etc/facteur/facteur.toml";
+
+/// The remedy for a problem.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Fix {
+    /// What to do, in whole sentences.
+    pub advice: String,
+    /// The command that fixes the problem or, where only a person can, shows its cause or confirms the repair.
+    pub command: String,
+    /// The process on whose machine to run it; `None` if the place does not matter.
+    pub on: Option<String>,
+}
+
+impl Fix {
+    /// Returns a fix whose command can run wherever `facteur doctor` does.
+    #[must_use]
+    pub fn new(advice: impl Into<String>, command: impl Into<String>) -> Self {
+        Self {
+            advice: advice.into(),
+            command: command.into(),
+            on: None,
+        }
+    }
+}
+
+/// A process that a fix concerns.
+#[derive(Clone)]
+pub(crate) struct Process {
+    pub(crate) name: String,
+    /// Its pod, if it runs on Kubernetes.
+    pub(crate) pod: Option<String>,
+}
+
+impl Process {
+    /// Returns a fix that restarts the process.
+    pub(crate) fn restart(&self, advice: impl Into<String>) -> Fix {
+        match &self.pod {
+            Some(pod) => Fix::new(advice, format!("kubectl delete pod {}", word(pod))),
+            None => self.locally(advice, "systemctl restart facteur".to_owned()),
+        }
+    }
+
+    /// Returns a fix that runs `facteur` with the settings of the process.
+    pub(crate) fn run(&self, advice: impl Into<String>, arguments: &str) -> Fix {
+        match &self.pod {
+            Some(pod) => Fix::new(
+                advice,
+                format!("kubectl exec {} -- facteur {arguments}", word(pod)),
+            ),
+            None => self.locally(advice, format!("facteur {arguments} --config {SETTINGS_FILE}")),
+        }
+    }
+
+    fn locally(&self, advice: impl Into<String>, command: String) -> Fix {
+        Fix {
+            on: Some(printable(&self.name)),
+            ..Fix::new(advice, command)
+        }
+    }
+}
+
+/// Quotes a name for the shell, unless it is a plain host name.
+pub(crate) fn word(name: &str) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
+    match name.starts_with(|first: char| first.is_ascii_alphanumeric()) && name.chars().all(is_plain) {
+        true => name.to_owned(),
+        false => format!("'{}'", printable(name).replace('\'', r"'\''")),
+    }
+}

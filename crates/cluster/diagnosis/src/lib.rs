@@ -1,0 +1,27 @@
+//! Decides whether a cluster is healthy, and what to do if it is not.
+//!
+//! [`Diagnosis::of`] turns the topology and the reports of all processes into one verdict. `facteur doctor`,
+//! `facteur cluster status` and the [status page](status_page) all present it, so they cannot disagree.
+//!
+//! The crate deliberately does no I/O: its callers collect the reports. Start reading at `verdict.rs`; each module
+//! below `checks/` holds the rules of one subject.
+#![deny(missing_docs)]
+
+mod checks;
+mod fix;
+mod page;
+mod problem;
+mod state;
+#[cfg(test)]
+mod tests;
+mod verdict;
+mod wording;
+
+pub use checks::backups::reported as backup_problems;
+pub use checks::redundancy::{Voter, voter, zone_summary};
+pub use fix::Fix;
+pub use page::status_page;
+pub use problem::{Check, Problem};
+pub use state::{ClusterState, name_of};
+pub use verdict::{CheckState, Diagnosis, HEARTBEAT_INTERVAL};
+pub use wording::{describe_expiry, format_groups};

@@ -1,0 +1,197 @@
+//! The rules, on reports that a running cluster rarely produces.
+
+use std::time::Duration;
+
+use mailstore::ids::NodeId;
+use rpc::{BackupHealth, CertificateView, LastBackup, NodeReport, ProcessReport, ServiceReport};
+use topology::{FeatureLevel, NodeState};
+
+use crate::{Check, CheckState, ClusterState, Diagnosis, status_page};
+
+fn process(name: &str, role: &str) -> ProcessReport {
+    ProcessReport {
+        name: name.to_owned(),
+        roles: vec![role.to_owned()],
+        ..ProcessReport::default()
+    }
+}
+
+/// Diagnoses three nodes and, last among the processes, a proxy, which are healthy before the change.
+fn after(change: impl FnOnce(&mut ClusterState, &mut Vec<ProcessReport>)) -> Diagnosis {
+    let (topology, reports) = simulation::three_nodes(FeatureLevel::NEWEST, Some(0));
+    let mut state = ClusterState::new(topology, reports);
+    let mut processes = Vec::from(["node-1", "node-2", "node-3"].map(|name| process(name, "storage")));
+    processes.push(process("mail-1", "proxy"));
+    change(&mut state, &mut processes);
+    Diagnosis::of(state, processes)
+}
+
+fn third(state: &mut ClusterState) -> &mut NodeReport {
+    state.reports.get_mut(&NodeId(3)).expect("a node")
+}
+
+fn set_level(state: &mut ClusterState, level: FeatureLevel) {
+    state.topology.feature_level = level;
+    for node in state.topology.nodes.values_mut() {
+        node.feature_level_max = level;
+    }
+}
+
+#[track_caller]
+fn check(diagnosis: &Diagnosis, expected: &[(&str, &str)]) {
+    let found = diagnosis.problems.iter();
+    let found: Vec<_> = found
+        .map(|problem| (&*problem.text, &*problem.fix.command))
+        .collect();
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn healthy_cluster_has_no_finding() {
+    let healthy = after(|_, _| {});
+    assert_eq!(healthy.verdict(), "All is well.");
+    assert_eq!(healthy.check_state(Check::Proxies), CheckState::Ok);
+    assert_eq!(healthy.check_state(Check::Smarthost), CheckState::Unused);
+}
+
+#[test]
+fn voter_that_lacks_bodies_or_has_not_checked_is_a_problem() {
+    let missing = |level, count| {
+        after(|state, _| {
+            set_level(state, level);
+            third(state).replicas[0].missing_blobs = count;
+        })
+    };
+    let (new, show) = (FeatureLevel::SAFEGUARDS, "facteur group show 1");
+    check(
+        &missing(new, Some(10)),
+        &[("node-3 lacks 10 message bodies in group 1", show)],
+    );
+    check(
+        &missing(new, None),
+        &[("node-3 is still catching up in group 1", show)],
+    );
+    check(&missing(FeatureLevel::SCRIPTS, None), &[]);
+}
+
+#[test]
+fn each_fault_of_a_node_has_its_command() {
+    check(
+        &after(|state, _| third(state).disk_stall = Duration::from_millis(9_500)),
+        &[(
+            "the disk of node-3 is hung: a write has waited for 9s",
+            "facteur node drain node-3",
+        )],
+    );
+    let lost =
+        after(|state, _| state.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Lost);
+    check(
+        &lost,
+        &[("node-3 is lost and not replaced yet", "facteur node add")],
+    );
+    check(
+        &after(|state, _| state.topology.voters = 5),
+        &[(
+            "group 1: fewer than 5 voters; usable nodes: 3",
+            "facteur node add",
+        )],
+    );
+    let last = LastBackup {
+        age: Duration::from_hours(50),
+        is_overdue: true,
+    };
+    check(
+        &after(|_, processes| processes[0].last_backup = Some(last)),
+        &[(
+            "the backup of the groups that node-1 leads is overdue",
+            "facteur backup",
+        )],
+    );
+    let end = CertificateView {
+        used_for: "proxy".to_owned(),
+        left: Duration::ZERO,
+        is_overdue: true,
+    };
+    check(
+        &after(|_, processes| processes[3].certificate = Some(end)),
+        &[(
+            "the certificate of mail-1 for proxy has expired",
+            "facteur pki issue proxy mail-1",
+        )],
+    );
+}
+
+#[test]
+fn commands_on_kubernetes_name_the_pod() {
+    let diagnosis = after(|state, processes| {
+        state.topology.nodes.get_mut(&NodeId(3)).expect("a node").address =
+            "mail-storage-3.mail-nodes:7700".to_owned();
+        (third(state).reachable, third(state).silent) = (false, Duration::from_millis(7_001));
+        processes[3].pod = Some("mail-proxy-x; reboot".to_owned());
+        processes[3].listener_problem = Some("not listening".to_owned());
+        processes.remove(2);
+    });
+    let expected = [
+        (
+            "mail-proxy-x; reboot is not listening",
+            "kubectl delete pod 'mail-proxy-x; reboot'",
+        ),
+        (
+            "node-3 has been unreachable for at least 7s",
+            "kubectl delete pod mail-storage-3",
+        ),
+    ];
+    check(&diagnosis, &expected);
+}
+
+#[test]
+fn missing_reports_are_problems_except_during_an_upgrade() {
+    let current = after(|_, processes| processes.truncate(2));
+    let found: Vec<Check> = current.problems.iter().map(|problem| problem.check).collect();
+    assert_eq!(
+        (found, current.unchecked),
+        (vec![Check::Proxies, Check::Nodes], Vec::new())
+    );
+
+    let earlier = after(|state, processes| {
+        set_level(state, FeatureLevel::SAFEGUARDS);
+        processes.clear();
+    });
+    assert_eq!(earlier.verdict(), "All is well, as far as it could be checked.");
+    assert_eq!(earlier.unchecked.len(), 2);
+    assert_eq!(earlier.check_state(Check::Smarthost), CheckState::Unknown);
+}
+
+#[test]
+fn page_escapes_text_and_withholds_causes() {
+    let diagnosis = after(|state, processes| {
+        state.topology.nodes.get_mut(&NodeId(1)).expect("a node").zone = "<script>&".to_owned();
+        third(state).backup = Some(BackupHealth {
+            problem: Some("the restore of ada@example.org is unfinished".to_owned()),
+            is_restoring: true,
+            ..BackupHealth::default()
+        });
+        processes[0].services.push(ServiceReport {
+            check: Check::Smarthost.as_str().to_owned(),
+            problem: Some("535 relay@example.org\x1b[2J".to_owned()),
+        });
+    });
+    let texts: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
+    assert!(texts.contains(&"node-1: 535 relay@example.org [2J"), "{texts:?}");
+    assert!(
+        texts.contains(&"node-3: the restore of ada@example.org is unfinished"),
+        "{texts:?}"
+    );
+    let page = status_page(&diagnosis, "node-1", "now");
+    for shown in [
+        "Zone &lt;script&gt;&amp;",
+        "node-3: a restore is unfinished",
+        "node-1 cannot use the smarthost",
+    ] {
+        assert!(page.contains(shown), "{shown}: {page}");
+    }
+    assert!(
+        !page.contains("example.org") && !page.contains("<script"),
+        "{page}"
+    );
+}

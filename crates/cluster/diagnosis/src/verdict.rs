@@ -1,0 +1,160 @@
+//! The one verdict on a cluster.
+
+use std::time::Duration;
+
+use mailstore::ids::NodeId;
+use mailstore::plural::counted;
+use rpc::ProcessReport;
+
+use crate::checks;
+use crate::fix::Process;
+use crate::problem::{Check, Problem};
+use crate::state::ClusterState;
+
+/// Interval at which a process that is not a storage node sends its report.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// A process counts as stopped after three missed heartbeats.
+const SILENCE_MAX: Duration = HEARTBEAT_INTERVAL.saturating_mul(3);
+
+/// A cluster's state, and what is wrong with it.
+pub struct Diagnosis {
+    /// The storage nodes and their groups.
+    pub state: ClusterState,
+    /// The reports of the processes.
+    pub processes: Vec<ProcessReport>,
+    /// The problems, most severe first.
+    pub problems: Vec<Problem>,
+    /// What earlier versions keep from being checked, during an upgrade.
+    pub unchecked: Vec<String>,
+}
+
+/// The outcome of one check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CheckState {
+    /// It found nothing wrong.
+    Ok,
+    /// It found a problem.
+    Problem,
+    /// The cluster does not use what it checks.
+    Unused,
+    /// The processes that would know did not report.
+    Unknown,
+}
+
+impl CheckState {
+    /// Returns its name.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Problem => "problem",
+            Self::Unused => "unused",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+impl Diagnosis {
+    /// Runs all checks.
+    #[must_use]
+    pub fn of(state: ClusterState, processes: Vec<ProcessReport>) -> Self {
+        let mut diagnosis = Self {
+            state,
+            processes,
+            problems: Vec::new(),
+            unchecked: Vec::new(),
+        };
+        diagnosis.problems = checks::problems(&diagnosis);
+        diagnosis.unchecked = checks::processes::unchecked(&diagnosis);
+        diagnosis
+    }
+
+    /// Returns the verdict in words.
+    #[must_use]
+    pub fn verdict(&self) -> String {
+        match self.problems.len() {
+            0 if !self.unchecked.is_empty() => "All is well, as far as it could be checked.".to_owned(),
+            0 if self.state.topology.nodes.len() == 1 => {
+                "All is well. It has a single node, whose disk holds the only copy of the mail.".to_owned()
+            }
+            0 => "All is well.".to_owned(),
+            count => format!("Found {}.", counted(count, "problem")),
+        }
+    }
+
+    /// Returns the outcome of one check.
+    #[must_use]
+    pub fn check_state(&self, check: Check) -> CheckState {
+        if self.problems.iter().any(|problem| problem.check == check) {
+            return CheckState::Problem;
+        }
+        let mut services = self.processes.iter().flat_map(|process| &process.services);
+        let mut backups = self
+            .state
+            .reports
+            .values()
+            .filter_map(|node| node.backup.as_ref());
+        let mut nodes = self.state.topology.nodes.values();
+        let has_reports = self.processes.iter().any(|process| process.has_role("storage"));
+        let (is_used, is_known) = match check {
+            Check::Nodes | Check::Certificates | Check::Disks => (true, true),
+            Check::Proxies => (self.has_running_proxy(), false),
+            Check::Zones => (nodes.any(|node| !node.zone.is_empty()), true),
+            Check::Backups => (backups.any(|backup| backup.is_configured), has_reports),
+            Check::UserSources | Check::Smarthost | Check::Collector => (
+                services.any(|service| service.check == check.as_str()),
+                has_reports,
+            ),
+        };
+        match (is_used, is_known) {
+            (true, _) => CheckState::Ok,
+            (false, true) => CheckState::Unused,
+            (false, false) => CheckState::Unknown,
+        }
+    }
+
+    /// Returns the processes that still report.
+    pub(crate) fn running(&self) -> impl Iterator<Item = &ProcessReport> {
+        self.processes.iter().filter(|process| is_running(process))
+    }
+
+    pub(crate) fn has_running_proxy(&self) -> bool {
+        self.running().any(|process| process.has_role("proxy"))
+    }
+
+    /// Returns the report of a storage node's process.
+    pub(crate) fn report_of(&self, node: NodeId) -> Option<&ProcessReport> {
+        let name = &self.state.topology.nodes.get(&node)?.name;
+        let mut reports = self.processes.iter();
+        reports.find(|process| process.name == *name && process.has_role("storage"))
+    }
+
+    /// Returns a storage node as the subject of a fix, even if it is down.
+    pub(crate) fn process_of(&self, node: NodeId) -> Process {
+        if let Some(report) = self.report_of(node) {
+            return Process::from(report);
+        }
+        // The chart gives each node the address `POD.SERVICE:PORT`.
+        let is_on_kubernetes = self.processes.iter().any(|process| process.pod.is_some());
+        let known = self.state.topology.nodes.get(&node).filter(|_| is_on_kubernetes);
+        Process {
+            name: self.state.name(node),
+            pod: known.and_then(|node| Some(node.address.split_once('.')?.0.to_owned())),
+        }
+    }
+}
+
+pub(crate) fn is_running(process: &ProcessReport) -> bool {
+    process.silent < SILENCE_MAX
+}
+
+impl From<&ProcessReport> for Process {
+    fn from(report: &ProcessReport) -> Self {
+        // The proxies of a Deployment share their name in the cluster.
+        let pod_name = report.pod.as_ref().filter(|_| !report.has_role("storage"));
+        Self {
+            name: pod_name.unwrap_or(&report.name).clone(),
+            pod: report.pod.clone(),
+        }
+    }
+}

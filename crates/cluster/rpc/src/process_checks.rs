@@ -1,0 +1,147 @@
+//! The reports in which processes describe themselves and the services that they depend on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use mailstore::StoreError;
+
+use crate::call::{Channel, calls};
+use crate::control::CertificateView;
+use crate::generated::node as proto;
+use crate::transport::{Dialer, Services};
+use crate::wire::{Required, Seconds, messages, wrappers};
+
+/// Timeout for a response. Includes the wait for unresponsive nodes.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum size of a response. One report is about 200 bytes.
+const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// What a process found when it checked itself.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ProcessReport {
+    /// Its name in the cluster.
+    pub name: String,
+    /// Tells processes with one name apart, and survives a restart.
+    pub instance: String,
+    /// Its pod, if it runs on Kubernetes.
+    pub pod: Option<String>,
+    /// The version of its binary.
+    pub version: String,
+    /// Its roles, as in `server.roles`.
+    pub roles: Vec<String>,
+    /// Time since its last heartbeat, in whole seconds; zero for a storage node.
+    pub silent: Duration,
+    /// Its certificate that expires first.
+    pub certificate: Option<CertificateView>,
+    /// Why one of its protocols has no listener.
+    pub listener_problem: Option<String>,
+    /// Free space in a storage node's data directory.
+    pub disk_free_bytes: Option<u64>,
+    /// `None` unless it is a storage node with a backup destination.
+    pub last_backup: Option<LastBackup>,
+    /// The external services that it is configured to use.
+    pub services: Vec<ServiceReport>,
+}
+
+impl ProcessReport {
+    /// Returns whether the process has this role.
+    #[must_use]
+    pub fn has_role(&self, role: &str) -> bool {
+        self.roles.iter().any(|own| own == role)
+    }
+}
+
+/// The last complete backup of the groups that a node leads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LastBackup {
+    /// Its age in whole seconds.
+    pub age: Duration,
+    /// Whether it, or the archive of the changes since, is much older than its interval.
+    pub is_overdue: bool,
+}
+
+/// The state of an external service, as one process sees it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ServiceReport {
+    /// The check's name in `facteur doctor`.
+    pub check: String,
+    /// Why the service does not work.
+    pub problem: Option<String>,
+}
+
+/// Collects the reports of processes on a storage node. A node may reuse a check of its services that is at most
+/// `age_max` old.
+#[async_trait]
+pub trait ProcessChecks: Send + Sync + 'static {
+    /// Returns the reports of all processes, except for storage nodes that do not respond.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this node does not respond.
+    async fn check_all(&self, age_max: Duration) -> Result<Vec<ProcessReport>, StoreError>;
+
+    /// Returns this node's report, and those of the processes that send it heartbeats.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this node does not respond.
+    async fn check_node(&self, age_max: Duration) -> Result<Vec<ProcessReport>, StoreError>;
+
+    /// Records the report of a process that is not a storage node, or forgets the process if it is leaving.
+    ///
+    /// # Errors
+    ///
+    /// Fails if this node does not respond, or knows too many processes.
+    async fn heartbeat(&self, report: ProcessReport, is_leaving: bool) -> Result<(), StoreError>;
+}
+
+impl Services {
+    /// Registers the service that collects the reports of processes.
+    pub fn add_process_checks(&mut self, handler: Arc<dyn ProcessChecks>) {
+        routes(self, handler);
+    }
+}
+
+/// Client for the reports that one storage node collects.
+#[derive(Clone)]
+pub struct ProcessChecksClient {
+    channel: Channel,
+}
+
+impl ProcessChecksClient {
+    /// Returns a client that connects when first used.
+    #[must_use]
+    pub fn new(dialer: &Dialer) -> Self {
+        let channel = Channel::new(dialer.quiet_channel()).timeout(RESPONSE_TIMEOUT);
+        Self {
+            channel: channel.response_bytes_max(RESPONSE_BYTES_MAX),
+        }
+    }
+}
+
+calls! {
+    impl ProcessChecks for ProcessChecksClient, served by routes;
+
+    fn check_all(age_max: Duration) -> Vec<ProcessReport>
+        = process_checks::CHECK_ALL(CheckAllRequest { age_max => age_max_seconds as Seconds }) for Admin via channel;
+    fn check_node(age_max: Duration) -> Vec<ProcessReport>
+        = process_checks::CHECK_NODE(CheckNodeRequest { age_max => age_max_seconds as Seconds }) for Admin via channel;
+    fn heartbeat(report: ProcessReport, is_leaving: bool) -> ()
+        = process_checks::HEARTBEAT(ProcessHeartbeatRequest { report as Required, is_leaving }) for Lookup via channel;
+}
+
+messages! {
+    ProcessReport => ProcessReport {
+        name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
+        disk_free_bytes, last_backup, services,
+    };
+    LastBackup => LastBackup { age => age_seconds as Seconds, is_overdue };
+    ServiceReport => ServiceReport { check, problem };
+    () [()] => ProcessHeartbeatResponse {};
+}
+
+wrappers! {
+    CheckAllResponse { processes: Vec<proto::ProcessReport> };
+    CheckNodeResponse { processes: Vec<proto::ProcessReport> };
+}

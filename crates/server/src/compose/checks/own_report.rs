@@ -1,0 +1,171 @@
+//! What this process reports about itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use diagnosis::Check;
+use futures::future::join_all;
+use host::exit::Failure;
+use host::listener_status::ListenerStatus;
+use observability::State;
+use pki::Certificates;
+use rpc::{LastBackup, ProcessReport, ServiceReport};
+use storage_node::{BackupAge, BackupStats, Node};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::compose::ProcessContext;
+use crate::compose::storage::Storage;
+use crate::probes::{Probed, Probes};
+
+/// Timeout of a probe. They run concurrently, and `facteur doctor` must end within 10 seconds.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A backup is overdue after twice its interval and this long, as in the alert `BackupTooOld`.
+const BACKUP_GRACE: Duration = Duration::from_hours(1);
+
+/// The sources of this process's report.
+pub struct OwnReport {
+    /// The fields that never change.
+    fixed: ProcessReport,
+    certificates: Certificates,
+    listeners: ListenerStatus,
+    node: Option<Node>,
+    free_bytes: Arc<dyn Fn() -> Option<u64> + Send + Sync>,
+    probes: Probes,
+    /// When the last probes ended, and what they found. The lock is held while they run, so that requests share them.
+    probed: Mutex<Option<(Instant, Vec<ServiceReport>)>>,
+}
+
+impl OwnReport {
+    /// Prepares the report.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the settings of an external service are invalid.
+    pub fn new(
+        context: &ProcessContext,
+        storage: Option<&Storage>,
+        listeners: ListenerStatus,
+    ) -> Result<Self, Failure> {
+        let (settings, disk) = (&context.settings, context.data.disk());
+        let fixed = ProcessReport {
+            name: context.name.as_str().to_owned(),
+            instance: format!("{}:{}", host::name(), context.data.path().display()),
+            pod: std::env::var_os("KUBERNETES_SERVICE_HOST").map(|_| host::name()),
+            version: context.version.to_owned(),
+            roles: settings
+                .server
+                .roles
+                .iter()
+                .map(|role| role.word().to_owned())
+                .collect(),
+            ..ProcessReport::default()
+        };
+        Ok(Self {
+            fixed,
+            certificates: context.certificates.clone(),
+            listeners,
+            node: storage.map(|storage| storage.node.clone()),
+            free_bytes: Arc::new(move || disk.free_bytes().ok()),
+            probes: Probes::new(settings, storage.and_then(|storage| storage.identities.clone()))?,
+            probed: Mutex::default(),
+        })
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.fixed.name
+    }
+
+    /// Returns what is known without asking anyone.
+    pub(super) fn without_services(&self) -> ProcessReport {
+        ProcessReport {
+            certificate: self.certificates.first_to_expire(),
+            listener_problem: match self.listeners.state() {
+                State::Bad(reason) => Some(reason),
+                // A standby lacks the virtual address on purpose.
+                State::Good | State::Impaired(_) => None,
+            },
+            last_backup: self.backup_stats().map(|stats| last_backup(&stats)),
+            ..self.fixed.clone()
+        }
+    }
+
+    /// Returns the report, with probes that are at most `age_max` old.
+    pub(super) async fn report(&self, age_max: Duration) -> ProcessReport {
+        ProcessReport {
+            services: self.services(age_max).await,
+            disk_free_bytes: self.node.as_ref().and_then(|_| (self.free_bytes)()),
+            ..self.without_services()
+        }
+    }
+
+    fn backup_stats(&self) -> Option<BackupStats> {
+        self.node.as_ref()?.backup_stats()
+    }
+
+    async fn services(&self, age_max: Duration) -> Vec<ServiceReport> {
+        let mut probed = self.probed.lock().await;
+        if let Some((_, services)) = probed.as_ref().filter(|(at, _)| at.elapsed() <= age_max) {
+            return services.clone();
+        }
+        // The node reports failing backups itself, and each probe of a hung share would block another thread.
+        let probes_backups = self.backup_stats().is_some_and(|stats| stats.is_healthy);
+        let is_due = |check: Check| match check {
+            Check::Backups => probes_backups,
+            Check::UserSources => self.node.is_some(),
+            _ => true,
+        };
+        let probes = self.probes.all().into_iter().filter(|(check, _)| is_due(*check));
+        let running = probes.map(|(check, probe)| async move {
+            service_report(check, tokio::time::timeout(PROBE_TIMEOUT, probe).await.ok())
+        });
+        let services: Vec<ServiceReport> = join_all(running.collect::<Vec<_>>())
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        *probed = Some((Instant::now(), services.clone()));
+        services
+    }
+}
+
+/// Describes the outcome of a probe, which is `None` after a timeout.
+fn service_report(check: Check, outcome: Option<Probed>) -> Option<ServiceReport> {
+    let problem = match outcome {
+        Some(Ok(findings)) if findings.is_empty() => return None,
+        Some(Ok(_)) => None,
+        Some(Err(failure)) => Some(failure.lines().join("; ")),
+        None => Some(format!("{}: no response within {PROBE_TIMEOUT:?}", check.label())),
+    };
+    let check = check.as_str().to_owned();
+    Some(ServiceReport { check, problem })
+}
+
+fn last_backup(stats: &BackupStats) -> LastBackup {
+    let is_overdue = |saved: BackupAge| saved.age > saved.interval.saturating_mul(2) + BACKUP_GRACE;
+    LastBackup {
+        age: stats.accounts.age,
+        is_overdue: is_overdue(stats.accounts) || is_overdue(stats.changes),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backup_is_overdue_when_the_alert_fires() {
+        let saved = |hours| BackupAge {
+            age: Duration::from_hours(hours),
+            interval: Duration::from_hours(24),
+        };
+        for (accounts, changes, expected) in [(49, 49, false), (50, 0, true), (0, 50, true)] {
+            let stats = BackupStats {
+                accounts: saved(accounts),
+                changes: saved(changes),
+                ..BackupStats::default()
+            };
+            assert_eq!(last_backup(&stats).is_overdue, expected);
+        }
+    }
+}
