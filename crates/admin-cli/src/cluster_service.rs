@@ -15,9 +15,7 @@ use rpc::{
 use topology::{Command, CommandApplied, Rejection, Topology, codec};
 
 /// Timeout for fetching the topology. A node without one never responds.
-const TOPOLOGY_TIMEOUT: Duration = Duration::from_secs(3);
-/// Commands show the current state of external services; only a burst of them shares one check.
-const CHECK_AGE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const TOPOLOGY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The cluster as seen by the connected node.
 #[async_trait]
@@ -108,7 +106,7 @@ impl ClusterService for RemoteCluster {
     }
 
     async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError> {
-        self.checks.check_all(CHECK_AGE_MAX).await
+        self.checks.check_all(Duration::ZERO).await
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {

@@ -24,6 +24,8 @@ UNKNOWN: list[tuple[Values, str]] = [
     ({"proxy": {"affinity": {"nodeSelector": {}}}}, "nodeSelector"),
     ({"storage": {"extraEnv": [{"name": "A", "value": 1}]}}, "/storage/extraEnv/0/value"),
     ({"storage": {"extraVolumeMounts": [{"name": "a"}]}}, "mountPath"),
+    ({"networkPolicy": {"lmtpFrom": [{"podSelector": {"matchLabel": {"a": "b"}}}]}}, "matchLabel"),
+    ({"networkPolicy": {"metricsFrom": [{"podSelectors": {}}]}}, "podSelectors"),
 ]
 
 CLIENT_CA: Values = {"settings": {"tls": {"client_authority_file": "/etc/facteur/secrets/clients/ca.pem"}}}

@@ -195,6 +195,11 @@ fn failing_services_are_found_by_doctor_and_config_check() {
         ("smarthost", "smarthost 127.0.0.1"),
         ("backups", "mount the share"),
     ];
+    assert_eq!(
+        doctor(&server)["checks"]["smarthost"],
+        "problem",
+        "no earlier result is reused"
+    );
     let checked = server.administer(&["config", "check", "--connect"], "");
     for (check, cause) in causes {
         assert_fix(&await_problem(&server, check, cause), CONNECT, Some("node-1"));
@@ -251,7 +256,7 @@ fn hung_services_and_a_hung_node_do_not_hang_the_doctor() {
     assert!(
         report["problems"][0]["problem"]
             .to_string()
-            .contains("nothing could be checked"),
+            .contains("nothing could be checked: the connected node did not respond"),
         "{report}"
     );
 }

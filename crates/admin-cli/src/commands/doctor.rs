@@ -5,9 +5,10 @@ use std::time::Duration;
 use diagnosis::{Check, CheckState, ClusterState, Diagnosis, Fix, Problem};
 use mailstore::plural::counted;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::arguments::Format;
-use crate::cluster_service::ClusterService;
+use crate::cluster_service::{ClusterService, TOPOLOGY_TIMEOUT};
 use crate::console::Console;
 use crate::error::{CliError, Exit};
 use crate::json;
@@ -19,7 +20,13 @@ const DEADLINE: Duration = Duration::from_secs(9);
 
 /// Collects all reports concurrently, and diagnoses them.
 pub(super) async fn diagnose(service: &dyn ClusterService) -> Result<Diagnosis, CliError> {
-    let (topology, nodes, processes) = tokio::join!(known(service), service.report(), service.processes());
+    let asked = Instant::now();
+    let report = async { (service.report().await, asked.elapsed()) };
+    let (topology, (nodes, waited), processes) = tokio::join!(known(service), report, service.processes());
+    // A hung node sends no topology either, but one without a cluster rejects the other call at once.
+    if matches!(topology, Err(CliError::NoCluster)) && nodes.is_err() && waited >= TOPOLOGY_TIMEOUT {
+        return Err(CliError::NoResponse(waited));
+    }
     // The diagnosis names the nodes whose checks are missing.
     let processes = processes.unwrap_or_default();
     Ok(Diagnosis::of(ClusterState::new(topology?, nodes?), processes))

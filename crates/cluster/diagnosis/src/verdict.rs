@@ -130,7 +130,7 @@ impl Diagnosis {
     }
 
     /// Returns a storage node as the subject of a fix, even if it is down.
-    pub(crate) fn process_of(&self, node: NodeId) -> Process {
+    pub(crate) fn node_process(&self, node: NodeId) -> Process {
         if let Some(report) = self.report_of(node) {
             return Process::from(report);
         }

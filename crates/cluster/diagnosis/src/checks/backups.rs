@@ -80,5 +80,5 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
 
 fn test_destination(cluster: &Diagnosis, node: NodeId) -> Fix {
     let advice = super::services::advice(Check::Backups);
-    cluster.process_of(node).run(advice, "config check --connect")
+    cluster.node_process(node).run(advice, "config check --connect")
 }

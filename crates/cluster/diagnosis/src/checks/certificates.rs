@@ -9,7 +9,7 @@ use crate::wording::describe_expiry;
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let of_nodes = cluster.state.reports.values().filter_map(|report| {
-        let process = cluster.process_of(report.node);
+        let process = cluster.node_process(report.node);
         Some((process.name.clone(), process, report.certificate.as_ref()?))
     });
     let others = cluster.running().filter(|report| !report.has_role("storage"));

@@ -17,7 +17,7 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     };
     let mut voters = without.iter().flat_map(|id| groups[id].voters().into_values());
     let fix = match voters.find(|node| !state.is_reachable(*node)) {
-        Some(node) => cluster.process_of(node).restart(
+        Some(node) => cluster.node_process(node).restart(
             "Start the unreachable nodes with their existing data directories, or repair the network between them. \
              Do not replace a node now.",
         ),
@@ -49,7 +49,7 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         }
         let fix = match nodes.get(&node).map(|node| node.state) {
             Some(NodeState::Lost) => replace_disk(),
-            _ => cluster.process_of(node).restart(advice),
+            _ => cluster.node_process(node).restart(advice),
         };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
@@ -71,7 +71,7 @@ pub(super) fn differing_settings(cluster: &Diagnosis) -> Vec<Problem> {
         let text = cluster.state.settings_mismatch(*node)?;
         let advice =
             "Give these settings the same values on both nodes, and restart the one that you change.";
-        let fix = cluster.process_of(*node).run(advice, "config show");
+        let fix = cluster.node_process(*node).run(advice, "config show");
         Some(Problem::new(Check::Nodes, &text, fix))
     });
     problems.collect()

@@ -81,7 +81,7 @@ pub(super) fn missing_reports(cluster: &Diagnosis) -> Vec<Problem> {
         Problem::new(
             Check::Nodes,
             &text,
-            cluster.process_of(node).run(advice, "config check --connect"),
+            cluster.node_process(node).run(advice, "config check --connect"),
         )
     });
     problems.collect()

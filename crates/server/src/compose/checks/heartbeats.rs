@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn process_is_remembered_until_it_leaves_or_stays_silent() {
+    async fn sender_is_remembered_until_it_leaves_or_stays_silent() {
         let heard = Heartbeats::default();
         let record = |instance: &str, is_leaving| {
             let report = ProcessReport {

@@ -104,8 +104,11 @@ impl OwnReport {
     }
 
     async fn services(&self, age_max: Duration) -> Vec<ServiceReport> {
+        let asked = Instant::now();
         let mut probed = self.probed.lock().await;
-        if let Some((_, services)) = probed.as_ref().filter(|(at, _)| at.elapsed() <= age_max) {
+        // Probes that ended during the wait for the lock have no age.
+        let is_recent = |ended: Instant| asked.saturating_duration_since(ended) <= age_max;
+        if let Some((_, services)) = probed.as_ref().filter(|(ended, _)| is_recent(*ended)) {
             return services.clone();
         }
         // The node reports failing backups itself, and each probe of a hung share would block another thread.

@@ -9,7 +9,6 @@ use mailstore::sharing::SharingPolicy;
 use simulation::{World, WorldOptions};
 use storage_node::{DeliveryFilter, SharingOptions};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::domains::configure;
@@ -130,7 +129,7 @@ async fn user_beyond_the_border_seems_not_to_exist() {
         ] {
             let mut answers = Vec::new();
             for user in [ADA, "nobody@example.org"] {
-                let began = Instant::now();
+                let began = tokio::time::Instant::now();
                 let (lines, answer) = site.eve.ask(&command.replace("{}", user)).await;
                 // The tags differ, and so does the length of a literal that quotes the name.
                 let text = format!("{lines:?} {answer}")
