@@ -237,7 +237,7 @@ pub const TABLE: &[Row] = &[
     ),
     row(5, "diagnosis", &["host", "rpc", "mailstore", "topology"]),
     row(
-        5,
+        6,
         "admin-cli",
         &["diagnosis", "host", "sasl", "rpc", "mailstore", "topology"],
     ),
