@@ -148,24 +148,32 @@ fn span_durations_are_recorded() {
     assert!(metrics.violations().is_empty());
 }
 
+fn value(metrics: &Metrics, name: &str) -> f64 {
+    let lines = lines(metrics, &format!("{name} "));
+    let value = lines[0].rsplit(' ').next().and_then(|value| value.parse().ok());
+    value.expect("a number")
+}
+
 #[test]
-fn cpu_and_memory_metrics_are_exported() {
+fn process_gauges_are_exported() {
     let metrics = Metrics::new().expect("made");
     for name in [
-        "facteur_process_resident_bytes ",
-        "facteur_process_anonymous_bytes ",
-        "facteur_process_cpu_seconds_total ",
-        "facteur_process_open_files ",
-        "facteur_process_start_seconds ",
+        "facteur_process_resident_bytes",
+        "facteur_process_anonymous_bytes",
+        "facteur_process_open_files",
+        "facteur_process_start_seconds",
     ] {
-        let lines = lines(&metrics, name);
-        let value: f64 = lines[0]
-            .rsplit(' ')
-            .next()
-            .and_then(|value| value.parse().ok())
-            .expect("a number");
-        assert!(value > 0.0, "{lines:?}");
+        assert!(value(&metrics, name) > 0.0, "{name}");
     }
+}
+
+#[test]
+fn cpu_time_grows_with_work() {
+    let metrics = Metrics::new().expect("made");
+    let cpu_seconds = || value(&metrics, "facteur_process_cpu_seconds_total");
+    // The kernel counts in ticks of 10 ms, so a new process can report zero. The scrapes are the work.
+    let before = cpu_seconds();
+    assert!((0..100_000).any(|_| cpu_seconds() > before));
 }
 
 #[test]
