@@ -13,7 +13,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -66,13 +66,21 @@ class Pod:
 
     def answers(self, probe: str) -> bool:
         """Runs one of the pod's probes."""
+        return self.probe_failure(probe) is None
+
+    def probe_failure(self, probe: str) -> str | None:
+        """Runs one of the pod's probes, and returns why it failed."""
         asked = container(self.spec)[probe]["httpGet"]
         url = f"http://{self.address}:{self.port(asked['port'])}{asked['path']}"
         try:
-            with DIRECTLY.open(url, timeout=1) as answer:
-                return answer.status < 400
-        except (urllib.error.URLError, OSError):
-            return False
+            DIRECTLY.open(url, timeout=1).close()
+        except urllib.error.HTTPError as error:
+            with suppress(OSError):
+                return f"{error}: {error.read().decode()}"
+            return str(error)
+        except OSError as error:
+            return str(error)
+        return None
 
     def field(self, path: str) -> str:
         """Resolves a downward API field reference."""
@@ -290,10 +298,12 @@ class Cluster:
             raise TimeoutError(f"{error}\n{self.logs()}") from None
 
     def logs(self) -> str:
-        """The latest logs of the pods that are not ready."""
+        """The readiness and the latest logs of the pods that are not ready."""
         waiting = [pod for pod in self.pods.values() if not pod.ready]
-        said = [(pod.name, self.podman.run("logs", "--tail", 15, pod.box, check=False)) for pod in waiting]
-        return "\n".join(f"{name}:\n{done.stdout}{done.stderr}" for name, done in said)
+        said = [(pod, self.podman.run("logs", "--tail", 15, pod.box, check=False)) for pod in waiting]
+        return "\n".join(
+            f"{pod.name}: {pod.probe_failure('readinessProbe')}\n{done.stdout}{done.stderr}" for pod, done in said
+        )
 
     def execute(self, pod: str, *command: str, stdin: str | None = None) -> str:
         """Runs a command in a pod, as `kubectl exec` does."""
