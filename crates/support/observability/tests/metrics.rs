@@ -155,7 +155,7 @@ fn value(metrics: &Metrics, name: &str) -> f64 {
 }
 
 #[test]
-fn process_gauges_are_exported() {
+fn cpu_and_memory_gauges_are_exported() {
     let metrics = Metrics::new().expect("made");
     for name in [
         "facteur_process_resident_bytes",
