@@ -503,6 +503,46 @@ tests:
       - expr: ALERTS{alertname="TelemetryExportFailing"}
         eval_time: 27m
 
+  - name: AuditLinesLost fires on one lost line, and resolves after an hour
+    interval: 1m
+    input_series:
+      - series: facteur_audit_lost_lines_total{job="facteur", instance="s1"}
+        values: 0x2 1x65
+      - series: facteur_audit_lost_lines_total{job="facteur", instance="s2"}
+        values: 0x68
+    promql_expr_test:
+      - expr: ALERTS{alertname="AuditLinesLost"}
+        eval_time: 4m
+        exp_samples:
+          - labels: ALERTS{alertname="AuditLinesLost", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="AuditLinesLost"}
+        eval_time: 65m
+
+  - name: ApiRequestsFail fires on lasting server errors, but not on a failover or client errors, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_api_requests_total{job="facteur", instance="s1", result="failed"}
+        values: 0+1x20 20x12
+      - series: facteur_api_requests_total{job="facteur", instance="s1", result="denied"}
+        values: 0+100x32
+      - series: facteur_api_requests_total{job="facteur", instance="s2", result="failed"}
+        values: 0 50x31
+      - series: facteur_api_requests_total{job="facteur", instance="s3", result="failed"}
+        values: 0+1x32
+      - series: facteur_api_requests_total{job="facteur", instance="s3", result="ok"}
+        values: 0+20x32
+      - series: facteur_api_requests_total{job="facteur", instance="s3", result="invalid"}
+        values: 0+100x32
+    promql_expr_test:
+      - expr: ALERTS{alertname="ApiRequestsFail", alertstate="firing"}
+        eval_time: 18m
+        exp_samples:
+          - labels: ALERTS{alertname="ApiRequestsFail", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="ApiRequestsFail"}
+        eval_time: 32m
+
   - name: ProcessRestarts fires at the third start in 30 minutes, but not on an upgrade
     interval: 1m
     input_series:

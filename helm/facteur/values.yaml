@@ -209,11 +209,31 @@ service:
   # Client networks that the load balancer accepts, such as "192.0.2.0/24"; empty for all.
   loadBalancerSourceRanges: []
 
+api:
+  # Serve the REST API from the storage pods, over HTTPS on port 8443 of its own Service. They then also mount the
+  # client-facing certificate.
+  enabled: false
+  # DNS name of the API, such as "mail-api.example.org", which cert-manager adds to the client-facing certificate.
+  hostName: ""
+  service:
+    # Type of the API Service: ClusterIP, LoadBalancer or NodePort. The last two need an `ipBlock` in
+    # `networkPolicy.apiFrom`.
+    type: ClusterIP
+    # Annotations of the API Service, for example to request an internal load balancer.
+    annotations: {}
+    # Load balancer class of the API Service.
+    loadBalancerClass: ""
+    # Client networks that the API's load balancer accepts; empty for all.
+    loadBalancerSourceRanges: []
+
 networkPolicy:
   # Create NetworkPolicies that allow only the required traffic. The network plugin must enforce them.
   enabled: true
   # NetworkPolicy peers that may connect to LMTP, which is unauthenticated. Defaults to all pods in the namespace.
   lmtpFrom:
+    - podSelector: {}
+  # NetworkPolicy peers that may connect to the REST API. Defaults to all pods in the namespace.
+  apiFrom:
     - podSelector: {}
   # NetworkPolicy peers that may scrape metrics. Defaults to all pods in the cluster.
   metricsFrom:

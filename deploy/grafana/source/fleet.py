@@ -46,6 +46,8 @@ ALERTS = (
     "ProcessRestarts",
     "MemoryNearBudget",
     "TelemetryExportFailing",
+    "AuditLinesLost",
+    "ApiRequestsFail",
     "AuthorityNotRetired",
     "CertificateExpires",
     "VersionSkew",
@@ -303,9 +305,34 @@ TELEMETRY = Row(
     ),
 )
 
+ADMINISTRATION = Row(
+    "Administration",
+    (
+        Panel(
+            "REST API requests",
+            "Requests by result. `denied`: status 401 or 403. `throttled`: 429. `invalid`: any other client error. "
+            "`failed`: server error.",
+            (Query(rate("facteur_api_requests_total{$cluster}", "result"), "{{result}}"),),
+            Look.STACK,
+            Unit.PER_SECOND,
+            width=12,
+            empty="no requests",
+            runbooks=("ApiRequestsFail",),
+        ),
+        Panel(
+            "Lost audit lines",
+            "Lines that could not be written to the audit log, or to the general log if it holds the audit log.",
+            (Query(rate("facteur_audit_lost_lines_total{$cluster}", PROCESS), PROCESS_LEGEND),),
+            unit=Unit.PER_SECOND,
+            width=12,
+            runbooks=("AuditLinesLost",),
+        ),
+    ),
+)
+
 DASHBOARD = Dashboard(
     "fleet",
     "Fleet",
     "Service health of the whole cluster, and the nodes responsible for any problem.",
-    (SERVED, NODES, WORK, STALLS, BUDGET, TELEMETRY),
+    (SERVED, NODES, WORK, STALLS, BUDGET, TELEMETRY, ADMINISTRATION),
 )

@@ -52,6 +52,12 @@ proxy
         path: ca.pem
       - key: cluster.secret
         path: cluster.secret
+      {{- if and (include "facteur.hasApi" .) (not (include "facteur.mailSecret" .)) }}
+      - key: server.pem
+        path: server.pem
+      - key: server.key
+        path: server.key
+      {{- end }}
 - secret:
     name: {{ $secret }}
     optional: true

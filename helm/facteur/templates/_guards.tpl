@@ -2,6 +2,7 @@
 {{- define "facteur.guards" -}}
 {{- include "facteur.guards.replicas" . -}}
 {{- include "facteur.guards.tls" . -}}
+{{- if include "facteur.hasApi" . }}{{ include "facteur.guards.api" . }}{{ end -}}
 {{- include "facteur.guards.settings" . -}}
 {{- include "facteur.guards.secretFiles" . -}}
 {{- include "facteur.guards.extras" . -}}
@@ -41,6 +42,17 @@
 {{- end -}}
 {{- end -}}
 
+{{- define "facteur.guards.api" -}}
+{{- if and .Values.api.hostName (or .Values.tls.mailSecret (not (include "facteur.mailSecret" .))) -}}
+{{- fail "api.hostName: the chart can add a name only to a certificate from cert-manager: set tls.mailIssuer, or remove the value and add the name to your own certificate" -}}
+{{- end -}}
+{{- $admitsOutside := not .Values.networkPolicy.enabled -}}
+{{- range .Values.networkPolicy.apiFrom }}{{ if .ipBlock }}{{ $admitsOutside = true }}{{ end }}{{ end -}}
+{{- if and (ne (dig "service" "type" "ClusterIP" .Values.api) "ClusterIP") (not $admitsOutside) -}}
+{{- fail "networkPolicy.apiFrom: clients outside the cluster could not reach the API Service: add an ipBlock with their network" -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Settings that the chart derives from the pods' ports, volumes and names. */}}
 {{- define "facteur.guards.settings" -}}
 {{- $instead := dict
@@ -49,7 +61,7 @@
   "server.shutdown_timeout" "storage.shutdownTimeout and proxy.shutdownTimeout"
   "server.roles" "tls.clusterSecret"
   "listen.pop3" "service.pop3" "listen.pop3s" "service.pop3" "listen.managesieve" "service.managesieve"
-  "listen.lookup" "service.mta" "listen.sasl" "service.mta"
+  "listen.lookup" "service.mta" "listen.sasl" "service.mta" "listen.api" "api.enabled"
   "autoconfig.http" "service.autoconfig" "autoconfig.https" "service.autoconfig" "autoconfig.ports" ""
   "server.data_dir" "" "listen.imap" "" "listen.imaps" "" "listen.lmtp" "" "listen.metrics" "" "listen.rpc" ""
   "tls.ca_dir" "tls.clusterSecret" "tls.authority_dir" "tls.clusterSecret"

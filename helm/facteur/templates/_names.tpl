@@ -32,6 +32,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ if .Values.tls.clusterSecret }}proxy{{ else }}storage{{ end }}
 {{- end -}}
 
+{{/* Not empty if the REST API is enabled. `helm upgrade --reuse-values` may lack the value. */}}
+{{- define "facteur.hasApi" -}}
+{{ if (.Values.api).enabled }}true{{ end }}
+{{- end -}}
+
 {{- define "facteur.hostName" -}}
 {{ .Values.hostName | default (include "facteur.fullname" .) }}
 {{- end -}}

@@ -59,6 +59,18 @@ autoconfig:
   https: ["[::]:1443", "0.0.0.0:1443"]
 {{- end }}
   ports: [imap=143, imaps=993, pop3=110, pop3s=995]
+{{- include "facteur.settings.mailCertificate" . }}
+{{- end -}}
+
+{{- define "facteur.settings.api" -}}
+{{- if include "facteur.hasApi" . -}}
+listen:
+  api: ["[::]:8443", "0.0.0.0:8443"]
+{{- include "facteur.settings.mailCertificate" . }}
+{{- end }}
+{{- end -}}
+
+{{- define "facteur.settings.mailCertificate" -}}
 {{- if include "facteur.mailSecret" . }}
 tls:
   cert_file: /etc/facteur/mail/tls.crt

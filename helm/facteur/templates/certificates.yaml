@@ -41,6 +41,9 @@ spec:
   secretName: {{ include "facteur.mailSecret" . }}
   dnsNames:
     - {{ include "facteur.hostName" . }}
+    {{- with and (include "facteur.hasApi" .) (.Values.api).hostName }}
+    - {{ . }}
+    {{- end }}
   privateKey:
     algorithm: ECDSA
     encoding: PKCS8

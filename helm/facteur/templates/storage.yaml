@@ -4,10 +4,11 @@
 {{- $settings := deepCopy .Values.settings }}
 {{- include "facteur.useReleasedNames" $settings }}
 {{- $settings = mustMergeOverwrite (include (printf "facteur.defaults.%s" $part) . | fromYaml) $settings }}
-{{- range list "all" (empty $cluster | ternary "front" "cluster") $part }}
+{{- range list "all" (empty $cluster | ternary "front" "cluster") $part "api" }}
 {{- $settings = mustMergeOverwrite $settings (include (printf "facteur.settings.%s" .) $ | fromYaml) }}
 {{- end }}
 {{- $name := include "facteur.storageName" . }}
+{{- $mountsMailSecret := and (include "facteur.mailSecret" .) (or (not $cluster) (include "facteur.hasApi" .)) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -97,6 +98,10 @@ spec:
             {{- else }}
             {{- include "facteur.frontPorts" . | nindent 12 }}
             {{- end }}
+            {{- if include "facteur.hasApi" . }}
+            - name: api
+              containerPort: 8443
+            {{- end }}
           {{- include "facteur.probes" . | nindent 10 }}
           resources:
             {{- toYaml .Values.storage.resources | nindent 12 }}
@@ -109,7 +114,8 @@ spec:
             - name: tls
               mountPath: /etc/facteur/tls
               readOnly: true
-            {{- else if include "facteur.mailSecret" . }}
+            {{- end }}
+            {{- if $mountsMailSecret }}
             - name: mail-tls
               mountPath: /etc/facteur/mail
               readOnly: true
@@ -127,7 +133,7 @@ spec:
               mountPath: /backup
             {{- end }}
       {{- $files := or (include "facteur.extraVolumes" .Values.storage) .Values.sieveScripts .Values.storage.backupClaim }}
-      {{- if or $cluster (include "facteur.mailSecret" .) $files }}
+      {{- if or $cluster $mountsMailSecret $files }}
       volumes:
         {{- if $cluster }}
         - name: tls
@@ -135,7 +141,8 @@ spec:
             defaultMode: 0440
             sources:
               {{- include "facteur.storageCertificates" . | nindent 14 }}
-        {{- else if include "facteur.mailSecret" . }}
+        {{- end }}
+        {{- if $mountsMailSecret }}
         - name: mail-tls
           secret:
             secretName: {{ include "facteur.mailSecret" . }}

@@ -43,7 +43,7 @@ def test_names_in_the_notes_exist(values: Values) -> None:
 
 
 def test_names_in_the_manual_exist() -> None:
-    made = {each["metadata"]["name"] for each in render(CLUSTER).objects}
+    made = {each["metadata"]["name"] for each in render(merged(CLUSTER, {"api": {"enabled": True}})).objects}
     text = Path(REPOSITORY / PAGES[0]).read_text()
     named = {re.sub(r"-\d$", "", name) for name in re.findall(rf"(?<!data-)\b{RELEASE}-facteur[-a-z0-9]*", text)}
     assert named and named <= made

@@ -41,6 +41,8 @@ ALERTS = {
     "ProcessRestarts",
     "MemoryNearBudget",
     "TelemetryExportFailing",
+    "AuditLinesLost",
+    "ApiRequestsFail",
     "AuthorityNotRetired",
     "CertificateExpires",
     "VersionSkew",

@@ -542,6 +542,30 @@ groups:
             The OTLP collector is unreachable from {{ $labels.instance }} {{ $labels.pod }}, or rejects its batches.
             Exported traces, metrics or logs have gaps. Mail is unaffected.
           runbook_url: docs/runbooks/TelemetryExportFailing.md
+      - alert: AuditLinesLost
+        expr: sum by (namespace, job, instance, pod) (increase(facteur_audit_lost_lines_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} may have gaps"
+          description: >-
+            {{ $labels.instance }} {{ $labels.pod }} lost about {{ $value | humanize }} log lines in an hour, because
+            their destination was full or too slow. Administrative actions may be unrecorded.
+          runbook_url: docs/runbooks/AuditLinesLost.md
+      # Client errors are left out, so that they can neither raise the alert nor hide failures.
+      - alert: ApiRequestsFail
+        expr: >-
+          sum by (namespace, job, instance, pod) (rate(facteur_api_requests_total{result="failed"}[10m]))
+          / sum by (namespace, job, instance, pod) (rate(facteur_api_requests_total{result=~"ok|failed"}[10m])) > 0.1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The REST API of {{ $labels.instance }} fails"
+          description: >-
+            {{ $labels.instance }} {{ $labels.pod }} answers {{ $value | humanizePercentage }} of valid requests with a
+            server error. Provisioning and password changes fail.
+          runbook_url: docs/runbooks/ApiRequestsFail.md
       - alert: CertificateExpires
         expr: min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time() < 14 * 86400
         for: 15m
