@@ -140,6 +140,8 @@ impl LogArchive {
 
     /// Records that a complete run was written to a timeline.
     pub fn record_run(&mut self, line: Timeline, run: &RunName) {
+        // Pruning follows, and may delete bodies that were archived earlier.
+        self.saved.clear();
         if line == self.line {
             self.last_run = Some(*run);
         }

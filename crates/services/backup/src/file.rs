@@ -47,6 +47,8 @@ pub(crate) enum Kind {
     Condemned = 4,
     /// The list of a group's runs and log files.
     Manifest = 5,
+    /// The cache of the bodies that log files reference.
+    LogReferences = 6,
 }
 
 /// A file's permanent, random ID. It is an input to the key of its frames.

@@ -233,7 +233,9 @@ async fn find_unrecorded(reader: &GroupReader, records: &Records) -> Result<Vec<
     if packs.is_empty() {
         return Ok(found);
     }
-    let named = files.referenced(records).await?;
+    let log = files.log_references(records, &BTreeMap::new()).await?;
+    let all = files.readable_packs(files.packs().await?).await?;
+    let named = files.referenced(records, log, &all).await?;
     for pack in packs {
         let index = match files.pack_index(&pack).await {
             Err(Error::Damaged { .. }) => continue,

@@ -1,7 +1,6 @@
 //! Writes items to packs and reads them back.
 
 use std::collections::{BTreeMap, HashSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -160,10 +159,7 @@ impl ItemReader {
     ) -> Result<Vec<(usize, Option<Bytes>)>> {
         let id = self.index.packs.get(usize::try_from(pack).unwrap_or(usize::MAX));
         let id = *id.expect("invariant: a location refers to a pack in the index");
-        let range = |(_, location): &(usize, ItemLocation)| -> Range<u64> {
-            u64::from(location.offset)..u64::from(location.offset) + u64::from(location.length)
-        };
-        let ranges: Vec<_> = locations.iter().map(range).collect();
+        let ranges: Vec<_> = locations.iter().map(|(_, location)| location.range()).collect();
         let frames = match self.files.get_ranges(&names::pack(id), &ranges).await {
             Ok(frames) => frames,
             Err(error) if error.is_loss() => {

@@ -26,6 +26,8 @@ mod overview;
 mod pack;
 mod prune;
 mod reader;
+mod references;
+mod repack;
 mod repository;
 mod retention;
 mod rows;

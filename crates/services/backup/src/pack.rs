@@ -3,6 +3,7 @@
 //! Like bodies everywhere else, each item is addressed by its BLAKE3 hash. The last frame of a pack is its index.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use mailstore::BlobId;
@@ -43,17 +44,46 @@ pub(crate) struct ItemLocation {
     pub(crate) length: u32,
 }
 
+impl ItemLocation {
+    pub(crate) fn range(&self) -> Range<u64> {
+        u64::from(self.offset)..u64::from(self.offset) + u64::from(self.length)
+    }
+}
+
 /// Builds a pack.
 pub(crate) fn build(key: Option<&BackupKey>, items: &[(BlobId, Bytes)]) -> (PackIndex, Bytes) {
-    let id = new_id();
-    let mut file = FileWriter::new(key, Kind::Pack, id);
-    let placed = items.iter().map(|(name, data)| (*name, file.add(data)));
-    let index = PackIndex {
-        id,
-        items: placed.collect(),
-    };
-    let data = file.finish(&index.encode());
-    (index, data)
+    let mut pack = PackBuilder::new(key);
+    items.iter().for_each(|(name, data)| pack.add(*name, data));
+    pack.finish()
+}
+
+/// Builds a pack item by item.
+pub(crate) struct PackBuilder {
+    file: FileWriter,
+    index: PackIndex,
+    pub(crate) stored_bytes: usize,
+}
+
+impl PackBuilder {
+    pub(crate) fn new(key: Option<&BackupKey>) -> Self {
+        let (id, items) = (new_id(), Vec::new());
+        Self {
+            file: FileWriter::new(key, Kind::Pack, id),
+            index: PackIndex { id, items },
+            stored_bytes: 0,
+        }
+    }
+
+    pub(crate) fn add(&mut self, name: BlobId, data: &[u8]) {
+        let length = self.file.add(data);
+        self.index.items.push((name, length));
+        self.stored_bytes += length as usize;
+    }
+
+    pub(crate) fn finish(self) -> (PackIndex, Bytes) {
+        let data = self.file.finish(&self.index.encode());
+        (self.index, data)
+    }
 }
 
 impl PackIndex {
@@ -130,7 +160,7 @@ impl PackIndex {
     }
 
     /// Returns the items with their locations. `pack` is this pack's number in the index.
-    fn locations(&self, pack: u32) -> impl Iterator<Item = (BlobId, ItemLocation)> {
+    pub(crate) fn locations(&self, pack: u32) -> impl Iterator<Item = (BlobId, ItemLocation)> {
         let mut offset = u32::try_from(HEADER_BYTES).expect("invariant: the header size fits in u32");
         self.items.iter().zip(0..).map(move |((name, length), number)| {
             let location = ItemLocation {

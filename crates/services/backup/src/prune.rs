@@ -1,35 +1,41 @@
-//! Deletes expired backup data.
+//! Deletes expired backup data, and merges small packs.
 //!
-//! Runs and segments are deleted first. Packs with little live data are condemned (marked for deletion); a day later
-//! their live items are repacked and the packs are deleted. A run never relies on a condemned pack, and checks again
-//! before it writes its record. So nothing that a run references is deleted, even when two nodes work concurrently.
+//! Runs and segments are deleted first. Packs that are small or have little live data are repacked, then condemned (marked
+//! for deletion), and deleted a day later, so a reader that has listed them can finish. A run never relies on a condemned
+//! pack, and checks again before it writes its record. So nothing that a run references is deleted, even when two nodes work
+//! concurrently.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream};
-use mailstore::BlobId;
+use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::time::Timestamp;
-use mailstore_engine::read;
-use mailstore_engine::rows::MemoryRows;
 use prost::Message;
 
 use crate::error::{Error, Result};
 use crate::file::{self, FileId, FileWriter, Kind, new_id};
-use crate::items::{ItemReader, PackWriter};
 use crate::manifest::Manifest;
 use crate::names::{self, RunName, SegmentName, Timeline};
-use crate::pack::{HashPrefix, Index, PackIndex, short};
+use crate::pack::{HashPrefix, Index, PACK_BYTES, short};
+use crate::repack::Pack;
 use crate::repository::{GroupFiles, REQUESTS_MAX};
 use crate::retention::Retention;
-use crate::rows::WireRows;
 
-/// The grace period before a condemned pack is deleted, and the minimum age of a pack before it is condemned.
+/// The grace period before a condemned pack is deleted, and the minimum age at which a pack is condemned as unused.
 const GRACE_PERIOD: Duration = Duration::from_hours(24);
 
 /// A pack is condemned when its live fraction falls below this.
 pub(crate) const LIVE_FRACTION_MIN: f64 = 0.5;
+
+/// Packs below this stored size are merged.
+const SMALL_PACK_BYTES: u64 = PACK_BYTES as u64 / 4;
+/// A younger pack is not merged: its record, or the merge that wrote it, may be unfinished.
+const MERGE_AGE_MIN: Duration = Duration::from_hours(1);
+/// Fewer packs are not worth a merge.
+const MERGE_PACKS_MIN: usize = 4;
+/// One prune merges at most this many packs, or an eighth of a larger backlog, because they take twice the space for a day.
+const MERGE_PACKS_MAX: usize = 10_000;
 
 /// Limits the attempts to reconcile a manifest that another node keeps changing. That node reconciles it too.
 const RECONCILE_PASSES_MAX: usize = 4;
@@ -168,8 +174,8 @@ impl GroupFiles {
     pub async fn prune(&self, retention: &Retention, now: Timestamp) -> Result<Pruned> {
         let mut pruned = Pruned::default();
         let records = self.prune_records(retention, now, &mut pruned).await?;
-        match self.referenced(&records).await {
-            Ok(referenced) => pruned.packs = self.sweep(&referenced, now).await?,
+        match self.sweep(&records, now).await {
+            Ok(deleted) => pruned.packs = deleted,
             Err(error) if error.is_loss() => {
                 tracing::warn!(%error, "failed to determine which items the backup references; keeping all packs");
             }
@@ -258,116 +264,101 @@ impl GroupFiles {
         Ok(plan)
     }
 
-    /// Returns the live items: the rows of runs, and the bodies that rows or entries reference.
-    pub(crate) async fn referenced(&self, records: &Records) -> Result<HashSet<HashPrefix>> {
-        let mut referenced = HashSet::new();
-        let (index, _) = self.index(self.packs().await?).await?;
-        let items = ItemReader::new(self.clone(), index.into());
-        for (line, run) in &records.runs {
-            let run = self.run(*line, run).await?;
-            let rows = run.accounts.iter().flat_map(|account| &account.rows).copied();
-            // Most are the same in all runs.
-            let new: Vec<BlobId> = rows.filter(|name| referenced.insert(short(name))).collect();
-            let reads: Vec<_> = new.chunks(64).map(|names| items.read_all(names)).collect();
-            let mut reads = stream::iter(reads).buffered(2);
-            while let Some(read) = reads.next().await {
-                for item in read? {
-                    referenced.extend(referenced_bodies(item)?.iter().map(short));
-                }
-            }
-        }
-        let segments = stream::iter(records.segments.clone());
-        let reads = segments.map(|(line, segment)| async move { self.segment(line, &segment).await });
-        let mut reads = reads.buffered(REQUESTS_MAX);
-        while let Some(entries) = reads.next().await {
-            for saved in entries? {
-                let entry = saved.entry()?;
-                referenced.extend(entry.command.new_blobs().iter().map(short));
-            }
-        }
-        Ok(referenced)
-    }
-
-    /// Deletes packs that were condemned a day ago, and condemns those that are less than half live. Returns the number
-    /// deleted.
-    async fn sweep(&self, referenced: &HashSet<HashPrefix>, now: Timestamp) -> Result<u64> {
+    /// Deletes the packs that were condemned a day ago, then repacks and condemns others. Returns the number deleted.
+    async fn sweep(&self, records: &Records, now: Timestamp) -> Result<u64> {
+        let log = self.update_log_references(records).await?;
+        let files = self.packs().await?;
+        let existing: HashSet<FileId> = files.iter().map(|file| file.id).collect();
+        let packs = self.readable_packs(files).await?;
+        let live = self.referenced(records, log, &packs).await?;
         let mut condemned = self.condemned().await?;
-        let packs = self.packs().await?;
-        condemned.retain(|id, _| packs.iter().any(|pack| pack.id == *id));
-        let (mut found, mut to_delete) = (HashSet::new(), Vec::new());
-        for pack in packs {
-            let index = match self.pack_index(&pack).await {
-                Ok(index) => index,
-                // Keep it: it may become readable again, and `verify` reports it.
-                Err(error) if error.is_loss() => continue,
-                Err(error) => return Err(error),
-            };
-            if condemned.contains_key(&pack.id) {
-                to_delete.push(index);
-                continue;
-            }
-            let mut only_here = Vec::new();
-            let share = index.share_of(|name| {
-                let is_needed = referenced.contains(&short(name)) && !found.contains(&short(name));
-                only_here.extend(is_needed.then(|| short(name)));
-                is_needed
-            });
-            if share < LIVE_FRACTION_MIN && pack.written < now.before(GRACE_PERIOD) {
-                condemned.insert(pack.id, now);
-                to_delete.push(index);
-            } else {
-                found.extend(only_here);
-            }
-        }
+        condemned.retain(|id, _| existing.contains(id));
+        let (mut due, usable): (Vec<_>, Vec<_>) = packs
+            .into_iter()
+            .partition(|pack| condemned.contains_key(&pack.file.id));
+        due.retain(|pack| condemned[&pack.file.id] < now.before(GRACE_PERIOD));
+        let deleted = self.delete_packs(&due, &usable, &live).await?;
+
+        let (sources, kept) = select_for_repacking(usable, &live, now);
+        tracing::debug!(
+            group = self.group().0,
+            repacked = sources.len(),
+            kept = kept.len(),
+            "repacking backup packs"
+        );
+        // A pack with a damaged item is condemned too, so that a run saves that item again.
+        self.repack(&sources, &kept, &live).await?;
+        condemned.extend(sources.iter().map(|pack| (pack.file.id, now)));
         self.put_condemned(&condemned).await?;
-        let is_over = |index: &PackIndex| {
-            condemned
-                .get(&index.id)
-                .is_some_and(|since| *since < now.before(GRACE_PERIOD))
-        };
-        to_delete.retain(is_over);
-        self.remove(to_delete, |name| {
-            referenced.contains(&short(name)) && !found.contains(&short(name))
-        })
-        .await
+        Ok(deleted)
     }
 
-    /// Repacks the live items of these packs, then deletes them.
-    async fn remove(&self, to_delete: Vec<PackIndex>, is_needed: impl Fn(&BlobId) -> bool) -> Result<u64> {
-        let (mut index, mut packs) = (Index::default(), PackWriter::new(self));
-        to_delete.iter().for_each(|pack| index.add(pack));
-        let items = ItemReader::new(self.clone(), index.into());
-        for pack in &to_delete {
-            let needed: Vec<BlobId> = pack
-                .names()
-                .filter(|name| is_needed(name) && !packs.has(name))
-                .collect();
-            for names in needed.chunks(64) {
-                for (name, item) in names.iter().zip(items.read(names).await?) {
-                    match item {
-                        Some(item) => packs.add(*name, item).await?,
-                        None => {
-                            tracing::error!(item = %name, "failed to repack a damaged backup item; it is lost")
-                        }
-                    }
-                }
+    /// Deletes each of these packs once all its live items have an intact copy elsewhere. Returns the number deleted.
+    async fn delete_packs(&self, due: &[Pack], kept: &[Pack], live: &HashSet<HashPrefix>) -> Result<u64> {
+        // This usually copies nothing. But a copy can be lost, an item can be referenced again, and earlier versions condemn
+        // packs without repacking them.
+        let damaged = self.repack(due, kept, live).await?;
+        let mut paths = Vec::new();
+        for pack in due {
+            let path = names::pack(pack.file.id);
+            if pack.index.names().any(|name| damaged.contains(&short(&name))) {
+                let file = self.full_name(&path);
+                tracing::error!(file, "failed to repack a damaged backup item; keeping its pack");
+            } else {
+                paths.push(path);
             }
         }
-        packs.finish().await?;
-        for pack in &to_delete {
-            self.delete(&names::pack(pack.id)).await?;
-        }
-        Ok(to_delete.len() as u64)
+        let count = paths.len() as u64;
+        let deletes = stream::iter(paths).map(|path| async move { self.delete(&path).await });
+        deletes.buffer_unordered(REQUESTS_MAX).try_collect::<()>().await?;
+        Ok(count)
     }
 }
 
-/// Returns the bodies that an item's rows reference. May include bodies that the account exposes only elsewhere.
-pub(crate) fn referenced_bodies(item: Bytes) -> Result<BTreeSet<BlobId>> {
-    let wire = WireRows::decode(item).map_err(|_| Error::damaged("an item", "rows"))?;
-    let (mut rows, mut bodies) = (MemoryRows::new(), BTreeSet::new());
-    wire.add_to(&mut rows);
-    read::live_blobs(&rows, &mut |blob| {
-        bodies.insert(blob);
-    })?;
-    Ok(bodies)
+/// Splits packs into those to repack and those to keep. `packs` has the largest first, and only an item's first copy counts
+/// as live, so the result of an interrupted merge supersedes its sources.
+fn select_for_repacking(
+    packs: Vec<Pack>,
+    live: &HashSet<HashPrefix>,
+    now: Timestamp,
+) -> (Vec<Pack>, Vec<Pack>) {
+    let (mut sources, mut small, mut kept) = (Vec::new(), Vec::new(), Vec::new());
+    let mut found = HashSet::new();
+    for pack in packs {
+        let share = pack
+            .index
+            .share_of(|name| live.contains(&short(name)) && !found.contains(&short(name)));
+        let is_sparse = share < LIVE_FRACTION_MIN;
+        if is_sparse && pack.file.written < now.before(GRACE_PERIOD) {
+            sources.push(pack);
+            continue;
+        }
+        found.extend(pack.index.names().map(|name| short(&name)));
+        match !is_sparse
+            && pack.file.bytes < SMALL_PACK_BYTES
+            && pack.file.written < now.before(MERGE_AGE_MIN)
+        {
+            true => small.push(pack),
+            false => kept.push(pack),
+        }
+    }
+    let count = merge_count(small.iter().rev().map(|pack| pack.file.bytes));
+    sources.extend(small.split_off(small.len() - count));
+    kept.extend(small);
+    // Items of the same age tend to be read and to expire together.
+    sources.sort_by_key(|pack| pack.file.written);
+    (sources, kept)
+}
+
+/// Returns how many of the smallest packs to merge, given their sizes in ascending order. The result is at least twice as
+/// large as any of them, so an item is rewritten only a logarithmic number of times.
+pub(crate) fn merge_count(sizes: impl ExactSizeIterator<Item = u64>) -> usize {
+    let (mut count, mut smaller) = (0, 0);
+    for (number, bytes) in (1..=MERGE_PACKS_MAX.max(sizes.len() / 8)).zip(sizes) {
+        if number >= MERGE_PACKS_MIN && bytes <= smaller {
+            count = number;
+        }
+        smaller += bytes;
+    }
+    count
 }

@@ -1,5 +1,7 @@
 //! Tests with an in-memory replica and repository.
 
+mod aging;
+mod bucket;
 mod damage;
 mod destination;
 mod every_file;

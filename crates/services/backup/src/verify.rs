@@ -21,8 +21,9 @@ use crate::coverage::{NO_READABLE_RUN, unsaved};
 use crate::error::{Damage, Error, Result};
 use crate::file::{self, FileId, Frames, Kind};
 use crate::pack::{HashPrefix, short};
-use crate::prune::{CONDEMNED, referenced_bodies};
+use crate::prune::CONDEMNED;
 use crate::reader::GroupReader;
+use crate::references::{LOG_REFERENCES, referenced_bodies};
 use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX, Repository};
 use crate::save::Progress;
 use crate::state::{Accounts, GroupState, StateQuery};
@@ -189,10 +190,15 @@ impl Check {
                 );
             }
         }
-        let condemned = files.get(CONDEMNED).await;
-        match condemned.and_then(|bytes| file::read((files.key(), Kind::Condemned), CONDEMNED, bytes)) {
-            Ok(_) | Err(Error::Missing { .. }) => {}
-            Err(error) => self.notice([files.damage_from(CONDEMNED, error)?]),
+        for (name, kind) in [
+            (CONDEMNED, Kind::Condemned),
+            (LOG_REFERENCES, Kind::LogReferences),
+        ] {
+            let stored = files.get(name).await;
+            match stored.and_then(|bytes| file::read((files.key(), kind), name, bytes)) {
+                Ok(_) | Err(Error::Missing { .. }) => {}
+                Err(error) => self.notice([files.damage_from(name, error)?]),
+            }
         }
         Ok(())
     }
