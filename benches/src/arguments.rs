@@ -45,6 +45,9 @@ pub struct Arguments {
     /// Size of each appended or delivered message, in bytes.
     #[arg(long, default_value_t = 8192)]
     pub message_bytes: usize,
+    /// Draw message sizes from those of a large provider: 1 kB to 4.5 MB, and 154 kB on average.
+    #[arg(long, conflicts_with = "message_bytes")]
+    pub size_mix: bool,
     /// Seed for generating messages.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,

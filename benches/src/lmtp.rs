@@ -31,12 +31,13 @@ impl Lmtp {
         self.expect(b"250").await?;
         self.expect(b"354").await?;
         let mut content = Vec::with_capacity(message.len() + 8);
-        for line in message.split_inclusive(|byte| *byte == b'\n') {
-            if line.starts_with(b".") {
-                content.push(b'.');
-            }
-            content.extend_from_slice(line);
+        // Dot-stuffing (RFC 5321 §4.5.2): each leading dot is copied twice. The first line is a header field.
+        let mut start = 0;
+        for newline in memchr::memmem::find_iter(message, b"\n.") {
+            content.extend_from_slice(&message[start..newline + 2]);
+            start = newline + 1;
         }
+        content.extend_from_slice(&message[start..]);
         content.extend_from_slice(b".\r\n");
         self.write(&content).await?;
         self.expect(b"250").await

@@ -16,6 +16,19 @@ pub const RARE_WORD: &str = "quixotiquement";
 const THREAD_LENGTH: usize = 5;
 /// Interval between messages that have an attachment.
 const ATTACHMENT_EVERY: usize = 4;
+/// Larger messages always have an attachment, and at most half this much text.
+const PLAIN_BYTES_MAX: usize = 100_000;
+/// The sizes of Deutsche Telekom's mail in 2022: messages per thousand, from and to bytes. The outer bounds were not
+/// published; these match the mean of its store.
+const SIZE_MIX: [(usize, usize, usize); 7] = [
+    (230, 1_000, 5_000),
+    (80, 5_000, 10_000),
+    (350, 10_000, 50_000),
+    (155, 50_000, 100_000),
+    (140, 100_000, 500_000),
+    (16, 500_000, 1_000_000),
+    (28, 1_000_000, 4_500_000),
+];
 const SHORTEST_BYTES: usize = 600;
 /// Number of ancestors that a tangled message references.
 const TANGLED_REFERENCES: usize = 30;
@@ -108,6 +121,20 @@ fn message_id(seed: u64, number: usize) -> String {
     format!("<{unique:016x}.{number}@sender.example>")
 }
 
+/// Returns the size of message `number` in [`SIZE_MIX`].
+pub fn mixed_bytes(number: usize) -> usize {
+    // The shares add up to 999. A step near its golden section gives even a short run its share of large messages,
+    // which random draws would not.
+    let mut rank = number % 999 * 619 % 999;
+    for (share, from, to) in SIZE_MIX {
+        if rank < share {
+            return from + (to - from) * (2 * rank + 1) / (2 * share);
+        }
+        rank -= share;
+    }
+    unreachable!("the rank is below the sum of the shares")
+}
+
 /// Returns message `number` of the series `seed`. It is `bytes` long, slightly shorter to avoid cutting a line, or
 /// longer if the header alone exceeds that.
 pub fn message(seed: u64, number: usize, bytes: usize) -> Vec<u8> {
@@ -120,7 +147,7 @@ pub fn message_about(topic: Topic, (seed, number): (u64, usize), bytes: usize) -
     let mut random = Random::of_message(seed, number);
     let mut text = String::with_capacity(bytes + LINE_BYTES);
     header(&mut text, &mut random, (seed, number), topic);
-    if number.is_multiple_of(ATTACHMENT_EVERY) {
+    if number.is_multiple_of(ATTACHMENT_EVERY) || bytes > PLAIN_BYTES_MAX {
         multipart(&mut text, &mut random, number, bytes);
     } else {
         text.push_str("Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n\r\n");
@@ -230,7 +257,7 @@ fn multipart(text: &mut String, random: &mut Random, number: usize, bytes: usize
          Content-Type: text/plain; charset=utf-8\r\n\r\n"
     );
     text.push_str(&start);
-    let half = text.len() + bytes.saturating_sub(text.len()) / 2;
+    let half = text.len() + bytes.saturating_sub(text.len()).min(PLAIN_BYTES_MAX) / 2;
     prose(text, random, number, half);
     let attachment = format!(
         "--{boundary}\r\nContent-Type: application/octet-stream; name=\"file-{number}.bin\"\r\n\
@@ -240,11 +267,11 @@ fn multipart(text: &mut String, random: &mut Random, number: usize, bytes: usize
     text.push_str(&attachment);
     let end = format!("--{boundary}--\r\n");
     while text.len() + LINE_BYTES + 2 + end.len() <= bytes {
-        let raw: Vec<u8> = (0..7)
-            .flat_map(|_| random.next().to_le_bytes())
-            .take(54)
-            .collect();
-        text.push_str(&STANDARD.encode(raw));
+        let raw = [(); 7].map(|()| random.next().to_le_bytes());
+        let mut line = [0; LINE_BYTES];
+        let encoded = STANDARD.encode_slice(&raw.as_flattened()[..LINE_BYTES / 4 * 3], &mut line);
+        debug_assert_eq!(encoded, Ok(LINE_BYTES));
+        text.push_str(str::from_utf8(&line).expect("invariant: base64 is ASCII"));
         text.push_str("\r\n");
     }
     text.push_str(&end);
@@ -268,6 +295,22 @@ mod tests {
             assert!(!made.windows(2).any(|pair| pair[1] == b'\n' && pair[0] != b'\r'));
             assert!(seen.insert(made));
         }
+    }
+
+    #[test]
+    fn size_mix_has_its_mean_even_in_short_runs() {
+        let mean = |first, count| (first..first + count).map(mixed_bytes).sum::<usize>() / count;
+        assert_eq!(mean(0, 999) / 1000, 154);
+        for first in 0..999 {
+            assert!((125_000..185_000).contains(&mean(first, 300)), "{first}");
+        }
+    }
+
+    #[test]
+    fn large_message_is_mostly_attachment() {
+        let made = String::from_utf8(message(1, 1, 500_000)).expect("UTF-8");
+        let (_, attachment) = made.split_once("base64\r\n").expect("an attachment");
+        assert!((440_000..450_000).contains(&attachment.len()));
     }
 
     #[test]

@@ -49,6 +49,9 @@ pub struct RowResult {
     pub values: Vec<f64>,
     /// Server CPU time per operation, in ms; requires --pid.
     pub processor_ms: Option<f64>,
+    /// Cores that the server used, and that were idle on this machine, as the median over the runs of a throughput row.
+    pub server_cores: Option<f64>,
+    pub idle_cores: Option<f64>,
     /// Per-operation latency in ms, as the median over all runs.
     pub p50_ms: Option<f64>,
     pub p99_ms: Option<f64>,

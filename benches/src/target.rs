@@ -10,7 +10,7 @@ use tokio_rustls::TlsConnector;
 use crate::arguments::Arguments;
 use crate::imap::Imap;
 use crate::lmtp::Lmtp;
-use crate::message::{Topic, message_about, tangled};
+use crate::message::{Topic, message_about, mixed_bytes, tangled};
 use crate::processes::Processes;
 use crate::stream;
 
@@ -95,10 +95,14 @@ impl Target {
     }
 
     pub fn message_about(&self, topic: Topic, number: usize) -> Vec<u8> {
-        let Arguments {
-            seed, message_bytes, ..
-        } = &*self.arguments;
-        message_about(topic, (*seed, number), *message_bytes)
+        message_about(topic, (self.arguments.seed, number), self.message_bytes(number))
+    }
+
+    pub fn message_bytes(&self, number: usize) -> usize {
+        match self.arguments.size_mix {
+            true => mixed_bytes(number),
+            false => self.arguments.message_bytes,
+        }
     }
 
     /// Returns the name of a mailbox of the first account with `count` messages, reusing an existing one.
@@ -124,8 +128,9 @@ impl Target {
                 Contents::Copies if count > APPENDED_MAX => {
                     self.fill_with_copies(&mut client, &name, count).await?;
                 }
-                Contents::Copies => self.fill(&mut client, &name, count, 1).await?,
-                Contents::Distinct => self.fill(&mut client, &name, count, MESSAGES_PER_APPEND).await?,
+                Contents::Copies | Contents::Distinct => {
+                    self.fill(&mut client, &name, count, MESSAGES_PER_APPEND).await?
+                }
                 Contents::Tangled => {
                     client.fill(&name, count, MESSAGES_PER_APPEND, tangled).await?;
                     expect_full(&mut client, &name, count).await?;
@@ -137,9 +142,7 @@ impl Target {
     }
 
     fn name_of(&self, contents: Contents, count: usize) -> String {
-        let Arguments {
-            seed, message_bytes, ..
-        } = &*self.arguments;
+        let (seed, message_bytes) = (self.arguments.seed, self.message_bytes(0));
         let kind = match contents {
             Contents::Copies => "",
             Contents::Distinct => "-distinct",

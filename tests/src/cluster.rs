@@ -196,6 +196,22 @@ impl Cluster {
         });
     }
 
+    /// Waits until the first node reports no problem, and no replica is being moved.
+    ///
+    /// # Panics
+    /// On timeout.
+    pub fn await_health(&self) {
+        wait::until("a healthy cluster at rest", || {
+            let shown = self
+                .nodes
+                .first()?
+                .administer(&["cluster", "status", "--output", "json"], "");
+            let status: serde_json::Value = serde_json::from_str(&shown.text()).ok()?;
+            let is_at_rest = status["balancing"] == false && status["changes"] == 0;
+            (is_at_rest && status["problems"].as_array()?.is_empty()).then_some(())
+        });
+    }
+
     /// Returns the zero-based index of the storage node that leads the only group.
     ///
     /// # Panics

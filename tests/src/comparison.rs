@@ -1,7 +1,7 @@
 //! Benchmarks Facteur against Debian's Dovecot on this machine: the same load runs on each in turn, and the results
 //! form one table.
 //!
-//! [`rows`] lists the benchmarks and their target ratios, [`variant`] the servers and their configurations, [`equivalence`]
+//! [`rows`] lists the benchmarks, [`variant`] the servers and their configurations, [`equivalence`]
 //! the checks that both respond alike before their speeds are compared, [`load`] runs the server-agnostic load
 //! generator of `benches/`, and [`table`] formats the results. Start reading at [`Comparison::run`].
 
@@ -18,14 +18,19 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use crate::log;
+use crate::cluster::timed;
+use crate::{Program, log, wait};
 use load::{Load, RunSpec};
 use measurement::Measurement;
 use rows::Row;
 use servers::Servers;
 use table::RowResult;
 use variant::ServerVariant;
+
+/// Pause after a restart, so that the work of starting does not compete with the one command that is timed.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 /// Options of a comparison.
 #[derive(Clone, Debug)]
@@ -84,10 +89,12 @@ impl Comparison {
                 })
                 .map(|row| row.smaller(self.options.divisor))
                 .collect();
-            for line in self.measure(&group) {
+            let (measured, time) = timed(|| self.measure(&group));
+            for line in measured {
                 log::info(&line.to_string());
                 lines.push(line);
             }
+            log::info(&format!("  took {time:.0?}"));
         }
         lines
     }
@@ -146,7 +153,13 @@ impl Comparison {
         }
         if row.restarts {
             self.servers.get(variant).restart();
+            wait::pass(RESTART_PAUSE);
         }
+        // Otherwise this run would pay for writing back what earlier ones left in the page cache.
+        Program::new("sync")
+            .arguments(["--file-system"])
+            .arguments([std::env::temp_dir()])
+            .succeed();
         let measured = self.servers.measure(variant, &call);
         measurement.add(measured);
     }

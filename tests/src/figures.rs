@@ -5,13 +5,17 @@
 //! [`import_and_backup`] measures imports, backups and restores on one server, and [`recovery`] its memory after a power cut.
 //! [`capacity`] measures how the memory, disk use and start times of one server grow with its data, and
 //! [`telemetry`] the cost of exporting over OTLP. [`fairness`] measures how one account's searches delay another account.
+//! [`repair`] measures how fast an empty node is refilled, and [`scaling`] how throughput grows with the number of nodes.
 
 pub mod appends;
 pub mod capacity;
+mod cgroup;
 pub mod fairness;
 pub mod idle;
 pub mod import_and_backup;
 pub mod recovery;
+pub mod repair;
+pub mod scaling;
 pub mod stalls;
 pub mod telemetry;
 

@@ -15,31 +15,27 @@ const MAILBOX: usize = 10_000;
 pub const SHARED: &str = "load-fan-out";
 
 /// Measures memory per session. Each session selects a mailbox of 10,000 messages and idles; memory is sampled after a
-/// settling delay. One extra session keeps the mailbox open throughout, so that shared state is not counted.
+/// settling delay. Each run adds sessions to the open ones, which keeps the server from reusing freed memory. An
+/// unmeasured run comes first, so that shared state and what the server frees after the fill are not counted.
 pub async fn memory(runs: &mut Runs<'_>, sessions: usize) -> anyhow::Result<()> {
     let target = runs.target;
     ensure!(!target.processes.is_empty(), "this row requires --pid");
     let mailbox = target.filled(MAILBOX).await?;
     let settle = Duration::from_secs_f64(target.arguments.settle_seconds);
-    for run in 0..runs.count() {
-        if run > 0 {
-            // The previous run's sessions are still closing.
-            sleep(settle).await;
-        }
-        let first = idle_on(target, 0, &mailbox).await?;
-        sleep(settle).await;
-        let before = target.processes.pss_bytes();
-        let mut open = Vec::new();
+    let (mut open, mut previous) = (Vec::new(), None);
+    for _ in 0..=runs.count() {
         for number in 0..sessions {
             let client = idle_on(target, number, &mailbox).await;
             open.push(client.with_context(|| format!("session {number}"))?);
         }
         sleep(settle).await;
         let after = target.processes.pss_bytes();
+        let Some(before) = previous.replace(after) else {
+            continue;
+        };
         #[expect(clippy::cast_precision_loss, reason = "memory sizes fit in an f64")]
         let each = (after as f64 - before as f64) / 1024.0 / sessions as f64;
         runs.value(each);
-        drop((first, open));
     }
     Ok(())
 }

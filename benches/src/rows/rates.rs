@@ -1,10 +1,12 @@
-//! Throughput benchmarks: logins, appends and deliveries.
+//! Throughput benchmarks: logins, appends, reads and deliveries.
 
 use std::collections::BTreeMap;
 use std::iter::Cycle;
+use std::ops::RangeInclusive;
 use std::slice::Iter;
 
 use anyhow::{Context, ensure};
+use tokio::task::JoinSet;
 
 use super::filing::Filed;
 use crate::imap::Imap;
@@ -13,6 +15,9 @@ use crate::message::Topic;
 use crate::rows::Runs;
 use crate::target::Target;
 use crate::throughput::Worker;
+
+/// Number of accounts that are populated concurrently.
+const POPULATING_MAX: usize = 16;
 
 struct Login {
     target: Target,
@@ -129,6 +134,71 @@ pub async fn append(runs: &mut Runs<'_>, connections: usize, mailboxes: Mailboxe
         }
     }
     ensure!(there == total, "appended {total} messages, found {there}");
+    Ok(())
+}
+
+/// Appends as many messages as fit in `megabytes`, in a single run.
+pub async fn populate(runs: &mut Runs<'_>, megabytes: usize) -> anyhow::Result<()> {
+    let target = runs.target;
+    let accounts = target.arguments.accounts.max(1);
+    let fitting = (0..).scan(megabytes * 1_000_000, |left, number| {
+        *left = left.checked_sub(target.message_bytes(number).max(1))?;
+        Some(())
+    });
+    let count = fitting.count();
+    let fill = move |target: Target, first| async move {
+        for account in (first..accounts.min(count)).step_by(POPULATING_MAX) {
+            let mut client = target.session(account).await?;
+            for number in (account..count).step_by(accounts) {
+                client.append("INBOX", &target.message(number)).await?;
+            }
+            client.logout().await?;
+        }
+        anyhow::Ok(())
+    };
+    let all = async {
+        let tasks: JoinSet<_> = (0..POPULATING_MAX)
+            .map(|first| fill(target.clone(), first))
+            .collect();
+        tasks.join_all().await.into_iter().collect()
+    };
+    runs.rate(count, all).await
+}
+
+/// A connection that fetches the messages of its INBOX round-robin.
+struct Read {
+    client: Imap,
+    numbers: Cycle<RangeInclusive<usize>>,
+}
+
+impl Worker for Read {
+    async fn step(&mut self) -> anyhow::Result<()> {
+        let number = self
+            .numbers
+            .next()
+            .context("INBOX is empty; run populate first")?;
+        let counts = self
+            .client
+            .command(&format!("FETCH {number} BODY.PEEK[]"))
+            .await?;
+        ensure!(
+            counts.literal_bytes > 0,
+            "no body was returned for message {number}"
+        );
+        Ok(())
+    }
+}
+
+pub async fn read(runs: &mut Runs<'_>, connections: usize) -> anyhow::Result<()> {
+    let mut workers = Vec::new();
+    for number in 0..connections {
+        let mut client = runs.target.session(number).await?;
+        let numbers = (1..=client.select("INBOX").await?).cycle();
+        workers.push(Read { client, numbers });
+    }
+    for _ in 0..runs.count() {
+        workers = runs.throughput(workers).await?;
+    }
     Ok(())
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
+use crate::processes::idle_time;
 use crate::report::{RowResult, Sample, Unit};
 use crate::statistics::{Summary, quantile};
 use crate::target::Target;
@@ -15,6 +16,8 @@ pub struct Runs<'a> {
     pub target: &'a Target,
     samples: Vec<Sample>,
     cpu_time_used: Duration,
+    /// Cores used by the server, and idle cores, in each throughput run.
+    cores: Vec<[f64; 2]>,
 }
 
 impl<'a> Runs<'a> {
@@ -23,6 +26,7 @@ impl<'a> Runs<'a> {
             target,
             samples: Vec::new(),
             cpu_time_used: Duration::ZERO,
+            cores: Vec::new(),
         }
     }
 
@@ -73,7 +77,14 @@ impl<'a> Runs<'a> {
     pub async fn throughput<W: Worker>(&mut self, workers: Vec<W>) -> anyhow::Result<Vec<W>> {
         let used = self.target.processes.cpu_time();
         let duration = Duration::from_secs_f64(self.target.arguments.seconds);
+        let (start, idle) = (Instant::now(), idle_time());
         let (sample, workers) = throughput::measure(workers, duration).await?;
+        let times = [
+            self.target.processes.cpu_time().saturating_sub(used),
+            idle_time().saturating_sub(idle),
+        ];
+        self.cores
+            .push(times.map(|time| time.div_duration_f64(start.elapsed())));
         self.push(sample, used);
         Ok(workers)
     }
@@ -118,6 +129,8 @@ impl<'a> Runs<'a> {
             p50_ms: median(self.samples.iter().filter_map(|sample| Some(sample.latency?.0))),
             p99_ms: median(self.samples.iter().filter_map(|sample| Some(sample.latency?.1))),
             processor_ms: cpu_time_used,
+            server_cores: median(self.cores.iter().map(|[server, _]| *server)),
+            idle_cores: median(self.cores.iter().map(|[_, idle]| *idle)),
             row,
             unit,
             values,

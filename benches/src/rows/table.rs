@@ -13,6 +13,8 @@ pub enum Kind {
     AppendShared,
     Deliver,
     DeliverFiled,
+    Read,
+    Populate,
     Fill,
     MultiAppend,
     FetchFlags,
@@ -96,6 +98,20 @@ const ROWS: &[Description] = &[
         32,
         PerSecond,
         "the same, to accounts with the script benches/filing.sieve",
+    ),
+    row(
+        Kind::Populate,
+        "populate",
+        100,
+        PerSecond,
+        "APPEND of N MB, spread over the INBOX of all accounts",
+    ),
+    row(
+        Kind::Read,
+        "read",
+        32,
+        PerSecond,
+        "FETCH of one body at a time over N connections, after populate",
     ),
     row(
         Kind::Fill,
@@ -235,7 +251,7 @@ const ROWS: &[Description] = &[
         "idle",
         1_000,
         Kibibytes,
-        "memory per session, with N sessions in IDLE on 10,000 messages (--pid)",
+        "memory per session, as each run adds N sessions in IDLE on 10,000 messages (--pid)",
     ),
     row(
         Kind::FanOut,

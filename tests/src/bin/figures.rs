@@ -9,7 +9,8 @@ use std::process::ExitCode;
 use clap::Parser;
 use cluster_tests::figures::stalls::Change;
 use cluster_tests::figures::{
-    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, recovery, stalls, telemetry,
+    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, recovery, repair, scaling, stalls,
+    telemetry,
 };
 
 /// Number of leader changes to measure.
@@ -18,9 +19,24 @@ const TRANSFERS: usize = 100;
 
 fn main() -> ExitCode {
     let names: Vec<String> = std::env::args().skip(1).collect();
-    if names.first().is_some_and(|name| name == "capacity") {
-        return measure_capacity(&capacity::Options::parse_from(names));
+    let report = |result: BenchmarkResult| say(result.to_string().trim_end());
+    let outcome = match names.first().map(String::as_str) {
+        Some("capacity") => capacity::measure(&Parser::parse_from(names), &report),
+        Some("repair") => repair::measure(&Parser::parse_from(names), &load(), &report),
+        Some("scaling") => scaling::measure(&Parser::parse_from(names), &load(), &say),
+        _ => measure_named(&names),
+    };
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(reason) => {
+            cluster_tests::log::info(&reason);
+            ExitCode::from(2)
+        }
     }
+}
+
+/// Runs benchmarks that have no options; without names, all of them.
+fn measure_named(names: &[String]) -> Result<(), String> {
     let all = [
         "idle",
         "kill",
@@ -38,18 +54,17 @@ fn main() -> ExitCode {
         false => names.iter().map(String::as_str).collect(),
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
-        say(&format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity [options]",
+        return Err(format!(
+            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|repair|scaling [options]",
             all.join("|")
         ));
-        return ExitCode::from(2);
     }
     for name in chosen {
         for result in measure(name) {
             say(&result.to_string());
         }
     }
-    ExitCode::SUCCESS
+    Ok(())
 }
 
 fn measure(name: &str) -> Vec<BenchmarkResult> {
@@ -64,16 +79,6 @@ fn measure(name: &str) -> Vec<BenchmarkResult> {
         "fairness" => fairness::measure(),
         "telemetry" => telemetry::measure(),
         _ => appends::measure(&load()),
-    }
-}
-
-fn measure_capacity(options: &capacity::Options) -> ExitCode {
-    match capacity::measure(options, &|result| say(result.to_string().trim_end())) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => {
-            cluster_tests::log::info(&reason);
-            ExitCode::from(2)
-        }
     }
 }
 

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+/// The default number of voters of a group.
+const VOTERS: usize = 3;
+
 /// One node's status of one group.
 #[derive(Clone, Debug)]
 struct View {
@@ -37,14 +40,14 @@ impl ClusterStatus {
         Some(Self { groups })
     }
 
-    /// Returns whether `nodes` nodes agree on the leader, term and applied index of each group.
+    /// Returns whether the replicas on `nodes` nodes agree on the leader, term and applied index of each group.
     pub fn is_converged(&self, nodes: usize) -> bool {
         let level = |views: &Vec<View>| {
             let Some(first) = views.first() else { return false };
             let alike = |view: &View| {
                 (&view.leader, view.term, view.applied) == (&first.leader, first.term, first.applied)
             };
-            views.len() == nodes && first.leader.is_some() && views.iter().all(alike)
+            views.len() >= nodes.min(VOTERS) && first.leader.is_some() && views.iter().all(alike)
         };
         !self.groups.is_empty() && self.groups.values().all(level)
     }

@@ -8,8 +8,9 @@ use serde_json::Value;
 use super::measurement::{Sample, Unit};
 use super::rows::Row;
 use super::variant::{ACCOUNTS, Contender};
+use crate::cluster::Cluster;
 use crate::server::PASSWORD;
-use crate::{Program, Scratch};
+use crate::{Program, Scratch, log};
 
 /// Timeout of a run, in case a server hangs.
 const RUN_TIMEOUT: Duration = Duration::from_secs(600);
@@ -20,8 +21,9 @@ const PREPARATION_TIMEOUT: Duration = Duration::from_secs(3 * 3600);
 /// Seed of the messages in mailboxes that are filled once and read by many rows.
 const SEED: usize = 1;
 
-/// Delay before the memory of idle sessions is measured. Hibernating a session takes a second.
-const SETTLE_SECONDS: &str = "5";
+/// Delay before the memory of idle sessions is measured. Facteur frees their cached flags after 10 s, and jemalloc
+/// takes as long to return free pages.
+const SETTLE_SECONDS: &str = "12";
 
 /// A run to measure.
 #[derive(Clone, Copy, Debug)]
@@ -65,20 +67,28 @@ impl Load {
     ///
     /// # Errors
     /// Fails if the server rejects a command or responds incorrectly.
-    pub fn measure(&self, server: &dyn Contender, call: &RunSpec<'_>) -> Result<Sample, String> {
+    pub fn measure(&self, server: &dyn Contender, call: &RunSpec<'_>) -> Result<Vec<Sample>, String> {
         let arguments = arguments(call, call.row.repeats);
-        let report = self.run((server, call.row.tls), arguments, RUN_TIMEOUT)?;
-        let measurement = report.pointer("/figures/0").ok_or("an empty report")?;
+        let measurement = self.run((server, call.row.tls), arguments, RUN_TIMEOUT)?;
         let number = |name: &str| measurement.get(name).and_then(Value::as_f64);
         let unit = measurement
             .get("unit")
             .and_then(Value::as_str)
             .and_then(Unit::named);
-        Ok(Sample {
-            value: number("median").ok_or("the report has no median")?,
-            unit: unit.ok_or("the report has no unit")?,
+        let unit = unit.ok_or("the report has no unit")?;
+        let values = match unit {
+            // A memory row has one run, so its spread is that of the repetitions.
+            Unit::Kibibytes => {
+                serde_json::from_value(measurement["values"].clone()).map_err(|error| error.to_string())?
+            }
+            Unit::Milliseconds | Unit::PerSecond => vec![number("median").ok_or("the report has no median")?],
+        };
+        let sample = |value| Sample {
+            value,
+            unit,
             processor_ms: number("processor_ms"),
-        })
+        };
+        Ok(values.into_iter().map(sample).collect())
     }
 
     /// Runs a row once without recording it, which creates all the data that it needs.
@@ -105,7 +115,30 @@ impl Load {
         Ok(format!("load-{messages}-8192-{SEED}"))
     }
 
+    /// Runs one row over this many accounts, and returns its part of the report. CPU time is that of the storage nodes.
+    ///
+    /// # Panics
+    /// If the cluster rejects a command or responds incorrectly.
+    pub fn run_on_cluster(&self, cluster: &Cluster, accounts: usize, arguments: &[&str]) -> Value {
+        let mut all: Vec<_> = arguments.iter().map(ToString::to_string).collect();
+        all.push(format!("--accounts={accounts}"));
+        all.extend(cluster.nodes.iter().map(|node| format!("--pid={}", node.pid())));
+        self.execute((cluster, false), all, PREPARATION_TIMEOUT)
+            .unwrap_or_else(|reason| log::fail(&reason))
+    }
+
     fn run(
+        &self,
+        (server, tls): (&dyn Contender, bool),
+        mut arguments: Vec<String>,
+        timeout: Duration,
+    ) -> Result<Value, String> {
+        arguments.push(format!("--accounts={ACCOUNTS}"));
+        arguments.extend(server.pids().iter().map(|pid| format!("--pid={pid}")));
+        self.execute((server, tls), arguments, timeout)
+    }
+
+    fn execute(
         &self,
         (server, tls): (&dyn Contender, bool),
         arguments: Vec<String>,
@@ -116,7 +149,6 @@ impl Load {
             "--host=127.0.0.1".to_owned(),
             "--user=load{}@example.org".to_owned(),
             format!("--password={PASSWORD}"),
-            format!("--accounts={ACCOUNTS}"),
             format!("--settle-seconds={SETTLE_SECONDS}"),
             format!("--json={}", report.display()),
         ];
@@ -125,7 +157,6 @@ impl Load {
             all.push(format!("--port={}", imap.port()));
             all.push(format!("--lmtp-port={}", access.lmtp.port()));
         }
-        all.extend(server.pids().iter().map(|pid| format!("--pid={pid}")));
         all.extend(arguments);
         let ended = Program::new(&self.program).arguments(all).within(timeout).run();
         if !ended.status.success() {
@@ -134,7 +165,8 @@ impl Load {
             return Err(reason.to_owned());
         }
         let text = std::fs::read_to_string(report).map_err(|error| error.to_string())?;
-        serde_json::from_str(&text).map_err(|error| error.to_string())
+        let report: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+        Ok(report["figures"][0].clone())
     }
 }
 
@@ -147,6 +179,9 @@ fn arguments(call: &RunSpec<'_>, repeats: usize) -> Vec<String> {
     ];
     if let Some(bytes) = row.message_bytes {
         arguments.push(format!("--message-bytes={bytes}"));
+    }
+    if row.size_mix {
+        arguments.push("--size-mix".to_owned());
     }
     if row.tls {
         arguments.push("--tls".to_owned());

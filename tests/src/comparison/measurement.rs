@@ -52,10 +52,10 @@ pub struct Measurement {
 }
 
 impl Measurement {
-    /// Adds a run or its failure.
-    pub fn add(&mut self, sample: Result<Sample, String>) {
-        match sample {
-            Ok(sample) => self.samples.push(sample),
+    /// Adds the samples of a run, or its failure.
+    pub fn add(&mut self, samples: Result<Vec<Sample>, String>) {
+        match samples {
+            Ok(samples) => self.samples.extend(samples),
             Err(failure) => self.failure = Some(failure),
         }
     }
@@ -83,7 +83,7 @@ impl Measurement {
         }
         let values = || self.samples.iter().map(|sample| sample.value);
         let (lowest, highest) = (values().reduce(f64::min)?, values().reduce(f64::max)?);
-        Some((highest - lowest) / self.median()?)
+        Some((highest - lowest) / self.median()?.abs())
     }
 
     /// Returns the server CPU time per operation, in milliseconds.
@@ -120,11 +120,11 @@ mod tests {
     fn measurement(values: &[f64]) -> Measurement {
         let mut measurement = Measurement::default();
         for value in values {
-            measurement.add(Ok(Sample {
+            measurement.add(Ok(vec![Sample {
                 value: *value,
                 unit: Unit::PerSecond,
                 processor_ms: None,
-            }));
+            }]));
         }
         measurement
     }

@@ -1,4 +1,4 @@
-//! The benchmark rows and their target speedups over Dovecot. [`GROUPS`] lists them.
+//! The benchmark rows. [`GROUPS`] lists them.
 
 mod groups;
 
@@ -44,7 +44,9 @@ pub struct Row {
     pub preparation: Preparation,
     /// Size of its messages, if not the default.
     pub message_bytes: Option<usize>,
-    /// Repetitions by the load generator within one run; their median counts.
+    /// Whether its messages have the sizes of real mail instead.
+    pub size_mix: bool,
+    /// Repetitions by the load generator within one run; their median counts, or each of them in a memory row.
     pub repeats: usize,
     /// Maximum number of runs per server; memory use, for example, does not vary with machine load.
     pub runs_max: usize,
@@ -56,12 +58,6 @@ pub struct Row {
     sides: (Option<ServerVariant>, ServerVariant),
     /// Whether Dovecot with `mail_fsync=optimized` is also measured.
     optimized: bool,
-    /// Target speedup over the first Dovecot.
-    pub aim: Option<f64>,
-    /// Target speedup over Dovecot with `mail_fsync=optimized`.
-    pub aim_optimized: Option<f64>,
-    /// Absolute upper limit in the row's unit, regardless of Dovecot's result.
-    pub limit: Option<f64>,
 }
 
 const fn row(text: &'static str, load: &'static str, number: usize, check: EquivalenceCheck) -> Row {
@@ -77,15 +73,13 @@ const fn row(text: &'static str, load: &'static str, number: usize, check: Equiv
         prepared: false,
         preparation: Preparation::None,
         message_bytes: None,
+        size_mix: false,
         repeats: 1,
         runs_max: usize::MAX,
         on_request: false,
         check,
         sides: (Some(ServerVariant::DovecotAlways), ServerVariant::Facteur),
         optimized: true,
-        aim: None,
-        aim_optimized: None,
-        limit: None,
     }
 }
 
@@ -100,15 +94,11 @@ impl Row {
         self
     }
 
-    const fn restarts(mut self) -> Self {
-        self.restarts = true;
-        self
-    }
-
     /// Runs with cold server caches.
     const fn cold(mut self) -> Self {
         self.prepared = true;
-        self.restarts()
+        self.restarts = true;
+        self
     }
 
     const fn prepare(mut self, preparation: Preparation) -> Self {
@@ -119,6 +109,11 @@ impl Row {
     const fn message_bytes(mut self, bytes: usize) -> Self {
         self.message_bytes = Some(bytes);
         self
+    }
+
+    const fn size_mix(mut self) -> Self {
+        self.size_mix = true;
+        self.writes()
     }
 
     const fn repeats(mut self, repeats: usize) -> Self {
@@ -136,17 +131,16 @@ impl Row {
         self
     }
 
-    /// A memory row. It restarts the server, since reused processes would inflate the baseline. The fsync mode does not
-    /// affect it.
-    const fn memory(mut self) -> Self {
-        self.optimized = false;
-        self.restarts().once()
+    const fn new_server(mut self) -> Self {
+        self.needs_new_server = true;
+        self
     }
 
-    /// A row that measures a few megabytes. A server with the mail of earlier rows frees more than that after its start.
+    /// A row that measures a few megabytes. A server with much mail frees more than that meanwhile, so it is new and its
+    /// messages are small. The fsync mode does not affect the row.
     const fn session_memory(mut self) -> Self {
-        self.needs_new_server = true;
-        self.memory()
+        self.optimized = false;
+        self.new_server().message_bytes(600).repeats(3).once()
     }
 
     const fn between(mut self, dovecot: ServerVariant, facteur: ServerVariant) -> Self {
@@ -155,7 +149,7 @@ impl Row {
         self
     }
 
-    /// Measures only Facteur: adversarial input is not run against other servers.
+    /// Measures only Facteur. Adversarial input, for example, is not run against other servers.
     const fn alone(mut self) -> Self {
         self.sides = (None, ServerVariant::Facteur);
         self.optimized = false;
@@ -177,28 +171,13 @@ impl Row {
             .prepare(Preparation::Listed)
             .repeats(10)
             .on_request()
-            .limit(300.0)
-    }
-
-    const fn aim(mut self, times: f64) -> Self {
-        self.aim = Some(times);
-        self
-    }
-
-    const fn aim_optimized(mut self, times: f64) -> Self {
-        self.aim_optimized = Some(times);
-        self
-    }
-
-    const fn limit(mut self, most: f64) -> Self {
-        self.limit = Some(most);
-        self
     }
 
     /// Returns the name that selects it on the command line.
     #[must_use]
     pub fn name(&self) -> String {
         let tls = if self.tls { "+tls" } else { "" };
+        let mix = if self.size_mix { "+mix" } else { "" };
         let side = match self.sides {
             (Some(ServerVariant::DovecotHibernating), _) => "+hibernating",
             (Some(ServerVariant::DovecotXapian), _) => "+xapian",
@@ -206,7 +185,7 @@ impl Row {
             (_, ServerVariant::FacteurWithoutLoginCache) => "+no-cache",
             _ => "",
         };
-        format!("{}{tls}{side}", self.load_name())
+        format!("{}{mix}{tls}{side}", self.load_name())
     }
 
     /// Returns its name for the load generator.
@@ -251,28 +230,24 @@ impl Row {
         self.sides
     }
 
-    /// Compares with another build of Facteur instead of Dovecot. The target is to be at most 5 % slower.
+    /// Compares with another build of Facteur instead of Dovecot.
     #[must_use]
     pub fn against_baseline(&self) -> Self {
         let (_, facteur) = self.sides;
-        Self {
-            aim: Some(0.95),
-            aim_optimized: None,
-            limit: None,
-            ..self.clone().between(facteur.baseline(), facteur)
-        }
+        self.clone().between(facteur.baseline(), facteur)
     }
 
-    /// Scales down its messages or idle sessions. Targets apply only at full size.
+    /// Scales down its messages or idle sessions.
     #[must_use]
     pub fn smaller(&self, divisor: usize) -> Self {
         let mut row = self.clone();
         if self.number >= 100 && divisor > 1 {
             row.number = (self.number / divisor).max(10);
             row.scaled = true;
-            row.aim = None;
-            row.aim_optimized = None;
-            row.limit = None;
+            // Facteur does not index an account for a small mailbox.
+            if row.preparation == Preparation::Indexed {
+                row.number = row.number.max(1_000);
+            }
         }
         row
     }
@@ -328,15 +303,5 @@ mod tests {
         assert!(!names(&[]).contains(&"pass-memory:150".to_owned()));
         assert_eq!(names(&["pass-memory"]), ["pass-memory:150"]);
         assert_eq!(names(&["search-text:10000"]), ["search-text:10000"]);
-    }
-
-    #[test]
-    fn scaled_down_rows_have_no_target() {
-        let [group] = chosen(&["copy".to_owned()])[..] else {
-            unreachable!("exactly one group matches COPY")
-        };
-        let smaller = group[0].smaller(10);
-        assert_eq!((smaller.name().as_str(), smaller.aim), ("copy:1000", None));
-        assert_eq!(group[0].smaller(1).aim, Some(10.0));
     }
 }

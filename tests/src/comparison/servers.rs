@@ -50,8 +50,6 @@ impl Servers {
     pub fn prepare(&mut self, variant: ServerVariant, call: &RunSpec<'_>) -> Result<(), String> {
         if call.row.needs_new_server {
             self.running.servers.remove(&variant);
-            // The first run creates the row's messages.
-            self.measure(variant, call)?;
         }
         let preparation = call.row.preparation;
         let what = match preparation {
@@ -82,7 +80,7 @@ impl Servers {
     ///
     /// # Panics
     /// If it does not come up.
-    pub fn measure(&mut self, variant: ServerVariant, call: &RunSpec<'_>) -> Result<Sample, String> {
+    pub fn measure(&mut self, variant: ServerVariant, call: &RunSpec<'_>) -> Result<Vec<Sample>, String> {
         self.load.measure(self.running.get(variant), call)
     }
 

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::{CellAlignment, ColumnConstraint, Table, presets};
 use serde_json::{Value, json};
 
 use super::measurement::{Measurement, Unit};
 use super::rows::Row;
 use super::variant::ServerVariant;
+
+/// A lower ratio to the baseline build is reported as a regression.
+const BASELINE_RATIO_MIN: f64 = 0.95;
 
 /// The results of all servers in one row.
 #[derive(Clone, Debug)]
@@ -64,20 +67,6 @@ impl RowResult {
         (dovecot? != ServerVariant::DovecotOptimized).then_some(ServerVariant::DovecotOptimized)
     }
 
-    /// Returns the fraction of the target that was reached (0.5 is half), or `None` if there is no target.
-    #[must_use]
-    pub fn reached(&self) -> Option<f64> {
-        let aims = [self.row.aim, self.row.aim_optimized];
-        let ratios = self.ratios().into_iter().zip(aims);
-        let ratios = ratios.filter_map(|(ratio, aim)| Some(ratio.unwrap_or_default() / aim?));
-        let (_, facteur) = self.row.sides();
-        let limit = self
-            .row
-            .limit
-            .map(|limit| limit / self.median(facteur).unwrap_or(f64::INFINITY).max(1.0));
-        ratios.chain(limit).reduce(f64::min)
-    }
-
     fn json(&self) -> Value {
         let name = |variant: &ServerVariant| variant.name().to_owned();
         let measurements = self
@@ -94,9 +83,6 @@ impl RowResult {
             "unit": self.unit().name(),
             "figures": measurements.collect::<BTreeMap<_, _>>(),
             "ratios": self.ratios(),
-            "aims": [self.row.aim, self.row.aim_optimized],
-            "limit": self.row.limit,
-            "reached": self.reached(),
             "differences": differences.collect::<BTreeMap<_, _>>(),
         })
     }
@@ -131,49 +117,38 @@ pub fn text(lines: &[RowResult]) -> String {
     )
 }
 
-fn speeds(lines: &[RowResult]) -> Table {
-    let clustered = lines
-        .iter()
-        .any(|line| line.measurements.contains_key(&ServerVariant::Cluster));
-    let mut header = vec![
+fn speeds(lines: &[RowResult]) -> String {
+    let header = [
         "",
         reference_name(lines),
-        "optimized",
+        "Dovecot, default",
         "Facteur",
-        "unit",
-        "times",
-        "times optimized",
-        "aim",
+        "Cluster",
+        "Unit",
+        "Ratio",
+        "Ratio, default",
     ];
-    if clustered {
-        header.extend(["cluster", "of one process"]);
-    }
     let rows = lines.iter().map(|line| {
         let (dovecot, facteur) = line.row.sides();
         let measurement = |variant| line.measurements.get(&variant).map(cell).unwrap_or_default();
         let optimized = line.optimized().map(measurement).unwrap_or_default();
         let [ratio, ratio_optimized] = line.ratios();
-        let mut cells = vec![
+        vec![
             line.row.title(),
             dovecot.map(measurement).unwrap_or_default(),
             optimized,
             measurement(facteur),
+            measurement(ServerVariant::Cluster),
             line.unit().name().to_owned(),
             times(ratio),
             times(ratio_optimized),
-            aim(line),
-        ];
-        if clustered {
-            let share = line.ratio(ServerVariant::Cluster, facteur);
-            cells.extend([measurement(ServerVariant::Cluster), times(share)]);
-        }
-        cells
+        ]
     });
     table(&header, rows)
 }
 
 /// Returns the table of CPU time per operation.
-fn cpu_times(lines: &[RowResult]) -> Table {
+fn cpu_times(lines: &[RowResult]) -> String {
     let timed = lines.iter().filter(|line| {
         let mut measurements = line.measurements.values();
         measurements.any(|measurement| measurement.processor_ms().is_some())
@@ -193,9 +168,9 @@ fn cpu_times(lines: &[RowResult]) -> Table {
     let header = [
         "CPU time per operation, ms",
         reference_name(lines),
-        "optimized",
+        "Dovecot, default",
         "Facteur",
-        "cluster",
+        "Cluster",
     ];
     table(&header, rows)
 }
@@ -208,15 +183,20 @@ fn reference_name(lines: &[RowResult]) -> &'static str {
     }
 }
 
-fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Table {
+/// Formats a Markdown table, without its empty columns. All but the first are right-aligned.
+pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let rows: Vec<_> = rows.collect();
     let mut table = Table::new();
     table.load_preset(presets::ASCII_MARKDOWN);
     table.set_header(header);
-    table.add_rows(rows);
+    table.add_rows(&rows);
     for column in table.column_iter_mut().skip(1) {
         column.set_cell_alignment(CellAlignment::Right);
+        if rows.iter().all(|row| row[column.index].is_empty()) {
+            column.set_constraint(ColumnConstraint::Hidden);
+        }
     }
-    table
+    table.to_string().replace("-|", ":|").replacen(":|", "-|", 1)
 }
 
 fn notes(line: &RowResult) -> Vec<String> {
@@ -227,20 +207,19 @@ fn notes(line: &RowResult) -> Vec<String> {
     });
     let differences = line.differences.values();
     let differences = differences.map(|text| format!("{name}: the responses differ\n{text}"));
-    failures.chain(differences).collect()
-}
-
-/// Formats the targets, and whether they were missed.
-fn aim(line: &RowResult) -> String {
-    let aims = [line.row.aim, line.row.aim_optimized].into_iter().flatten();
-    let limit = line.row.limit.map(|limit| format!("≤ {limit}"));
-    let aims: Vec<String> = aims.map(|aim| aim.to_string()).chain(limit).collect();
-    let missed = if line.reached().is_some_and(|reached| reached < 1.0) {
-        " missed"
-    } else {
-        ""
-    };
-    aims.join(" / ") + missed
+    let noisy = line
+        .measurements
+        .iter()
+        .filter(|(_, measurement)| measurement.spread() >= Some(1.0))
+        .map(|(variant, _)| format!("{name}: {}: the range exceeds the median", variant.name()));
+    let is_regression = matches!(line.row.sides().0, Some(ServerVariant::Baseline(_)))
+        && line.ratios()[0].is_some_and(|ratio| ratio < BASELINE_RATIO_MIN);
+    let regression = is_regression.then(|| format!("{name}: more than 5 % worse than the baseline"));
+    failures
+        .chain(differences)
+        .chain(noisy)
+        .chain(regression)
+        .collect()
 }
 
 /// Formats the median and the spread.
@@ -255,7 +234,7 @@ fn cell(measurement: &Measurement) -> String {
 }
 
 fn times(ratio: Option<f64>) -> String {
-    ratio.map_or_else(|| "-".to_owned(), digits)
+    ratio.map(digits).unwrap_or_default()
 }
 
 /// Formats a value with three significant digits.
@@ -283,11 +262,11 @@ mod tests {
             .expect("a row of that name");
         let measurement = |value| {
             let mut measurement = Measurement::default();
-            measurement.add(Ok(Sample {
+            measurement.add(Ok(vec![Sample {
                 value,
                 unit,
                 processor_ms: None,
-            }));
+            }]));
             measurement
         };
         RowResult {
@@ -305,35 +284,31 @@ mod tests {
     fn higher_rate_and_lower_time_are_better() {
         let appends = line("append:32", Unit::PerSecond, 100.0, 300.0);
         assert_eq!(appends.ratios(), [Some(3.0), Some(1.5)]);
-        // The targets are 4 and 2 times.
-        assert_eq!(appends.reached(), Some(0.75));
         let copy = line("copy:10000", Unit::Milliseconds, 200.0, 10.0);
         assert_eq!(copy.ratios(), [Some(20.0), Some(40.0)]);
-        assert_eq!(copy.reached(), Some(2.0));
     }
 
     #[test]
-    fn row_without_dovecot_has_limit_but_no_ratio() {
+    fn row_without_dovecot_has_no_ratio() {
         let tangled = line("thread-tangled:100000", Unit::Milliseconds, 10.0, 1000.0);
         assert_eq!(tangled.row.variants(), [ServerVariant::Facteur]);
         assert_eq!(tangled.ratios(), [None, None]);
-        // The limit is 2 s.
-        assert_eq!(tangled.reached(), Some(2.0));
     }
 
     #[test]
-    fn more_than_five_percent_slower_than_the_baseline_is_a_miss() {
-        let is_missed = |rate| {
+    fn more_than_five_percent_slower_than_the_baseline_is_reported() {
+        let is_reported = |rate| {
             let mut appends = line("append:32", Unit::PerSecond, 100.0, rate);
             appends.row = appends.row.against_baseline();
             let baseline = appends.measurements.remove(&ServerVariant::DovecotAlways);
             let baseline = baseline.map(|measurement| (ServerVariant::Facteur.baseline(), measurement));
+            appends.measurements.remove(&ServerVariant::DovecotOptimized);
             appends.measurements.extend(baseline);
             let text = text(&[appends]);
             assert!(text.contains("baseline") && !text.contains("Dovecot"), "{text}");
-            text.contains("missed")
+            text.contains("5 % worse")
         };
-        assert_eq!([96.0, 94.0].map(is_missed), [false, true]);
+        assert_eq!([96.0, 94.0].map(is_reported), [false, true]);
     }
 
     #[test]
@@ -342,11 +317,7 @@ mod tests {
         copy.differences
             .insert(ServerVariant::DovecotAlways, "UID 1\nUID 2".to_owned());
         assert_eq!(copy.ratios(), [None, Some(40.0)]);
-        assert_eq!(copy.reached(), Some(0.0));
         let text = text(&[copy]);
-        assert!(
-            text.contains("missed") && text.contains("the responses differ\nUID 1"),
-            "{text}"
-        );
+        assert!(text.contains("the responses differ\nUID 1"), "{text}");
     }
 }

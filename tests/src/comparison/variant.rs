@@ -358,7 +358,7 @@ fn cluster() -> Box<dyn Contender> {
 }
 
 /// All connections come from one IP address, and idle ones belong to one account.
-fn lift_limits(options: ServerOptions) -> ServerOptions {
+pub(crate) fn lift_limits(options: ServerOptions) -> ServerOptions {
     options
         .set("limits", "preauth_connections_per_ip_max", "10000")
         .set("limits", "connections_per_user_and_ip_max", "10000")

@@ -13,10 +13,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::BenchmarkResult;
+use super::cgroup::Cgroup;
 use crate::cluster::timed;
 use crate::disk::{Disk, FileSystem};
 use crate::{Scratch, Server, ServerOptions, binary, wait};
-use memory::{MemoryLimit, MemorySampler};
+use memory::MemorySampler;
 use population::{Population, Size};
 
 /// Disk space to provide, with a margin of about half.
@@ -109,7 +110,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let image_bytes = sizes.iter().map(disk_bytes).max().unwrap_or(DISK_BYTES_FIXED);
     check_machine(image_bytes)?;
     let scratch = Scratch::new();
-    let limit = options.memory_mib.map(MemoryLimit::create).transpose()?;
+    let limit = options.memory_mib.map(Cgroup::with_memory).transpose()?;
     let disk = Disk::make(FileSystem::Ext4, image_bytes >> 20);
     let memory = MemorySampler::start(scratch.join("pid"));
     let mut server_options = ServerOptions::default()
@@ -166,12 +167,12 @@ fn check_machine(image_bytes: u64) -> Result<(), String> {
 
 /// Writes the script that becomes the server. It joins the cgroup first, so that the server sees its limit when it
 /// starts, and publishes its PID, so that memory is sampled during the start.
-fn launcher(scratch: &Scratch, limit: Option<&MemoryLimit>, settings: &[String]) -> PathBuf {
+fn launcher(scratch: &Scratch, limit: Option<&Cgroup>, settings: &[String]) -> PathBuf {
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let path = |path: &Path| quote(&path.to_string_lossy());
     let mut lines = vec!["#!/bin/sh -e".to_owned()];
     let pid_files = limit
-        .map(MemoryLimit::processes)
+        .map(Cgroup::processes)
         .into_iter()
         .chain([scratch.join("pid")]);
     lines.extend(pid_files.map(|file| format!("echo $$ > {}", path(&file))));

@@ -1,6 +1,7 @@
 //! The peak memory of a node that rebuilds the tables of one large group.
 
 use super::BenchmarkResult;
+use crate::comparison::variant::account;
 use crate::server::PASSWORD;
 use crate::{Imap, Program, Scratch, Server, ServerOptions, usage};
 
@@ -17,14 +18,11 @@ pub fn measure() -> Vec<BenchmarkResult> {
     let results = [("a snapshot", "\"256KiB\""), ("the log", "\"1GiB\"")].map(|(source, log_bytes)| {
         let options = ServerOptions::default().set("storage", "groups", "1");
         let mut server = Server::start_with(options.set("storage", "snapshot_log_bytes", log_bytes));
-        add_accounts(&server);
+        add_accounts(&server, ACCOUNTS);
         server.kill();
         std::fs::remove_dir_all(server.data().join("tables")).expect("the tables");
         server.restart();
-        drop(Imap::login_as(
-            server.access(),
-            &format!("user{}@example.org", ACCOUNTS - 1),
-        ));
+        drop(Imap::login_as(server.access(), &account(ACCOUNTS - 1)));
         // The last flush may still be running.
         crate::wait::pass(std::time::Duration::from_secs(10));
         BenchmarkResult {
@@ -36,12 +34,13 @@ pub fn measure() -> Vec<BenchmarkResult> {
     results.into()
 }
 
-fn add_accounts(server: &Server) {
+/// Adds accounts with the names that the load generator uses.
+pub(super) fn add_accounts(server: &Server, count: usize) {
     let hash = Program::new("doveadm")
         .arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-p", PASSWORD])
         .succeed();
-    let lines: Vec<_> = (0..ACCOUNTS)
-        .map(|number| format!("user{number}@example.org:{hash}"))
+    let lines: Vec<_> = (0..count)
+        .map(|number| format!("{}:{hash}", account(number)))
         .collect();
     let scratch = Scratch::new();
     for batch in lines.chunks(BATCH) {

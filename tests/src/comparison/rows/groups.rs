@@ -10,8 +10,7 @@ pub const GROUPS: &[&[Row]] = &[
         "login",
         32,
         EquivalenceCheck::Login,
-    )
-    .aim(2.5)],
+    )],
     &[row("login and logout, TLS", "login", 1, EquivalenceCheck::Login).tls()],
     &[row(
         "login and logout, TLS, 32 connections",
@@ -19,8 +18,7 @@ pub const GROUPS: &[&[Row]] = &[
         32,
         EquivalenceCheck::Login,
     )
-    .tls()
-    .aim(3.0)],
+    .tls()],
     &[row(
         "login and logout, 32 connections, no login cache",
         "login",
@@ -31,18 +29,14 @@ pub const GROUPS: &[&[Row]] = &[
         ServerVariant::DovecotAlways,
         ServerVariant::FacteurWithoutLoginCache,
     )],
-    &[row("APPEND of 8 KiB", "append", 1, EquivalenceCheck::Append)
-        .writes()
-        .aim(2.0)],
+    &[row("APPEND of 8 KiB", "append", 1, EquivalenceCheck::Append).writes()],
     &[row(
         "APPEND of 8 KiB, 32 connections",
         "append",
         32,
         EquivalenceCheck::Append,
     )
-    .writes()
-    .aim(4.0)
-    .aim_optimized(2.0)],
+    .writes()],
     &[row(
         "APPEND of 8 KiB, 32 connections, one mailbox",
         "append-shared",
@@ -57,8 +51,7 @@ pub const GROUPS: &[&[Row]] = &[
         32,
         EquivalenceCheck::Deliver,
     )
-    .writes()
-    .aim(4.0)],
+    .writes()],
     &[row(
         "LMTP with a filing script, 8 KiB, 32 connections",
         "lmtp-filed",
@@ -66,8 +59,7 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::File,
     )
     .between(ServerVariant::DovecotFiling, ServerVariant::FacteurFiling)
-    .writes()
-    .aim(4.0)],
+    .writes()],
     &[
         row(
             "filling a mailbox with 10,000 messages",
@@ -82,8 +74,7 @@ pub const GROUPS: &[&[Row]] = &[
             10_000,
             EquivalenceCheck::List,
         )
-        .cold()
-        .aim(8.0),
+        .cold(),
     ],
     &[row(
         "filling a mailbox with 10,000 messages, 100 per APPEND",
@@ -91,40 +82,35 @@ pub const GROUPS: &[&[Row]] = &[
         10_000,
         EquivalenceCheck::MultiAppend,
     )
-    .writes()
-    .aim(3.0)],
+    .writes()],
     &[row(
         "message list of 10,000, again",
         "fetch-list",
         10_000,
         EquivalenceCheck::List,
     )
-    .repeats(5)
-    .aim(3.0)],
+    .repeats(5)],
     &[row(
         "FETCH FLAGS of 10,000",
         "fetch-flags",
         10_000,
         EquivalenceCheck::Flags,
     )
-    .repeats(20)
-    .aim(1.5)],
+    .repeats(20)],
     &[row(
         "FETCH FLAGS of 100,000",
         "fetch-flags",
         100_000,
         EquivalenceCheck::Flags,
     )
-    .repeats(10)
-    .aim(1.5)],
+    .repeats(10)],
     &[row(
         "1,000 bodies of 8 KiB",
         "fetch-bodies",
         1_000,
         EquivalenceCheck::Bodies,
     )
-    .repeats(20)
-    .aim(1.0)],
+    .repeats(20)],
     &[row(
         "1,000 bodies of 8 KiB, TLS",
         "fetch-bodies",
@@ -132,22 +118,16 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::Bodies,
     )
     .repeats(20)
-    .tls()
-    .aim(1.0)],
-    &[row("STORE on 10,000", "store", 10_000, EquivalenceCheck::Store)
-        .repeats(10)
-        .aim(1.0)],
+    .tls()],
+    &[row("STORE on 10,000", "store", 10_000, EquivalenceCheck::Store).repeats(10)],
     &[row(
         "STORE on 10,000, silent",
         "store-silent",
         10_000,
         EquivalenceCheck::Store,
     )
-    .repeats(10)
-    .aim(1.0)],
-    &[row("COPY of 10,000", "copy", 10_000, EquivalenceCheck::Copy)
-        .repeats(3)
-        .aim(10.0)],
+    .repeats(10)],
+    &[row("COPY of 10,000", "copy", 10_000, EquivalenceCheck::Copy).repeats(3)],
     &[row("MOVE of 10,000", "move", 10_000, EquivalenceCheck::Copy).repeats(3)],
     &[row(
         "SEARCH FROM in 10,000",
@@ -155,40 +135,9 @@ pub const GROUPS: &[&[Row]] = &[
         10_000,
         EquivalenceCheck::Search,
     )
-    .repeats(10)
-    .aim(3.0)],
-    &[row(
-        "SEARCH TEXT in 10,000",
-        "search-text",
-        10_000,
-        EquivalenceCheck::Search,
-    )
-    .repeats(3)
-    .aim(3.0)],
-    &[row(
-        "SEARCH TEXT in 100,000, Dovecot with Xapian",
-        "search-text",
-        100_000,
-        EquivalenceCheck::Search,
-    )
-    .between(ServerVariant::DovecotXapian, ServerVariant::Facteur)
-    .searches_many()
-    .aim(1.0)],
-    &[row(
-        "SEARCH TEXT in 100,000, Facteur without index for Dovecot",
-        "search-text",
-        100_000,
-        EquivalenceCheck::Search,
-    )
-    .between(ServerVariant::FacteurWithoutTextIndex, ServerVariant::Facteur)
-    .searches_many()
-    .aim(10.0)],
-    &[row("SORT of 10,000", "sort", 10_000, EquivalenceCheck::Order)
-        .repeats(12)
-        .aim(3.0)],
-    &[row("THREAD of 10,000", "thread", 10_000, EquivalenceCheck::Order)
-        .repeats(10)
-        .aim(3.0)],
+    .repeats(10)],
+    &[row("SORT of 10,000", "sort", 10_000, EquivalenceCheck::Order).repeats(12)],
+    &[row("THREAD of 10,000", "thread", 10_000, EquivalenceCheck::Order).repeats(10)],
     &[row(
         "THREAD of 100,000 with tangled references",
         "thread-tangled",
@@ -197,8 +146,7 @@ pub const GROUPS: &[&[Row]] = &[
     )
     .alone()
     .prepare(Preparation::Filled)
-    .repeats(5)
-    .limit(2000.0)],
+    .repeats(5)],
     &[
         row(
             "SELECT of 10,000, again",
@@ -222,16 +170,14 @@ pub const GROUPS: &[&[Row]] = &[
             100_000,
             EquivalenceCheck::Select,
         )
-        .repeats(50)
-        .aim(1.0),
+        .repeats(50),
         row(
             "SELECT of 100,000, first",
             "select-first",
             100_000,
             EquivalenceCheck::Select,
         )
-        .cold()
-        .aim(1.0),
+        .cold(),
     ],
     &[row(
         "notifying 100 sessions in IDLE of a message",
@@ -239,16 +185,14 @@ pub const GROUPS: &[&[Row]] = &[
         100,
         EquivalenceCheck::Idle,
     )
-    .repeats(2)
-    .aim(20.0)],
+    .repeats(2)],
     &[row(
         "notifying 100 sessions with NOTIFY of a message",
         "fan-out-notify",
         100,
         EquivalenceCheck::Notify,
     )
-    .repeats(2)
-    .aim(20.0)],
+    .repeats(2)],
     &[row(
         "p99 notification of 100 sessions in IDLE under write load",
         "told",
@@ -256,18 +200,62 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::Idle,
     )
     .writes()
-    .repeats(3)
-    .limit(100.0)],
+    .repeats(3)],
+    // Dovecot stalls for seconds or closes connections here, so it has no repeatable figure.
     &[row(
         "p99 notification of 100 sessions with NOTIFY under write load",
         "told-notify",
         100,
         EquivalenceCheck::Notify,
     )
+    .alone()
     .writes()
-    .repeats(3)
-    .limit(100.0)],
-    &[row("memory of an idle session", "idle", 1_000, EquivalenceCheck::Idle).session_memory()],
+    .repeats(3)],
+    // The size mix and the text searches come late, because they leave background work that would disturb other rows.
+    &[row(
+        "APPEND of the size mix, 32 connections",
+        "append",
+        32,
+        EquivalenceCheck::Append,
+    )
+    .size_mix()],
+    &[row(
+        "LMTP, size mix, 32 connections",
+        "lmtp",
+        32,
+        EquivalenceCheck::Deliver,
+    )
+    .size_mix()],
+    &[row(
+        "SEARCH TEXT in 10,000, only Facteur with an index",
+        "search-text",
+        10_000,
+        EquivalenceCheck::Search,
+    )
+    .new_server()
+    .prepare(Preparation::Indexed)
+    .repeats(3)],
+    &[row(
+        "SEARCH TEXT in 100,000, Dovecot with Xapian",
+        "search-text",
+        100_000,
+        EquivalenceCheck::Search,
+    )
+    .between(ServerVariant::DovecotXapian, ServerVariant::Facteur)
+    .searches_many()],
+    &[row(
+        "SEARCH TEXT in 100,000, Facteur without index for Dovecot",
+        "search-text",
+        100_000,
+        EquivalenceCheck::Search,
+    )
+    .between(ServerVariant::FacteurWithoutTextIndex, ServerVariant::Facteur)
+    .searches_many()],
+    &[
+        row("memory of an idle session", "idle", 1_000, EquivalenceCheck::Idle)
+            .session_memory()
+            .on_request(),
+    ],
     &[row(
         "memory of an idle session, TLS",
         "idle",
@@ -276,7 +264,7 @@ pub const GROUPS: &[&[Row]] = &[
     )
     .tls()
     .session_memory()
-    .aim(36.0)],
+    .on_request()],
     &[row(
         "memory of an idle session, Dovecot hibernating",
         "idle",
@@ -293,8 +281,7 @@ pub const GROUPS: &[&[Row]] = &[
     )
     .between(ServerVariant::DovecotHibernating, ServerVariant::Facteur)
     .tls()
-    .session_memory()
-    .aim(5.0)],
+    .session_memory()],
     // An account with this many mailboxes is at its limit, so all rows that create one come first.
     &[
         row(
@@ -339,8 +326,7 @@ pub const GROUPS: &[&[Row]] = &[
         .between(ServerVariant::DovecotOptimized, ServerVariant::Facteur)
         .cold()
         .once()
-        .on_request()
-        .limit(1000.0),
+        .on_request(),
         row(
             "memory for SELECT of 1,000,000",
             "select-memory",
@@ -350,8 +336,7 @@ pub const GROUPS: &[&[Row]] = &[
         .between(ServerVariant::DovecotOptimized, ServerVariant::Facteur)
         .cold()
         .once()
-        .on_request()
-        .limit(300_000.0),
+        .on_request(),
     ],
     &[row(
         "memory for APPEND and FETCH of a 150 MiB message",
@@ -362,6 +347,5 @@ pub const GROUPS: &[&[Row]] = &[
     .between(ServerVariant::DovecotOptimized, ServerVariant::Facteur)
     .writes()
     .once()
-    .on_request()
-    .limit(8192.0)],
+    .on_request()],
 ];
