@@ -140,6 +140,11 @@ impl Comparison {
         if measurement.failure.is_some() || self.is_over() {
             return;
         }
+        // Dovecot hibernates a session only if it gets an inotify instance, so all steps together stay below 1,024.
+        let row = match variant {
+            ServerVariant::DovecotHibernating => &row.smaller(5),
+            _ => row,
+        };
         let call = RunSpec {
             row,
             seconds: self.options.seconds,
