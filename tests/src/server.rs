@@ -278,7 +278,15 @@ impl Server {
         }
     }
 
-    fn config_path(&self) -> PathBuf {
+    /// Returns its client-facing certificates.
+    #[must_use]
+    pub fn certificates(&self) -> &Certificates {
+        &self.certificates
+    }
+
+    /// Returns the path of its settings file.
+    #[must_use]
+    pub fn config_path(&self) -> PathBuf {
         self.scratch.join("facteur.toml")
     }
 

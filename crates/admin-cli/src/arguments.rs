@@ -21,6 +21,7 @@ use crate::point_in_time::parse_point_in_time;
 use crate::script_arguments::{QueueCommand, ScriptCommand};
 use crate::size::{Limit, count_limit, storage_limit};
 use crate::tenant_arguments::{AccountListArguments, AclCommand, DomainCommand};
+use crate::token_arguments::TokenCommand;
 
 /// An administration command.
 #[derive(Clone, Debug, Subcommand)]
@@ -64,6 +65,9 @@ pub enum AdminCommand {
     /// Manages users' Sieve scripts. The binary merges these commands with its own `sieve` subcommands.
     #[command(skip)]
     Sieve(ScriptCommand),
+    /// Create, list and revoke the tokens of the REST API
+    #[command(after_help = examples::TOKEN)]
+    Token(CommandGroup<TokenCommand>),
     /// Bootstrap the cluster, show its status and finalize upgrades
     #[command(after_help = examples::CLUSTER)]
     Cluster(CommandGroup<ClusterCommand>),
@@ -444,6 +448,7 @@ impl AdminCommand {
             Self::Session(family) => &family.common,
             Self::Queue(family) => &family.common,
             Self::Sieve(command) => command.common(),
+            Self::Token(family) => &family.common,
             Self::Cluster(family) => &family.common,
             Self::Node(family) => &family.common,
             Self::Group(family) => &family.common,

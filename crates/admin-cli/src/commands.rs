@@ -27,6 +27,7 @@ pub(crate) mod sieve;
 mod slots;
 pub(crate) mod status;
 mod text_index;
+pub(crate) mod token;
 mod transfer;
 pub(crate) mod undelete;
 

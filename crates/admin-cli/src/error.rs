@@ -74,6 +74,9 @@ pub enum CliError {
     /// `--server` was given without its certificate files.
     #[error("--server requires --ca, --cert and --key")]
     CertificateMissing,
+    /// A token's domains do not fit its role.
+    #[error("the role domain-admin needs --domain, and site-admin takes none")]
+    TokenScope,
     /// No limit was given.
     #[error("specify --storage, --messages or --mailboxes")]
     NothingToSet,
@@ -262,7 +265,7 @@ impl CliError {
             }
             Self::Explained { exit, .. } => *exit,
             Self::Connection(error) | Self::Socket { source: error, .. } => exit_of_connection(error),
-            Self::CertificateMissing | Self::NothingToSet | Self::NoFilter => Exit::Usage,
+            Self::CertificateMissing | Self::NothingToSet | Self::NoFilter | Self::TokenScope => Exit::Usage,
             Self::Prompt(_) | Self::Confirmation(_) => Exit::Usage,
             Self::PasswordsDiffer
             | Self::PasswordEmpty
@@ -378,6 +381,9 @@ fn exit_of_topology(rejection: topology::Rejection) -> Exit {
         | Refusal::LastReplica
         | Refusal::NoSuchMove
         | Refusal::MoveDecided
+        | Refusal::TokenExists
+        | Refusal::NoSuchToken
+        | Refusal::TooManyTokens
         | Refusal::NoChange => Exit::Data,
     }
 }

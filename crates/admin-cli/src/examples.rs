@@ -58,6 +58,13 @@ Examples:
   facteur queue retry --domain example.com
   facteur queue remove anna@example.org 7 --report";
 
+pub(crate) const TOKEN: &str = "\
+Examples:
+  facteur token add portal --role site-admin --expires 1year
+  facteur token add reseller --role domain-admin --domain example.org --domain example.net
+  facteur token list
+  facteur token revoke portal";
+
 pub(crate) const CLUSTER: &str = "\
 Examples:
   facteur cluster init

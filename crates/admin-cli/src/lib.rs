@@ -65,8 +65,8 @@ mod snapshot;
 mod status_line;
 mod table;
 mod tenant_arguments;
+mod token_arguments;
 mod views;
-mod weak_password;
 
 pub use arguments::{AdminCommand, CommonArguments, Format};
 pub use cluster_error::ClusterError;

@@ -10,7 +10,7 @@ use crate::arguments::AdminCommand;
 use crate::cluster_service::Services;
 use crate::commands::{
     account, acl, alias, backup, backup_health, cluster, doctor, domain, group, layout, mailbox, node, queue,
-    quota, restore, session, sieve, status, undelete,
+    quota, restore, session, sieve, status, token, undelete,
 };
 use crate::console::Console;
 use crate::error::{CliError, Exit};
@@ -82,6 +82,7 @@ async fn dispatch(
         AdminCommand::Session(family) => session::run(&family.command, format, services, console).await?,
         AdminCommand::Queue(family) => queue::run(&family.command, format, service, console).await?,
         AdminCommand::Sieve(command) => sieve::run(command, format, service, console).await?,
+        AdminCommand::Token(family) => token::run(&family.command, format, services, console).await?,
         AdminCommand::Cluster(family) => cluster::run(&family.command, format, cluster, console).await?,
         AdminCommand::Node(family) => node::run(&family.command, format, cluster, console).await?,
         AdminCommand::Group(family) => group::run(&family.command, format, services, console).await?,

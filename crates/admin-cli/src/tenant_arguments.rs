@@ -178,7 +178,7 @@ impl EntryArguments {
     }
 }
 
-fn domain(text: &str) -> Result<DomainName, &'static str> {
+pub(crate) fn domain(text: &str) -> Result<DomainName, &'static str> {
     DomainName::parse(text).ok_or("expected a domain name such as example.org")
 }
 

@@ -278,6 +278,9 @@ pub(crate) struct SessionView {
     /// The backend, for a passthrough session.
     #[serde(rename = "home", skip_serializing_if = "Option::is_none")]
     pub(crate) backend: Option<String>,
+    /// The master user who logged in, if it was not the owner.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) master: Option<String>,
     pub(crate) since: String,
 }
 
@@ -291,6 +294,7 @@ impl From<&SessionInfo> for SessionView {
             peer: session.peer.clone(),
             proxy: session.proxy.clone(),
             backend: session.backend.as_ref().map(ToString::to_string),
+            master: session.master.as_ref().map(ToString::to_string),
             since: time(session.since),
         }
     }

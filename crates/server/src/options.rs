@@ -2,6 +2,7 @@
 //! names, units and defaults belong to `settings`, limits and behaviour to each component.
 
 pub(crate) mod accounts;
+pub(crate) mod admin;
 pub mod autoconfig;
 pub mod backup;
 pub(crate) mod line_protocol;
@@ -25,7 +26,7 @@ use std::path::Path;
 
 use host::exit::{Exit, Failure, OrExit};
 use sasl::Secret;
-use settings::Settings;
+use settings::{Role, Settings};
 
 /// Runs the validation that needs the components, beyond that of the `settings` crate.
 ///
@@ -63,6 +64,16 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     } else {
         Err(Failure::of_lines(Exit::Config, problems))
     }
+}
+
+/// Returns whether the process needs the client-facing certificate.
+pub fn faces_clients(settings: &Settings) -> bool {
+    let has_frontend = settings
+        .server
+        .roles
+        .iter()
+        .any(|role| matches!(role, Role::Proxy | Role::Lmtp));
+    has_frontend || !settings.listen.api.is_empty()
 }
 
 /// Reads a secret from the file that a setting names.

@@ -139,9 +139,10 @@ fn telemetry_failure(settings: &Settings, error: &observability::Error) -> Failu
     let observability::Error::LogFile { path, source } = error else {
         return Failure::new(Exit::Config, format!("telemetry: {}", chain(error)));
     };
-    let setting = match settings.log.file.as_ref() == Some(path) {
-        true => "log.file",
-        false => "log.auth_log_file",
+    let setting = match Some(path) {
+        path if path == settings.log.file.as_ref() => "log.file",
+        path if path == settings.log.auth_log_file.as_ref() => "log.auth_log_file",
+        _ => "log.audit_log_file",
     };
     let problem = format!("not writable: {source}");
     let line = file_diagnostics::line(setting, path, &problem, file_diagnostics::LOG_HINT);
@@ -233,6 +234,7 @@ fn log_listeners(addresses: &Addresses) {
         managesieve = tcp(&addresses.managesieve),
         http = tcp(&addresses.http),
         https = tcp(&addresses.https),
+        api = tcp(&addresses.api),
         lmtp = tcp(&addresses.lmtp),
         lmtp_socket = unix(addresses.lmtp_socket.as_deref()),
         lookup = tcp(&addresses.lookup),

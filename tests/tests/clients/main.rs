@@ -24,6 +24,7 @@ mod passthrough;
 mod perl;
 mod postfix;
 mod python;
+mod rest_api;
 mod retrieval;
 mod roundcube;
 mod rspamd;

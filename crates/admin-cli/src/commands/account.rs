@@ -22,7 +22,6 @@ use crate::password;
 use crate::table::{Align, Column, write_fields};
 use crate::tenant_arguments::AccountListArguments;
 use crate::views::{AccountView, time};
-use crate::weak_password::is_weak;
 
 const COLUMNS: [Column; 10] = [
     ("ADDRESS", Align::Left),
@@ -66,6 +65,7 @@ pub(crate) async fn run(
                 secret: password::secret(secret, console)?,
                 limits,
                 login_rules: LoginRules::default(),
+                idempotency_key: None,
             };
             add(account, format, service, console).await
         }
@@ -234,7 +234,7 @@ impl PasswordWarning {
         };
         match secret {
             SecretChange::Hash(_) => Self::Imported,
-            SecretChange::Password(password) if is_weak(password, address) => Self::Weak,
+            SecretChange::Password(password) if sasl::is_weak(password, address) => Self::Weak,
             SecretChange::Password(_) => Self::Nothing,
         }
     }

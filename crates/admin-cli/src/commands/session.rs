@@ -17,7 +17,7 @@ use crate::snapshot::known;
 use crate::table::{Align, Column};
 use crate::views::SessionView;
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     ("ADDRESS", Align::Left),
     ("PROTOCOL", Align::Left),
     ("FROM", Align::Left),
@@ -25,6 +25,7 @@ const COLUMNS: [Column; 7] = [
     ("BACKEND", Align::Left),
     ("SINCE", Align::Left),
     ("ID", Align::Left),
+    ("MASTER", Align::Left),
 ];
 
 pub(crate) async fn run(
@@ -54,7 +55,7 @@ pub(crate) async fn run(
     }
 }
 
-fn row(view: SessionView) -> [String; 7] {
+fn row(view: SessionView) -> [String; 8] {
     [
         view.address,
         view.protocol,
@@ -63,6 +64,7 @@ fn row(view: SessionView) -> [String; 7] {
         view.backend.unwrap_or_else(|| "here".to_owned()),
         view.since,
         view.id,
+        view.master.unwrap_or_else(|| "-".to_owned()),
     ]
 }
 

@@ -81,7 +81,8 @@ mod commands {
         quorum,
         quota,
         slots,
-        text_index
+        text_index,
+        token
     );
 }
 

@@ -40,6 +40,7 @@ mod ticket;
 mod token;
 mod urlauth_token;
 mod verifiers;
+mod weak_password;
 mod wrong_passwords;
 
 pub use app_password::AppVerifier;
@@ -72,4 +73,5 @@ pub use ticket::{ContentClaims, TICKET_LIFETIME};
 pub use token::{KeyId, KeyRing, PassthroughClaims, SessionClaims, TOKEN_LIFETIME, TokenSigner};
 pub use urlauth_token::{urlauth_token, verify_urlauth_token};
 pub use verifiers::{ScramVerifier, Verifiers, is_readable_by_first_release};
+pub use weak_password::is_weak;
 pub use wrong_passwords::WrongPasswords;

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
+use mailstore::login::Protocols;
 use sasl::IdentityQuery;
 
 /// An error in a configured template.
@@ -50,6 +51,8 @@ impl Variable {
             Self::Service => match query.protocol {
                 "managesieve" => "sieve",
                 "submission" => "smtp",
+                // Queries select a column or a rule by the service, and know none for these logins.
+                other if Protocols::manages_credentials(other) => "imap",
                 other => other,
             },
             Self::Secured if query.secure => "secured",

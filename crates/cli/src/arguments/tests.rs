@@ -35,6 +35,7 @@ status
 doctor
 session: list kick
 queue: list show retry remove*
+token: add list revoke
 cluster: init status members finalize-upgrade
 node: add cordon uncordon drain decommission* replace*
 group: list show transfer-leader add move-slots* cancel-moves show-text-index rebuild-text-index move

@@ -68,6 +68,7 @@ pub async fn ensure(router: &Router, password: &str) -> Result<AccountId, Failur
         secret: SecretChange::password(password),
         limits: None,
         login_rules: LoginRules::default(),
+        idempotency_key: None,
     };
     router
         .account_add(add)

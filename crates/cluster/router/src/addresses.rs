@@ -6,6 +6,8 @@
 //! A reserved address belongs to an unfinished `account add`, or is a source key. A rename activates the new address first and
 //! releases the old one last, so both reach the account in between.
 
+use std::ops::ControlFlow;
+
 use mailstore::account::{Account, AccountState, NewAccount};
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendChange, BackendServer};
@@ -21,6 +23,9 @@ use crate::router::Router;
 
 /// The MODSEQ of a newly created account.
 const NEW: ModSeq = ModSeq(1);
+
+/// Number of bytes of an account id that an idempotency key determines.
+const KEYED_ID_BYTES: usize = 8;
 
 /// The state from which `account add` starts.
 pub(crate) enum AccountCreation {
@@ -120,6 +125,37 @@ impl Router {
                 Ok(AccountCreation::Resumed(record.account))
             }
             Some(_) => Err(Rejection::AddressTaken.into()),
+        }
+    }
+
+    /// Like [`prepare_creation`](Self::prepare_creation), but breaks with the account that an earlier call with this key
+    /// created. The first half of the id is a hash of the address and the key, so no record of keys is needed.
+    pub(crate) async fn prepare_keyed_creation(
+        &self,
+        address: &Address,
+        key: &str,
+    ) -> Result<ControlFlow<AccountId, AccountCreation>, StoreError> {
+        let hash = blake3::hash(format!("{address}\0{key}").as_bytes());
+        let mark = &hash.as_bytes()[..KEYED_ID_BYTES];
+        match self.prepare_creation(address).await {
+            Ok(AccountCreation::New(mut account)) => {
+                account.0[..KEYED_ID_BYTES].copy_from_slice(mark);
+                Ok(ControlFlow::Continue(AccountCreation::New(account)))
+            }
+            // The id of an interrupted call is fixed. If another key chose it, a later repetition is refused.
+            Ok(resumed) => Ok(ControlFlow::Continue(resumed)),
+            Err(taken @ StoreError::Rejected(Rejection::AddressTaken)) => {
+                let record = self.address_record(address).await?;
+                let Some(record) = record.filter(|record| record.account.0.starts_with(mark)) else {
+                    return Err(taken);
+                };
+                let owner = self.record_owner(&record).await?.map(|info| info.account);
+                let owner = owner.filter(|account| {
+                    account.address == *address && !matches!(account.state, AccountState::Removed { .. })
+                });
+                owner.map(|account| ControlFlow::Break(account.id)).ok_or(taken)
+            }
+            Err(error) => Err(error),
         }
     }
 

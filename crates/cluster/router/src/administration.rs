@@ -1,6 +1,7 @@
 //! The administration port. A change that spans an account and its address is a sequence of idempotent steps, each sent
 //! to the leader of its group.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -72,8 +73,15 @@ impl Administration for Router {
             secret,
             limits,
             login_rules,
+            idempotency_key,
         } = add;
-        let addition = self.prepare_creation(&address).await?;
+        let addition = match idempotency_key {
+            None => self.prepare_creation(&address).await?,
+            Some(key) => match self.prepare_keyed_creation(&address, &key).await? {
+                ControlFlow::Break(existing) => return Ok(existing),
+                ControlFlow::Continue(addition) => addition,
+            },
+        };
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
         let credentials = self.derive(account, SecretOwner::NewAccount, &secret).await?;
         let limits = match limits {

@@ -53,6 +53,9 @@ pub struct AccountAddRequest {
     /// Absent: the defaults of the domain and the site.
     #[prost(message, optional, tag = "3")]
     pub limits: ::core::option::Option<Limits>,
+    /// If set, repeating the call with the same address and key returns the same account and changes nothing.
+    #[prost(string, optional, tag = "4")]
+    pub idempotency_key: ::core::option::Option<::prost::alloc::string::String>,
     /// Absent: all protocols, from any network.
     #[prost(message, optional, tag = "220")]
     pub login_rules: ::core::option::Option<LoginRules>,
@@ -513,6 +516,9 @@ pub struct Session {
     pub proxy: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
     pub since: u64,
+    /// The master user who logged in, if it was not the owner.
+    #[prost(string, optional, tag = "8")]
+    pub master: ::core::option::Option<::prost::alloc::string::String>,
     /// The backend, if this is a passthrough session.
     #[prost(string, optional, tag = "240")]
     pub home: ::core::option::Option<::prost::alloc::string::String>,

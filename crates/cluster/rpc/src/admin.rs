@@ -20,13 +20,12 @@ mod tests;
 mod transfers;
 mod undelete;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{Administration, Export, Import};
 
-use crate::call::{Channel, DefaultIfUnimplemented};
+use crate::call::{Channel, DefaultIfUnimplemented, PerActor};
 use crate::transport::{Dialer, Services};
 use backups::OnceStarted;
 
@@ -39,24 +38,24 @@ const INSPECT_TIMEOUT: Duration = Duration::from_mins(10);
 const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Registers the admin service for administrators, other storage nodes and the local socket.
-pub fn serve_admin(services: &mut Services, administration: Arc<dyn Administration>) {
-    scripts::routes(services, Arc::clone(&administration) as _);
-    tenants::routes(services, Arc::clone(&administration) as _);
+pub fn serve_admin(services: &mut Services, administration: PerActor<dyn Administration>) {
+    scripts::routes(services, administration.map(|port| port));
+    tenants::routes(services, administration.map(|port| port));
     administration::routes(services, administration);
 }
 
 /// Registers the backup service, with the same access rules as the admin service.
-pub fn serve_backups(services: &mut Services, backups: Arc<dyn Backups>) {
+pub fn serve_backups(services: &mut Services, backups: PerActor<dyn Backups>) {
     backups::serve(services, backups);
 }
 
 /// Registers the import service, with the same access rules as the admin service.
-pub fn serve_imports(services: &mut Services, import: Arc<dyn Import>) {
+pub fn serve_imports(services: &mut Services, import: PerActor<dyn Import>) {
     import::serve(services, import);
 }
 
 /// Registers the export service, with the same access rules as the admin service.
-pub fn serve_exports(services: &mut Services, export: Arc<dyn Export>) {
+pub fn serve_exports(services: &mut Services, export: PerActor<dyn Export>) {
     export::routes(services, export);
 }
 

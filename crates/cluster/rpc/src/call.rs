@@ -24,8 +24,9 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Status, Streaming};
 
 pub(crate) use client::{Channel, DefaultIfUnimplemented, Upload};
-pub(crate) use server::{CallError, Context, Service};
-pub(crate) use table::{Collected, Items, ResponseFormat, calls, invoke, own};
+pub use server::PerActor;
+pub(crate) use server::{CallError, Context, PortSource, Service};
+pub(crate) use table::{Collected, Items, ResponseFormat, calls, invoke, own, source};
 
 /// Maximum size of a received message, unless a channel or service sets another.
 const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -115,8 +116,11 @@ async fn only_frame(mut frames: Streaming<Bytes>) -> Result<Bytes, Status> {
     Ok(frame)
 }
 
+/// How the status for an undecodable message begins.
+const MALFORMED: &str = "malformed message";
+
 fn decode<M: Message + Default>(frame: Bytes) -> Result<M, Status> {
-    M::decode(frame).map_err(|error| Status::internal(error.to_string()))
+    M::decode(frame).map_err(|error| Status::internal(format!("{MALFORMED}: {error}")))
 }
 
 /// An outgoing message of any type.

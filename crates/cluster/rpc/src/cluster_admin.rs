@@ -116,7 +116,7 @@ calls! {
     fn report() -> Vec<NodeReport>
         = cluster_admin::REPORT(ReportClusterRequest {}) for Admin via channel;
     fn transfer_leader(group: GroupId, node: NodeId) -> ()
-        = cluster_admin::TRANSFER_LEADER(TransferGroupLeaderRequest { group, node }) for Admin via channel;
+        = cluster_admin::TRANSFER_LEADER(TransferGroupLeaderRequest { group, node }) for AuditedAdmin via channel;
 }
 
 messages! {

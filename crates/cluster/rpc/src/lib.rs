@@ -37,6 +37,7 @@ mod wire;
 pub use addresses::AddressesClient;
 pub use admin::{AdminClient, serve_admin, serve_backups, serve_exports, serve_imports};
 pub use backup_health::BackupHealth;
+pub use call::PerActor;
 pub use clocks::Clocks;
 pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport};
 pub use content::{ContentClient, ContentHandler, Replication};

@@ -29,6 +29,18 @@ pub(crate) fn status(error: &StoreError) -> Status {
     Status::with_details(code(error), message, details)
 }
 
+/// Returns whether the client may be ours, which decodes the details of a status. Others expect a `google.rpc.Status`
+/// there, and grpc-go replaces the code with INTERNAL if it finds anything else.
+pub(crate) fn reads_details(request: &http::HeaderMap) -> bool {
+    let agent = request.get(http::header::USER_AGENT);
+    agent.is_some_and(|agent| agent.to_str().is_ok_and(|agent| agent.contains("tonic/")))
+}
+
+/// Reduces a status to its code and message.
+pub(crate) fn without_details(status: Status) -> Status {
+    Status::new(status.code(), status.message())
+}
+
 fn code(error: &StoreError) -> Code {
     match error {
         StoreError::Rejected(_) => Code::FailedPrecondition,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use audit::{Actor, Entry};
 use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::StoreError;
@@ -48,6 +49,18 @@ pub trait TopologyHandler: Send + Sync + 'static {
     ///
     /// [`StoreError::NotLeader`] if another node leads group 0.
     async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError>;
+
+    /// Submits an administrator's change, and records it in the audit log.
+    ///
+    /// # Errors
+    ///
+    /// As [`TopologyHandler::submit`].
+    async fn submit_for(&self, actor: &Actor, command: Bytes) -> Result<Bytes, StoreError> {
+        let entry = Entry::new(actor, "cluster_change");
+        let reply = self.submit(command).await;
+        entry.finish_with(&reply);
+        reply
+    }
 
     /// Submits a change on behalf of the storage node `name`, which is not a member and may only announce itself.
     ///
@@ -164,7 +177,8 @@ async fn submit(
     request: proto::SubmitDirectoryRequest,
 ) -> Result<proto::SubmitDirectoryResponse, CallError> {
     let reply = match context.peer.non_member() {
-        None => handler.submit(request.command).await?,
+        None if context.peer.storage_node().is_some() => handler.submit(request.command).await?,
+        None => handler.submit_for(&context.peer.actor(), request.command).await?,
         Some(name) => handler.announce(name, request.command).await?,
     };
     Ok(proto::SubmitDirectoryResponse { reply })

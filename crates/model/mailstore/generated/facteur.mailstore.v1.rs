@@ -987,6 +987,9 @@ pub struct SessionInfo {
     pub proxy: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
     pub since: u64,
+    /// The master user who logged in, if it was not the owner.
+    #[prost(string, optional, tag = "8")]
+    pub master: ::core::option::Option<::prost::alloc::string::String>,
     /// The backend, if this is a passthrough session.
     #[prost(string, optional, tag = "240")]
     pub home: ::core::option::Option<::prost::alloc::string::String>,
@@ -1109,6 +1112,9 @@ pub enum Protocol {
     Pop3 = 2,
     Managesieve = 3,
     Submission = 4,
+    /// Sent from feature level 10 on.
+    SelfService = 5,
+    PasswordChange = 6,
 }
 impl Protocol {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1122,6 +1128,8 @@ impl Protocol {
             Self::Pop3 => "PROTOCOL_POP3",
             Self::Managesieve => "PROTOCOL_MANAGESIEVE",
             Self::Submission => "PROTOCOL_SUBMISSION",
+            Self::SelfService => "PROTOCOL_SELF_SERVICE",
+            Self::PasswordChange => "PROTOCOL_PASSWORD_CHANGE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1132,6 +1140,8 @@ impl Protocol {
             "PROTOCOL_POP3" => Some(Self::Pop3),
             "PROTOCOL_MANAGESIEVE" => Some(Self::Managesieve),
             "PROTOCOL_SUBMISSION" => Some(Self::Submission),
+            "PROTOCOL_SELF_SERVICE" => Some(Self::SelfService),
+            "PROTOCOL_PASSWORD_CHANGE" => Some(Self::PasswordChange),
             _ => None,
         }
     }

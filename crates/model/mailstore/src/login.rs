@@ -19,6 +19,17 @@ impl Protocols {
     pub const NAMES: [&'static str; 4] = ["imap", "pop3", "managesieve", Self::SUBMISSION];
     /// The name of the protocol by which users send mail.
     pub const SUBMISSION: &'static str = "submission";
+    /// The name of logins in which users manage their app passwords.
+    pub const SELF_SERVICE: &'static str = "api";
+    /// The name of logins in which users change their password. They fail if an identity source holds it.
+    pub const PASSWORD_CHANGE: &'static str = "passwd";
+
+    /// Returns whether a login manages credentials instead of mail. No set governs such a login, and it takes neither an
+    /// app password nor a master user.
+    #[must_use]
+    pub fn manages_credentials(name: &str) -> bool {
+        matches!(name, Self::SELF_SERVICE | Self::PASSWORD_CHANGE)
+    }
 
     /// Returns the set with these names, or `None` if one is unknown.
     pub fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<Self> {
@@ -91,7 +102,7 @@ impl LoginRules {
     /// The rule that forbids it.
     pub fn check(&self, protocol: &str, peer: IpAddr) -> Result<(), LoginRule> {
         let peer = peer.to_canonical();
-        if !self.protocols.contains(protocol) {
+        if !self.protocols.contains(protocol) && !Protocols::manages_credentials(protocol) {
             Err(LoginRule::Protocol)
         } else if !self.networks.is_empty() && !self.networks.iter().any(|network| network.contains(&peer)) {
             Err(LoginRule::Network)

@@ -36,6 +36,9 @@ pub struct Directory {
     /// Whether every account is in the index of its domain. From feature level 9 on.
     #[prost(bool, tag = "14")]
     pub has_domain_index: bool,
+    /// From feature level 10 on.
+    #[prost(message, repeated, tag = "15")]
+    pub api_tokens: ::prost::alloc::vec::Vec<ApiToken>,
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
@@ -105,7 +108,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 24"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -148,6 +151,12 @@ pub mod command {
         /// Written from feature level 9 on.
         #[prost(bool, tag = "16")]
         MarkDomainsIndexed(bool),
+        /// Written from feature level 10 on.
+        #[prost(message, tag = "17")]
+        AddApiToken(super::ApiToken),
+        /// The token's name. Written from feature level 10 on.
+        #[prost(string, tag = "18")]
+        RevokeApiToken(::prost::alloc::string::String),
         #[prost(message, tag = "20")]
         BeginSlotMove(super::BeginSlotMove),
         #[prost(uint64, tag = "21")]
@@ -260,6 +269,25 @@ pub struct BeginSlotMove {
     #[prost(uint32, tag = "2")]
     pub to: u32,
 }
+/// A token for the REST API.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApiToken {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The BLAKE3 hash of the secret; 32 bytes.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub hash: ::prost::bytes::Bytes,
+    #[prost(enumeration = "AdminRole", tag = "3")]
+    pub role: i32,
+    /// Empty: the whole site.
+    #[prost(string, repeated, tag = "4")]
+    pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "5")]
+    pub created: u64,
+    #[prost(uint64, tag = "6")]
+    pub expires: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -358,6 +386,9 @@ pub enum Rejection {
     NoChange = 13,
     FeatureLevel = 14,
     KeptOut = 15,
+    TokenExists = 16,
+    NoSuchToken = 17,
+    TooManyTokens = 18,
     NoSuchMove = 20,
     MoveDecided = 21,
 }
@@ -384,6 +415,9 @@ impl Rejection {
             Self::NoChange => "REJECTION_NO_CHANGE",
             Self::FeatureLevel => "REJECTION_FEATURE_LEVEL",
             Self::KeptOut => "REJECTION_KEPT_OUT",
+            Self::TokenExists => "REJECTION_TOKEN_EXISTS",
+            Self::NoSuchToken => "REJECTION_NO_SUCH_TOKEN",
+            Self::TooManyTokens => "REJECTION_TOO_MANY_TOKENS",
             Self::NoSuchMove => "REJECTION_NO_SUCH_MOVE",
             Self::MoveDecided => "REJECTION_MOVE_DECIDED",
         }
@@ -407,8 +441,46 @@ impl Rejection {
             "REJECTION_NO_CHANGE" => Some(Self::NoChange),
             "REJECTION_FEATURE_LEVEL" => Some(Self::FeatureLevel),
             "REJECTION_KEPT_OUT" => Some(Self::KeptOut),
+            "REJECTION_TOKEN_EXISTS" => Some(Self::TokenExists),
+            "REJECTION_NO_SUCH_TOKEN" => Some(Self::NoSuchToken),
+            "REJECTION_TOO_MANY_TOKENS" => Some(Self::TooManyTokens),
             "REJECTION_NO_SUCH_MOVE" => Some(Self::NoSuchMove),
             "REJECTION_MOVE_DECIDED" => Some(Self::MoveDecided),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AdminRole {
+    Unspecified = 0,
+    SiteAdmin = 1,
+    DomainAdmin = 2,
+    HelpDesk = 3,
+    ReadOnly = 4,
+}
+impl AdminRole {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ADMIN_ROLE_UNSPECIFIED",
+            Self::SiteAdmin => "ADMIN_ROLE_SITE_ADMIN",
+            Self::DomainAdmin => "ADMIN_ROLE_DOMAIN_ADMIN",
+            Self::HelpDesk => "ADMIN_ROLE_HELP_DESK",
+            Self::ReadOnly => "ADMIN_ROLE_READ_ONLY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ADMIN_ROLE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ADMIN_ROLE_SITE_ADMIN" => Some(Self::SiteAdmin),
+            "ADMIN_ROLE_DOMAIN_ADMIN" => Some(Self::DomainAdmin),
+            "ADMIN_ROLE_HELP_DESK" => Some(Self::HelpDesk),
+            "ADMIN_ROLE_READ_ONLY" => Some(Self::ReadOnly),
             _ => None,
         }
     }

@@ -98,6 +98,8 @@ impl Topology {
             Command::ForceSingleNode(last) => self.force_single_node(last)?,
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
             Command::MarkDomainsIndexed => self.has_domain_index = true,
+            Command::AddApiToken(token) => self.add_api_token(token)?,
+            Command::RevokeApiToken(name) => self.revoke_api_token(&name)?,
             Command::AdmitNode(name) => {
                 self.blocked_nodes.remove(&name);
             }

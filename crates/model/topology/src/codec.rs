@@ -3,12 +3,15 @@
 //! The encoding is protobuf, so that older and newer versions interoperate. An unknown variant or a missing field is an
 //! error, never a default.
 
+mod api_tokens;
+
 use bytes::Bytes;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 use mailstore::{GroupId, Slot};
 use prost::Message as _;
 
+use crate::api_tokens::AdminRole;
 use crate::command::{Announcement, Command, CommandApplied, Rejection};
 use crate::model::{
     Change, ChangeReason, ClusterId, DiskId, Epoch, FeatureLevel, Group, Node, NodeState, Topology,
@@ -125,6 +128,7 @@ impl From<&Topology> for proto::Directory {
             lacks_scram: topology.lacks_scram,
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
+            api_tokens: topology.api_tokens.values().map(Into::into).collect(),
             kept_out: topology.blocked_nodes.iter().cloned().collect(),
         }
     }
@@ -216,6 +220,7 @@ impl TryFrom<proto::Directory> for Topology {
             lacks_scram: wire.lacks_scram,
             founding_level: FeatureLevel(wire.founding_level),
             has_domain_index: wire.has_domain_index,
+            api_tokens: api_tokens::read_all(wire.api_tokens)?,
             blocked_nodes: wire.kept_out.into_iter().collect(),
         })
     }
@@ -348,6 +353,8 @@ impl From<&Command> for proto::Command {
             Command::ForceSingleNode(last) => Kind::OutliveOthers(last.0),
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
             Command::SetLacksScram(lacks_scram) => Kind::SetLacksScram(*lacks_scram),
+            Command::AddApiToken(token) => Kind::AddApiToken(token.into()),
+            Command::RevokeApiToken(name) => Kind::RevokeApiToken(name.clone()),
             Command::AdmitNode(name) => Kind::LetIn(name.clone()),
         };
         Self { kind: Some(kind) }
@@ -391,6 +398,8 @@ impl TryFrom<proto::Command> for Command {
             Kind::RaiseFeatureLevel(level) => Self::RaiseFeatureLevel(FeatureLevel(level)),
             Kind::Begin(_) => Self::Begin,
             Kind::OutliveOthers(last) => Self::ForceSingleNode(NodeId(last)),
+            Kind::AddApiToken(token) => Self::AddApiToken(token.try_into()?),
+            Kind::RevokeApiToken(name) => Self::RevokeApiToken(name),
             Kind::LetIn(name) => Self::AdmitNode(name),
         })
     }
@@ -480,5 +489,9 @@ same_members!(
     FeatureLevel,
     KeptOut,
     NoSuchMove,
-    MoveDecided
+    MoveDecided,
+    TokenExists,
+    NoSuchToken,
+    TooManyTokens
 );
+same_members!(AdminRole, "role", SiteAdmin, DomainAdmin, HelpDesk, ReadOnly);

@@ -4,6 +4,7 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 
+use crate::api_tokens::ApiToken;
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 
 /// A change to the topology. Commands are idempotent: a repeated one either succeeds or is rejected without effect.
@@ -71,6 +72,10 @@ pub enum Command {
     SetLacksScram(bool),
     /// Sets [`Topology::has_domain_index`].
     MarkDomainsIndexed,
+    /// Adds a token for the REST API.
+    AddApiToken(ApiToken),
+    /// Removes the token with this name.
+    RevokeApiToken(String),
 }
 
 impl Command {
@@ -81,6 +86,7 @@ impl Command {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
+            Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)
             | Self::SetNodeState(..)
@@ -182,6 +188,15 @@ pub enum Rejection {
     /// The move already has the opposite outcome.
     #[error("the slot move was already committed or aborted")]
     MoveDecided,
+    /// A token that has not expired has the name.
+    #[error("a token with this name already exists; choose another name, or run `facteur token revoke NAME`")]
+    TokenExists,
+    /// There is no such token.
+    #[error("no such token; `facteur token list` shows the names")]
+    NoSuchToken,
+    /// The limit of [`crate::API_TOKENS_MAX`] is reached.
+    #[error("too many tokens; revoke those that have expired or are unused")]
+    TooManyTokens,
 }
 
 /// The reply to a successful command.

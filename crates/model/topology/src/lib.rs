@@ -7,6 +7,7 @@
 //! Not here: Raft, clocks, networking and the execution of plans. Start reading at `model.rs`, then `apply.rs`.
 #![deny(missing_docs)]
 
+mod api_tokens;
 mod apply;
 pub mod codec;
 mod command;
@@ -20,6 +21,7 @@ mod slots;
 #[cfg(test)]
 mod testing;
 
+pub use api_tokens::{API_TOKENS_MAX, AdminRole, ApiToken, ApiTokenHash};
 pub use apply::apply;
 pub use command::{Announcement, Command, CommandApplied, Rejection};
 pub use model::{

@@ -1,12 +1,14 @@
 //! The topology's data model.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 pub use mailstore::ClusterId;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::MoveId;
 
+use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::moves::SlotMove;
 use crate::slots::SlotMap;
 
@@ -53,8 +55,10 @@ impl FeatureLevel {
     pub const POLICIES: Self = Self(8);
     /// Adds domains, and the limits that keep one account from harming others.
     pub const TENANTS: Self = Self(9);
+    /// Adds API tokens and self-service logins.
+    pub const REST_API: Self = Self(10);
     /// The highest level that this version supports.
-    pub const NEWEST: Self = Self::TENANTS;
+    pub const NEWEST: Self = Self::REST_API;
 }
 
 /// The nodes, groups and slots of a cluster.
@@ -92,6 +96,8 @@ pub struct Topology {
     pub founding_level: FeatureLevel,
     /// Whether the accounts from before [`FeatureLevel::TENANTS`] are in the indexes of their domains.
     pub has_domain_index: bool,
+    /// The tokens of the REST API. Shared, because the topology is copied for every change.
+    pub api_tokens: Arc<BTreeMap<ApiTokenHash, ApiToken>>,
 }
 
 /// A storage node.

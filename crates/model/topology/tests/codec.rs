@@ -73,6 +73,7 @@ fn topology() -> Topology {
         lacks_scram: false,
         founding_level: FeatureLevel(0),
         has_domain_index: false,
+        api_tokens: Default::default(),
     }
 }
 

@@ -201,7 +201,13 @@ impl AccountStore {
     /// Replaces the account's quota limits. The storage checks whether the session is authorized.
     pub(crate) async fn set_limits(self: &Arc<Self>, limits: QuotaLimits) -> Result<(), StoreError> {
         let command = Command::Account(AccountCommand::SetLimits(limits));
-        self.submit(command, Vec::new()).await.map(drop)
+        let entry = self
+            .session
+            .audit("account_set_limits")
+            .with_detail(format_args!("{limits:?}"));
+        let result = self.submit(command, Vec::new()).await.map(drop);
+        entry.finish_with(&result);
+        result
     }
 
     pub(crate) async fn mailbox_tree(&self) -> Result<Arc<MailboxTree>, StoreError> {

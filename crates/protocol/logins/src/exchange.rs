@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use audit::{Actor, Entry, Outcome, Via};
 use bytes::Bytes;
 use listener::{AdmissionPermit, Client, Connections, Limit, Protection};
 use mailstore::StoreError;
@@ -395,6 +396,25 @@ impl Exchange<'_> {
             account = self.named.acts_for.as_deref(),
             user = self.named.user.as_str(),
         );
+        if let Some(account) = &self.named.acts_for {
+            self.audit_master_login(account, outcome);
+        }
+    }
+
+    fn audit_master_login(&self, account: &str, outcome: LoginOutcome) {
+        let actor = Actor {
+            name: self.named.user.clone(),
+            via: Via::Login,
+            address: Some(self.client.address),
+        };
+        let entry = Entry::new(&actor, "master_login")
+            .on_account(account)
+            .with_detail(self.protocol);
+        match outcome {
+            LoginOutcome::Ok => entry.finish(Outcome::Ok, None),
+            LoginOutcome::Unavailable => entry.finish(Outcome::Failed, Some(&outcome.label())),
+            _ => entry.finish(Outcome::Denied, Some(&outcome.label())),
+        }
     }
 }
 

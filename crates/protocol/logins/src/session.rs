@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use audit::{Actor, Entry, Via};
 use bytes::Bytes;
 use mailstore::address::Address;
 use mailstore::ports::{Caller, Login};
@@ -36,6 +37,16 @@ impl StorageSession {
             client,
             program: ArcSwapOption::empty(),
         }
+    }
+
+    /// Begins an entry of the audit log, for an administrative change that this session makes to its account.
+    pub fn audit(&self, action: &'static str) -> Entry {
+        let actor = Actor {
+            name: self.master.as_ref().unwrap_or(&self.address).to_string(),
+            via: Via::Login,
+            address: Some(self.client),
+        };
+        Entry::new(&actor, action).on_account(&self.address)
     }
 
     /// Returns the address of the account that the user logged in to.

@@ -15,6 +15,8 @@ pub struct Addresses {
     /// For client autoconfiguration.
     pub http: Vec<SocketAddr>,
     pub https: Vec<SocketAddr>,
+    /// For the REST API.
+    pub api: Vec<SocketAddr>,
     pub lmtp: Vec<SocketAddr>,
     pub lmtp_socket: Option<PathBuf>,
     pub lookup: Vec<SocketAddr>,
@@ -43,6 +45,7 @@ impl Addresses {
             ("sieve", &self.managesieve),
             ("http", &self.http),
             ("https", &self.https),
+            ("api: https", &self.api),
             ("lmtp", &self.lmtp),
             ("lookup", &self.lookup),
             ("sasl", &self.sasl),
@@ -81,6 +84,7 @@ impl Addresses {
             managesieve: one(&self.managesieve),
             http: one(&self.http),
             https: one(&self.https),
+            api: one(&self.api),
             lmtp: one(&self.lmtp),
             lookup: one(&self.lookup),
             sasl: one(&self.sasl),

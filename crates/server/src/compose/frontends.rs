@@ -31,6 +31,10 @@ use crate::options;
 /// The external services of this process.
 #[derive(Default)]
 pub struct Frontends {
+    /// The client-facing certificate, if any service needs it.
+    pub certificates: Option<Arc<MailServer>>,
+    /// The REST API, which the storage role starts.
+    pub api: Option<admin_http::Api>,
     imap: Option<(Proxy, Arc<MailServer>)>,
     pop3: Option<(Service, Arc<MailServer>)>,
     managesieve: Option<(Service, Arc<MailServer>)>,
@@ -67,10 +71,11 @@ impl Frontends {
         metrics: Option<&Metrics>,
     ) -> Result<Self, Failure> {
         let mut frontends = Self::default();
-        if !context.has_role(Role::Proxy) && !context.has_role(Role::Lmtp) {
+        if !options::faces_clients(&context.settings) {
             return Ok(frontends);
         }
         let certificates = context.certificates.mail_server(&context.host)?;
+        frontends.certificates = Some(Arc::clone(&certificates));
         if context.has_role(Role::Lmtp) {
             let backends = backend_delivery(context, metrics)?;
             let router = frontends.router(context, (tls::Role::Lmtp, backends), access, metrics)?;
@@ -200,7 +205,8 @@ impl Frontends {
         };
         let services = [&self.lookups, &self.sasl].into_iter().flatten();
         let services = join_all(services.map(MtaService::shut_down));
-        tokio::join!(imap, line_protocols, autoconfig, lmtp, services);
+        let api = join_all(self.api.iter().map(admin_http::Api::shut_down));
+        tokio::join!(imap, line_protocols, autoconfig, lmtp, services, api);
     }
 }
 
@@ -386,7 +392,7 @@ fn lookup_service(context: &ProcessContext, router: Router, metrics: Option<&Met
     MtaService::lookups(options::mta_services::service(&context.settings), rules, parts)
 }
 
-fn meter(metrics: Option<&Metrics>, role: &'static str) -> Meter {
+pub fn meter(metrics: Option<&Metrics>, role: &'static str) -> Meter {
     metrics.map_or_else(
         || opentelemetry::global::meter(role),
         |metrics| metrics.meter(role),

@@ -1,5 +1,6 @@
 //! The running server: the order in which its components start and shut down.
 
+mod administration;
 mod background;
 
 use std::sync::Arc;
@@ -117,7 +118,7 @@ impl Server {
             administration,
         };
         server.start_replicas();
-        server.serve_administration(&admin, &checks, &page)?;
+        server.serve_administration(&admin, std::mem::take(&mut listeners.api), &checks, &page)?;
         server.send_heartbeats(checks);
         server.maintain()?;
         server.frontends.serve(listeners, &mut server.tasks);

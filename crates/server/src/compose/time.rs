@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use audit::Actor;
 use bytes::Bytes;
 use data_dir::DataDir;
 use host::durable_file;
@@ -45,6 +46,10 @@ impl TopologyHandler for WithClocks {
 
     async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
         self.0.submit(command).await
+    }
+
+    async fn submit_for(&self, actor: &Actor, command: Bytes) -> Result<Bytes, StoreError> {
+        admin_access::audit_cluster_change(actor, command.clone(), self.submit(command)).await
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {

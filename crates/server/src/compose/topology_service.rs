@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use audit::Actor;
 use bytes::Bytes;
 use mailstore::StoreError;
 use mailstore::ports::BoxStream;
@@ -65,6 +66,10 @@ impl TopologyHandler for TopologyService {
             let _ = tokio::time::timeout(PROPAGATION_TIMEOUT, heard).await;
         }
         Ok(codec::encode_reply(&reply))
+    }
+
+    async fn submit_for(&self, actor: &Actor, command: Bytes) -> Result<Bytes, StoreError> {
+        admin_access::audit_cluster_change(actor, command.clone(), self.submit(command)).await
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {

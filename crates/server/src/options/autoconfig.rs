@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 
 use autoconfig::{AdvertisedServer, AdvertisedServers, AutoconfigOptions, Service, SocketType};
-use listener::{ConnectionLimits, Networks};
 use settings::Settings;
 
 use super::outgoing::host_and_port;
@@ -15,14 +14,7 @@ const SUBMISSIONS_PORT: u16 = 465;
 pub fn autoconfig(settings: &Settings, host: &str) -> AutoconfigOptions {
     AutoconfigOptions {
         offers: offers(settings, host),
-        connections: ConnectionLimits {
-            // Load balancers send the PROXY header only for mail protocols.
-            networks: Networks {
-                shared: super::proxy::networks(settings).shared,
-                ..Networks::default()
-            },
-            ..super::proxy::connections(settings)
-        },
+        connections: super::proxy::http_connections(settings),
         handshake_max: settings.tls.handshake_timeout,
     }
 }

@@ -58,6 +58,17 @@ pub fn connections(settings: &Settings) -> ConnectionLimits {
     }
 }
 
+/// Returns the connection limits of an HTTP listener. Load balancers send the PROXY header only for mail protocols.
+pub fn http_connections(settings: &Settings) -> ConnectionLimits {
+    ConnectionLimits {
+        networks: Networks {
+            shared: networks(settings).shared,
+            ..Networks::default()
+        },
+        ..connections(settings)
+    }
+}
+
 /// Returns the networks with special treatment. A webmail server counts as shared, because its connections carry its
 /// own address until it reports the client's.
 pub fn networks(settings: &Settings) -> Networks {

@@ -1,6 +1,6 @@
 //! Options for logs, traces and metrics.
 
-use observability::{AuthLogOptions, LevelControl, LogFormat, LogOptions, Options, OtlpOptions};
+use observability::{LevelControl, LogFormat, LogOptions, Options, OtlpOptions, SideLogOptions};
 use settings::{LogLevel, Settings};
 use tracing::Level;
 
@@ -32,7 +32,11 @@ pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version
             mail_addresses: log.mail_addresses,
             slow_command: log.slow_command,
         },
-        auth_log: AuthLogOptions {
+        audit_log: SideLogOptions {
+            enabled: log.audit_log,
+            file: log.audit_log_file.clone(),
+        },
+        auth_log: SideLogOptions {
             enabled: log.auth_log,
             file: log.auth_log_file.clone(),
         },

@@ -2,6 +2,7 @@
 //! their sessions again with the next leader.
 
 mod ended;
+mod masters;
 mod readers;
 mod share;
 
@@ -69,6 +70,8 @@ pub struct SessionRegistry {
 struct State {
     sessions: BTreeMap<SessionId, Registered>,
     accounts: BTreeMap<AccountId, BTreeSet<SessionId>>,
+    /// Number of sessions of each master user.
+    masters: BTreeMap<Address, usize>,
     /// Number of notice streams opened so far.
     streams: u64,
 }
@@ -319,7 +322,10 @@ impl SessionRegistry {
 impl State {
     fn insert(&mut self, info: SessionInfo, entitlement: Entitlement, since: Instant) {
         let sessions = self.accounts.entry(info.account).or_default();
-        sessions.insert(info.session);
+        let is_new = sessions.insert(info.session);
+        if let Some(master) = info.master.clone().filter(|_| is_new) {
+            *self.masters.entry(master).or_default() += 1;
+        }
         let registered = Registered {
             entitlement,
             since,
@@ -392,6 +398,9 @@ impl State {
 
     fn remove(&mut self, session: SessionId) -> Option<Registered> {
         let registered = self.sessions.remove(&session)?;
+        if let Some(master) = &registered.info.master {
+            self.uncount(master);
+        }
         if let Some(sessions) = self.accounts.get_mut(&registered.info.account) {
             sessions.remove(&session);
             if sessions.is_empty() {

@@ -159,6 +159,7 @@ mod tests {
             proxy: "proxy-1".into(),
             since: NOW,
             backend: None,
+            master: None,
         };
         let entitlement = Entitlement {
             credentials_version: 1,

@@ -56,6 +56,8 @@ pub struct Authenticator {
     pub(crate) guard: Arc<LoginGuard>,
     hashers: Pool,
     missing_scram: Notify,
+    /// Signals that a master user's session was registered.
+    pub(crate) master_admitted: Notify,
 }
 
 impl Authenticator {
@@ -82,6 +84,7 @@ impl Authenticator {
             },
             decoy: RwLock::new(decoy),
             missing_scram: Notify::new(),
+            master_admitted: Notify::new(),
             verifiers,
             options,
             store,

@@ -10,6 +10,7 @@ mod authenticator;
 mod guard;
 mod login;
 mod login_account;
+mod masters;
 mod provisioning;
 mod sessions;
 

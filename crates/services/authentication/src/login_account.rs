@@ -3,7 +3,7 @@
 use account_store::tables;
 use mailstore::StoreError;
 use mailstore::account::Account;
-use mailstore::login::{AppPassword, AppPasswordNumber, LoginRule, LoginRules};
+use mailstore::login::{AppPassword, AppPasswordNumber, LoginRule, LoginRules, Protocols};
 use mailstore::ports::LoginRequest;
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -43,7 +43,8 @@ impl LoginAccount {
             .app_passwords
             .iter()
             .find(|password| Some(password.number) == app);
-        match app.is_none_or(|app| app.protocols.contains(request.protocol)) {
+        let is_for_mail = !Protocols::manages_credentials(request.protocol);
+        match app.is_none_or(|app| is_for_mail && app.protocols.contains(request.protocol)) {
             true => Ok(()),
             false => Err(LoginRule::Protocol),
         }

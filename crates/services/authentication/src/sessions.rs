@@ -158,6 +158,7 @@ impl Authenticator {
             proxy: caller.presenter.to_string(),
             since: self.store.steady_now(),
             backend: elsewhere.map(|elsewhere| elsewhere.server),
+            master: claims.master.clone(),
         };
         let entitlement = Entitlement {
             credentials_version,
@@ -168,6 +169,9 @@ impl Authenticator {
             .sessions()
             .register_again(info.clone(), entitlement.clone())
             .map_err(|_| StoreError::Overloaded)?;
+        if info.master.is_some() {
+            self.master_admitted.notify_one();
+        }
         // The user authenticated from this address, so failures by others must not lock them out of it.
         self.guard.record_known_address(&info.address, &info.peer);
         Ok((info, entitlement))

@@ -111,6 +111,7 @@ impl Node {
         // Content reconciliation and purging can be slow, and must not delay token renewal.
         tokio::join!(
             self.authenticator.maintain_sessions(&stop),
+            stop.run_until_cancelled(self.authenticator.watch_masters(&router)),
             stop.run_until_cancelled(Box::pin(self.scan_accounts_in_turns(&router))),
             stop.run_until_cancelled(Box::pin(self.sweep_in_turns())),
             stop.run_until_cancelled(Box::pin(self.apply_pending_policies(&router))),

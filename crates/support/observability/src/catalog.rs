@@ -10,9 +10,9 @@
 mod labels;
 
 use labels::{
-    ACCOUNT_LIMIT, ADMISSION, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX, KNOWLEDGE,
-    LEVEL, LIMIT, LOGIN, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA, REQUEST, SAVED,
-    SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
+    ACCOUNT_LIMIT, ADMISSION, API_RESULT, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX,
+    KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA,
+    REQUEST, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
 };
 
 /// The instrument type of a metric.
@@ -142,6 +142,12 @@ pub const METRICS: &[Metric] = &[
         "Mail protocol traffic, before compression and TLS.",
     )),
     counter("facteur_logins", &[PROTOCOL, MECHANISM, LOGIN], "Login attempts."),
+    counter("facteur_api_requests", &[API_RESULT], "Requests to the REST API."),
+    counter(
+        "facteur_audit_lost_lines",
+        &[],
+        "Lines that the destination of the audit log did not take, because it was full or too slow.",
+    ),
     counter(
         "facteur_forwarded",
         &[PROTOCOL, FORWARDED],

@@ -37,7 +37,8 @@ pub fn is_from_exporter(metadata: &Metadata<'_>) -> bool {
 
 /// Returns whether an event is attached to its span, if that is sampled. Those of openraft are too numerous.
 pub fn is_traced(metadata: &Metadata<'_>) -> bool {
-    let is_excluded = metadata.target() == AUTH_TARGET || metadata.target().starts_with("openraft");
+    let is_excluded = [AUTH_TARGET, audit::TARGET].contains(&metadata.target())
+        || metadata.target().starts_with("openraft");
     metadata.is_event() && *metadata.level() <= Level::DEBUG && !is_excluded && !is_from_exporter(metadata)
 }
 
@@ -45,14 +46,16 @@ pub fn is_traced(metadata: &Metadata<'_>) -> bool {
 pub struct GlobalFilter {
     pub log: LevelControl,
     pub auth_log: bool,
+    pub audit_log: bool,
     pub traces: bool,
 }
 
 impl GlobalFilter {
     fn wants(&self, metadata: &Metadata<'_>) -> bool {
-        match metadata.target() == AUTH_TARGET {
-            true => self.auth_log,
-            false => {
+        match metadata.target() {
+            AUTH_TARGET => self.auth_log,
+            audit::TARGET => self.audit_log,
+            _ => {
                 self.log.wants(metadata)
                     || kind_of(metadata).is_some()
                     || (self.traces && is_traced(metadata))

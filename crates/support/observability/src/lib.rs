@@ -30,7 +30,7 @@ pub use health::{GroupHealth, Health, State};
 pub use log::auth::AUTH_TARGET;
 pub use log::level::LevelControl;
 pub use log::sink::{Sink, flush_log};
-pub use log::{AuthLogOptions, LogFormat, LogOptions};
+pub use log::{LogFormat, LogOptions, SideLogOptions};
 pub use metrics::{Metrics, Violation};
 pub use otlp::{Collector, OtlpOptions};
 pub use start::{Observability, Options};

@@ -1,5 +1,6 @@
-//! The general log and the authentication log.
+//! The general log, the authentication log and the audit log.
 
+pub mod audit;
 pub mod auth;
 pub mod export;
 pub mod fields;
@@ -51,16 +52,16 @@ pub enum LogFormat {
     Json,
 }
 
-/// Whether and where logins are logged.
+/// Whether and where the authentication log or the audit log is written.
 #[derive(Clone, Debug)]
-pub struct AuthLogOptions {
-    /// If false, no login name or client address is logged.
+pub struct SideLogOptions {
+    /// If false, its events are dropped.
     pub enabled: bool,
     /// The file to append to; the general log if `None`.
     pub file: Option<PathBuf>,
 }
 
-impl Default for AuthLogOptions {
+impl Default for SideLogOptions {
     fn default() -> Self {
         Self {
             enabled: true,

@@ -11,12 +11,13 @@ use tracing_subscriber::registry::Registry;
 
 use crate::error::Error;
 use crate::layers::{GlobalFilter, LogLayer};
+use crate::log::audit::AuditLog;
 use crate::log::auth::AuthLog;
 use crate::log::export::LogExport;
 use crate::log::level::LevelControl;
 use crate::log::line::LineFormat;
 use crate::log::sink::{self, Sink};
-use crate::log::{AuthLogOptions, LogOptions};
+use crate::log::{LogOptions, SideLogOptions};
 use crate::metrics::{Metrics, SpanDurations};
 use crate::otlp::{Failures, OtlpOptions};
 use crate::traces::TraceLayer;
@@ -27,7 +28,9 @@ pub struct Options {
     /// The general log.
     pub log: LogOptions,
     /// The authentication log.
-    pub auth_log: AuthLogOptions,
+    pub auth_log: SideLogOptions,
+    /// The audit log.
+    pub audit_log: SideLogOptions,
     /// Whether metrics are collected.
     pub metrics: bool,
     /// Export over OTLP.
@@ -66,9 +69,13 @@ impl Observability {
     ///
     /// # Errors
     ///
-    /// Fails if an option is invalid.
+    /// Fails if the audit log's file cannot be opened or an option is invalid.
     pub fn with_sinks(options: &Options, log: Sink, auth: Sink) -> Result<Self, Error> {
-        let sinks = vec![log.clone(), auth.clone()];
+        let audit = match &options.audit_log.file {
+            Some(path) => Sink::file(path)?,
+            None => log.clone(),
+        };
+        let sinks = vec![log.clone(), auth.clone(), audit.clone()];
         let level = LevelControl::new(options.log.level, options.log.filter.as_deref())?;
         let (durations, failures) = (SpanDurations::default(), Arc::<Failures>::default());
         let spans = options.otlp.span_processor(&failures)?.map(Arc::new);
@@ -80,6 +87,7 @@ impl Observability {
         if let Some(metrics) = &metrics {
             durations.record_into(&metrics.meter("spans"));
             failures.observe(&metrics.meter("process"));
+            audit.observe_losses(&metrics.meter("process"), "facteur_audit_lost_lines");
         }
         let (auth_log, mail_addresses) = (options.auth_log.enabled, options.log.mail_addresses);
         let lines = LineFormat {
@@ -90,10 +98,12 @@ impl Observability {
             .with(GlobalFilter {
                 log: level.clone(),
                 auth_log,
+                audit_log: options.audit_log.enabled,
                 traces: spans.is_some(),
             })
             .with(LogLayer::new(level.clone(), lines, log))
             .with(auth_log.then(|| AuthLog::new(auth, options.log.format)))
+            .with(options.audit_log.enabled.then_some(AuditLog(audit)))
             .with(logs.as_ref().map(|logs| LogExport {
                 logger: logs.logger("facteur"),
                 level: level.clone(),
@@ -138,7 +148,7 @@ impl Observability {
         self.sinks.iter().for_each(Sink::flush);
     }
 
-    /// Returns a closure that reopens both log files after rotation. It blocks, and returns an error for each file that
+    /// Returns a closure that reopens the log files after rotation. It blocks, and returns an error for each file that
     /// cannot be opened or created; the old file then stays in use.
     pub fn reopening(&self) -> impl FnOnce() -> Vec<Error> + Send + 'static {
         let sinks = self.sinks.clone();

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use observability::privacy::MAIL_TARGET;
-use observability::{AUTH_TARGET, AuthLogOptions, LogFormat, LogOptions, Observability, Options, Sink};
+use observability::{AUTH_TARGET, LogFormat, LogOptions, Observability, Options, SideLogOptions, Sink};
 use tracing::Level;
 
 /// A writer whose content the test can read.
@@ -44,7 +44,7 @@ fn set_up(format: LogFormat, filter: Option<&str>, auth_log: bool) -> Fixture {
             filter: filter.map(str::to_owned),
             ..LogOptions::default()
         },
-        auth_log: AuthLogOptions {
+        auth_log: SideLogOptions {
             enabled: auth_log,
             file: None,
         },
@@ -259,9 +259,9 @@ fn in_files(folder: &Path) -> Options {
             file: Some(folder.join("facteur.log")),
             ..LogOptions::default()
         },
-        auth_log: AuthLogOptions {
+        auth_log: SideLogOptions {
             file: Some(folder.join("auth.log")),
-            ..AuthLogOptions::default()
+            ..SideLogOptions::default()
         },
         ..Options::default()
     }

@@ -64,6 +64,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         lacks_scram: false,
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
+        api_tokens: Default::default(),
     };
     (topology, (1..=3).map(report).collect())
 }

@@ -437,6 +437,7 @@ impl World {
             secret: SecretChange::password(password),
             limits: None,
             login_rules: LoginRules::default(),
+            idempotency_key: None,
         };
         self.router().account_add(add).await
     }

@@ -68,6 +68,7 @@ impl Row {
             secret: secret.clone(),
             limits: account.limits,
             login_rules: account.login_rules.clone(),
+            idempotency_key: None,
         });
         let mut aliases = account.aliases.clone();
         // PostfixAdmin lists every account as its own alias.

@@ -79,6 +79,7 @@ impl Default for FakeCluster {
             lacks_scram: false,
             founding_level: FeatureLevel::NEWEST,
             has_domain_index: false,
+            api_tokens: Default::default(),
         };
         let mut topology = None;
         apply(&mut topology, Command::Bootstrap(Box::new(founded))).expect("founded");

@@ -219,7 +219,7 @@ impl FileCheck<'_> {
 
     /// Returns the names of the process's certificates in the CA directory.
     fn names(&self) -> Vec<String> {
-        let shows_own = self.given().is_none() && self.has_any_role(&[Role::Proxy, Role::Lmtp]);
+        let shows_own = self.given().is_none() && options::faces_clients(self.settings);
         let mail = shows_own.then(|| "server".to_owned());
         mail.into_iter().chain(self.roles().unwrap_or_default()).collect()
     }
@@ -260,7 +260,11 @@ impl FileCheck<'_> {
                 found.push(file_diagnostics::line(setting, path, &problem, hint));
             }
         };
-        for (setting, file) in [("log.file", &log.file), ("log.auth_log_file", &log.auth_log_file)] {
+        for (setting, file) in [
+            ("log.file", &log.file),
+            ("log.auth_log_file", &log.auth_log_file),
+            ("log.audit_log_file", &log.audit_log_file),
+        ] {
             if let Some(file) = file {
                 check(setting, file, self.file(file), file_diagnostics::LOG_HINT);
             }

@@ -66,6 +66,7 @@ pub(super) fn session(number: u8) -> SessionInfo {
         proxy: "proxy-1".into(),
         since: Timestamp(0),
         backend: None,
+        master: None,
     }
 }
 

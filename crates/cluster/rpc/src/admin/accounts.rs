@@ -13,7 +13,9 @@ use crate::generated::admin as proto;
 use crate::wire::{Format, OrDefault, Required, Wire, messages, required, required_fields};
 
 messages! {
-    AccountAdd => AccountAddRequest { address as NewAddress, secret as Required, limits, login_rules as OrDefault };
+    AccountAdd => AccountAddRequest {
+        address as NewAddress, secret as Required, limits, login_rules as OrDefault, idempotency_key,
+    };
     QuotaLimits => Limits { storage_bytes, messages, mailboxes };
     Restoration => Restoration { of, is_complete => complete, partial_at };
 }

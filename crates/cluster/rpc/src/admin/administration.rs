@@ -27,7 +27,7 @@ use crate::generated::admin as proto;
 use crate::wire::{OrDefault, Required, Seconds, messages, wrappers};
 
 calls! {
-    impl Administration for AdminClient, served by routes;
+    impl Administration for AdminClient, served by routes from PerActor;
 
     fn account_add(account: AccountAdd) -> AccountId
         = admin::ACCOUNT_ADD(account) for Admin via calls;

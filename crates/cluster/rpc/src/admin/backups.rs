@@ -1,6 +1,5 @@
 //! The backup service.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use mailstore::address::Address;
@@ -17,7 +16,7 @@ use tokio::time::Instant;
 use super::AdminClient;
 use super::accounts::NewAddress;
 use super::import::TimeZone;
-use crate::call::{Channel, Items, Method, Payload, Service, calls};
+use crate::call::{Channel, Items, Method, Payload, PerActor, PortSource, calls};
 use crate::generated::admin as proto;
 use crate::generated::admin::verify_backups_step::Step;
 use crate::transport::{Access, Services};
@@ -28,7 +27,7 @@ const STARTUP_WAIT: Duration = Duration::from_mins(1);
 const STARTUP_POLL: Duration = Duration::from_millis(100);
 
 calls! {
-    impl Backups for AdminClient, served by routes;
+    impl Backups for AdminClient, served by routes from PerActor;
 
     fn back_up(account: Option<&AccountSelector>) -> BoxStream<Result<BackupProgress, StoreError>> as Items
         = backup::BACK_UP(BackUpRequest { account }) for Admin via backups;
@@ -54,9 +53,10 @@ calls! {
     }
 }
 
-pub(super) fn serve(services: &mut Services, backups: Arc<dyn Backups>) {
-    routes(services, Arc::clone(&backups));
-    Service::new(services, backups)
+pub(super) fn serve(services: &mut Services, backups: PerActor<dyn Backups>) {
+    routes(services, backups.clone());
+    backups
+        .serve(services)
         .route(
             proto::backup::RESTORE,
             Access::Admin,

@@ -8,7 +8,7 @@ use crate::generated::admin as proto;
 use crate::wire::{Required, messages, wrappers};
 
 calls! {
-    impl Export for AdminClient, served by routes;
+    impl Export for AdminClient, served by routes from PerActor;
 
     fn export_messages(account: &AccountSelector, query: ExportQuery) -> Vec<ExportedMessage>
         = export::EXPORT_MESSAGES((account, query)) for Admin via messages;

@@ -4,8 +4,6 @@ mod batches;
 mod extras;
 mod tracked;
 
-use std::sync::Arc;
-
 use mailstore::flags::{FlagBits, Keyword, NamedFlags, SystemFlag};
 use mailstore::import::tracked::{ImportStatus, TrackedImport};
 use mailstore::import::{ImportReply, ImportedMailbox, Uidl};
@@ -15,7 +13,7 @@ use mailstore::time::InternalDate;
 use mailstore::{DecodeError, MailboxId, StoreError, Uid, UidSet};
 
 use super::AdminClient;
-use crate::call::{Service, calls};
+use crate::call::{PerActor, PortSource, calls};
 use crate::generated::admin as proto;
 use crate::status::decoded;
 use crate::transport::{Access, Services};
@@ -31,7 +29,7 @@ const SYSTEM_FLAGS: [(SystemFlag, &str); 5] = [
 ];
 
 calls! {
-    impl Import for AdminClient, served by routes;
+    impl Import for AdminClient, served by routes from PerActor;
 
     fn import_mailbox(account: &AccountSelector, mailbox: ImportedMailbox) -> ImportReply
         = import::IMPORT_MAILBOX((account, mailbox)) for Admin via messages;
@@ -87,9 +85,10 @@ calls! {
     }
 }
 
-pub(super) fn serve(services: &mut Services, import: Arc<dyn Import>) {
-    routes(services, Arc::clone(&import));
-    Service::new(services, import)
+pub(super) fn serve(services: &mut Services, import: PerActor<dyn Import>) {
+    routes(services, import.clone());
+    import
+        .serve(services)
         .route(proto::import::IMPORT_MESSAGES, Access::Admin, batches::receive)
         .route(proto::import::IMPORT_EXTRAS, Access::Admin, extras::receive)
         .route(

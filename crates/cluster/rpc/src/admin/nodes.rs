@@ -9,7 +9,7 @@ use crate::generated::admin as proto;
 use crate::wire::{Wire, messages};
 
 messages! {
-    SessionInfo => Session { session => id, account, address, protocol, peer, proxy, since, backend => home };
+    SessionInfo => Session { session => id, account, address, protocol, peer, proxy, since, backend => home, master };
     TextIndexStatus => TextIndex {
         node, group, is_enabled => kept, is_complete => whole, messages, waiting, bytes, written, damaged,
     };

@@ -13,7 +13,7 @@ use crate::generated::admin as proto;
 use crate::wire::{Wire, messages, wrappers};
 
 calls! {
-    impl ScriptAdministration for AdminClient, served by routes;
+    impl ScriptAdministration for AdminClient, served by routes from PerActor;
 
     fn script_list(account: &AccountSelector) -> ScriptList
         = admin::SCRIPT_LIST(account) for Admin via calls;

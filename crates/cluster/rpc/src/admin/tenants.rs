@@ -11,7 +11,7 @@ use crate::generated::admin as proto;
 use crate::wire::{Format, OrDefault, Wire, messages, wrappers};
 
 calls! {
-    impl TenantAdministration for AdminClient, served by routes;
+    impl TenantAdministration for AdminClient, served by routes from PerActor;
 
     fn domain_add(name: &DomainName, settings: DomainSettings) -> ()
         = admin::DOMAIN_ADD(DomainAddRequest { name as NewDomain, settings as OrDefault }) for Admin via calls;

@@ -35,6 +35,7 @@ use self::recorder::{
     old_server, restored, session, text_indexes, tree,
 };
 use super::{AdminClient, serve_admin, serve_backups, serve_exports, serve_imports};
+use crate::PerActor;
 use crate::generated::admin as proto;
 use crate::transport::{Dialer, Listener, Services};
 use crate::wire::Wire;
@@ -55,22 +56,14 @@ impl Fixture {
         let path = directory.path().join("admin.sock");
         let (recorder, stop) = (Arc::<Recorder>::default(), CancellationToken::new());
         let mut services = Services::default();
-        serve_admin(
-            &mut services,
-            Arc::<Recorder>::clone(&recorder) as Arc<dyn Administration>,
-        );
-        serve_imports(
-            &mut services,
-            Arc::<Recorder>::clone(&recorder) as Arc<dyn Import>,
-        );
-        serve_exports(
-            &mut services,
-            Arc::<Recorder>::clone(&recorder) as Arc<dyn Export>,
-        );
-        serve_backups(
-            &mut services,
-            Arc::<Recorder>::clone(&recorder) as Arc<dyn Backups>,
-        );
+        let port: Arc<dyn Administration> = Arc::<Recorder>::clone(&recorder);
+        serve_admin(&mut services, PerActor::new(move |_| Arc::clone(&port)));
+        let port: Arc<dyn Import> = Arc::<Recorder>::clone(&recorder);
+        serve_imports(&mut services, PerActor::new(move |_| Arc::clone(&port)));
+        let port: Arc<dyn Export> = Arc::<Recorder>::clone(&recorder);
+        serve_exports(&mut services, PerActor::new(move |_| Arc::clone(&port)));
+        let port: Arc<dyn Backups> = Arc::<Recorder>::clone(&recorder);
+        serve_backups(&mut services, PerActor::new(move |_| Arc::clone(&port)));
         let listener = Listener::Unix(UnixListener::bind(&path).expect("a socket"));
         let mut tasks = JoinSet::new();
         let served = listener.serve(services, stop.clone());
@@ -113,6 +106,7 @@ async fn account_changes_round_trip() {
         secret,
         limits,
         login_rules: login_rules(),
+        idempotency_key: None,
     };
     let secret = || SecretChange::password("x y");
     assert_eq!(

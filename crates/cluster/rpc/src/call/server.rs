@@ -4,15 +4,17 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use audit::{Actor, Entry};
 use bytes::Bytes;
 use futures::future::{self, BoxFuture};
+use futures::{FutureExt, TryStreamExt};
 use mailstore::{DecodeError, StoreError};
 use tonic::body::Body;
 use tonic::server::{Grpc, StreamingService};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Frame, FrameCodec, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
-use crate::status::status;
+use super::{Frame, FrameCodec, MALFORMED, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
+use crate::status::{reads_details, status, without_details};
 use crate::transport::{Access, Peer, Services, ShutdownSignal};
 
 /// What a handler knows about a call besides its request.
@@ -62,15 +64,60 @@ impl From<CallError> for Status {
     }
 }
 
+/// Makes a port for the administrator who calls, so that the port can authorize and log the call.
+pub struct PerActor<P: ?Sized>(Arc<dyn Fn(Actor) -> Arc<P> + Send + Sync>);
+
+impl<P: ?Sized + 'static> PerActor<P> {
+    /// Wraps the function that makes the port.
+    pub fn new(port_for: impl Fn(Actor) -> Arc<P> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(port_for))
+    }
+
+    /// Converts each port.
+    pub(crate) fn map<Q: ?Sized + 'static>(&self, convert: fn(Arc<P>) -> Arc<Q>) -> PerActor<Q> {
+        let port_for = Arc::clone(&self.0);
+        PerActor::new(move |actor| convert(port_for(actor)))
+    }
+}
+
+impl<P: ?Sized> Clone for PerActor<P> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+/// Where the port for a call comes from.
+pub(crate) trait PortSource<P: ?Sized> {
+    fn serve(self, services: &mut Services) -> Service<'_, Arc<P>>;
+}
+
+impl<P: ?Sized + Send + Sync + 'static> PortSource<P> for Arc<P> {
+    fn serve(self, services: &mut Services) -> Service<'_, Arc<P>> {
+        Service::new(services, self)
+    }
+}
+
+impl<P: ?Sized + Send + Sync + 'static> PortSource<P> for PerActor<P> {
+    fn serve(self, services: &mut Services) -> Service<'_, Arc<P>> {
+        Service::with_state(services, Arc::new(move |peer| (self.0)(peer.actor())))
+    }
+}
+
+type StateFor<S> = Arc<dyn Fn(&Peer) -> S + Send + Sync>;
+
 /// Registers methods whose handlers share the state `S`. A method that is not registered is `Unimplemented`.
 pub(crate) struct Service<'a, S> {
     services: &'a mut Services,
-    state: S,
+    state: StateFor<S>,
     request_bytes_max: usize,
 }
 
 impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
     pub(crate) fn new(services: &'a mut Services, state: S) -> Self {
+        Self::with_state(services, Arc::new(move |_| state.clone()))
+    }
+
+    fn with_state(services: &'a mut Services, state: StateFor<S>) -> Self {
         Self {
             services,
             state,
@@ -92,11 +139,11 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
         H: Fn(S, Context, Q) -> F + Copy + Send + Sync + 'static,
         F: Future<Output = Result<A, CallError>> + Send + 'static,
     {
-        let state = self.state.clone();
-        let handler = move |context, frames| -> Handled {
-            let state = state.clone();
+        let state = Arc::clone(&self.state);
+        let handler = move |context: Context, frames| -> Handled {
+            let state = state(&context.peer);
             Box::pin(async move {
-                let request = Q::receive(frames).await?;
+                let request = Q::receive(frames).await.map_err(as_bad_request)?;
                 Ok(Response::new(handler(state, context, request).await?.send()))
             })
         };
@@ -110,9 +157,9 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
         access: Access,
         handler: fn(&S, &Context, Q) -> Response<A>,
     ) -> Self {
-        let state = self.state.clone();
-        let handler = move |context, frames| -> Handled {
-            let state = state.clone();
+        let state = Arc::clone(&self.state);
+        let handler = move |context: Context, frames| -> Handled {
+            let state = state(&context.peer);
             Box::pin(async move {
                 let request = Q::receive(frames).await?;
                 Ok(handler(&state, &context, request).map(A::send))
@@ -123,12 +170,21 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
 
     fn insert(self, path: &'static str, access: Access, handler: Arc<Handler>) -> Self {
         let route = Route {
+            path,
             access,
             request_bytes_max: self.request_bytes_max,
             handler,
         };
-        route.register(path, self.services);
+        route.register(self.services);
         self
+    }
+}
+
+/// Blames the client for a request that does not decode.
+fn as_bad_request(status: Status) -> Status {
+    match status.message().starts_with(MALFORMED) {
+        true => Status::invalid_argument(status.message()),
+        false => status,
     }
 }
 
@@ -138,13 +194,15 @@ type Handled = BoxFuture<'static, Result<Response<Streamed<Frame>>, Status>>;
 /// A registered method, with its types erased.
 #[derive(Clone)]
 struct Route {
+    path: &'static str,
     access: Access,
     request_bytes_max: usize,
     handler: Arc<Handler>,
 }
 
 impl Route {
-    fn register(self, path: &'static str, services: &mut Services) {
+    fn register(self, services: &mut Services) {
+        let path = self.path;
         let service = tower::service_fn(move |request: http::Request<axum::body::Body>| {
             let route = self.clone();
             async move {
@@ -163,12 +221,26 @@ impl StreamingService<Bytes> for Route {
     type Future = Handled;
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Handled {
-        let (_, mut extensions, frames) = request.into_parts();
+        let (headers, mut extensions, frames) = request.into_parts();
         let peer = match self.access.admit(&extensions) {
             Ok(peer) => peer,
             Err(status) => return Box::pin(future::err(status)),
         };
         let shutdown = extensions.remove();
-        (self.handler)(Context { peer, shutdown }, frames)
+        let is_audited = matches!(self.access, Access::AuditedAdmin) && peer.storage_node().is_none();
+        let entry = is_audited.then(|| Entry::new(&peer.actor(), "grpc_call").with_detail(self.path));
+        let mut handled = (self.handler)(Context { peer, shutdown }, frames);
+        if let Some(entry) = entry {
+            let log =
+                |result: &Result<_, Status>| entry.finish_with(&result.as_ref().map_err(Status::message));
+            handled = handled.inspect(log).boxed();
+        }
+        if reads_details(headers.as_ref()) {
+            return handled;
+        }
+        Box::pin(async move {
+            let response = handled.await.map_err(without_details)?;
+            Ok(response.map(|frames| Streamed::new(frames.map_err(without_details))))
+        })
     }
 }

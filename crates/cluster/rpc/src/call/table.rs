@@ -28,11 +28,13 @@ use crate::wire::{Plain, Wire};
 /// | `for Admin` | The [`Access`](crate::transport::Access) rule that the server enforces |
 /// | `via calls` | The client's [`Channel`](super::Channel) field, which determines the connection and the limits |
 ///
+/// With `served by routes from PerActor`, the server makes a port for each caller.
+///
 /// Methods that do not fit a row follow in a `client { .. }` block, and are served with
 /// [`Service::route`](super::Service::route).
 macro_rules! calls {
     (
-        impl $port:ident for $client:ident, served by $routes:ident;
+        impl $port:ident for $client:ident, served by $routes:ident $(from $source:ident)?;
         $(
             fn $name:ident($($parameters:tt)*) -> $result:ty $(as $format:ty)?
                 = $service:ident::$method:ident($($request:tt)+) for $access:ident via $channel:ident;
@@ -51,9 +53,9 @@ macro_rules! calls {
             $($($methods)+)?
         }
 
-        pub(super) fn $routes(services: &mut $crate::Services, port: std::sync::Arc<dyn $port>) {
+        pub(super) fn $routes(services: &mut $crate::Services, port: $crate::call::source!($port $($source)?)) {
             use $crate::{call::ResponseFormat, wire::OrPlain};
-            $crate::call::Service::new(services, port)$(.route(
+            $crate::call::PortSource::serve(port, services)$(.route(
                 proto::$service::$method,
                 $crate::transport::Access::$access,
                 |port, _context, request| async move {
@@ -64,6 +66,12 @@ macro_rules! calls {
             ))+;
         }
     };
+}
+
+/// The type that supplies the server with a port.
+macro_rules! source {
+    ($port:ident) => { std::sync::Arc<dyn $port> };
+    ($port:ident $source:ident) => { $crate::$source<dyn $port> };
 }
 
 /// Client side: replaces each borrowed parameter with the owned value that is sent.
@@ -108,7 +116,7 @@ macro_rules! invoke {
     };
 }
 
-pub(crate) use {calls, invoke, own};
+pub(crate) use {calls, invoke, own, source};
 
 /// How a port's result `T` travels as the response `A`. [`Plain`] is a single message.
 pub(crate) trait ResponseFormat<T, A> {

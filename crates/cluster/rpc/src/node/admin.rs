@@ -33,41 +33,41 @@ calls! {
     impl NodeAdmin for NodeClient, served by routes;
 
     fn status_of_imports(account: AccountId, mailbox: Option<MailboxId>) -> ImportStatus
-        = node_admin::IMPORT_STATUS((account, mailbox)) for Admin via import_status;
+        = node_admin::IMPORT_STATUS((account, mailbox)) for AuditedAdmin via import_status;
     fn exported_messages(account: AccountId, query: ExportQuery) -> Vec<ExportedMessage>
-        = node_admin::EXPORT_MESSAGES((account, query)) for Admin via imports;
+        = node_admin::EXPORT_MESSAGES((account, query)) for AuditedAdmin via imports;
     fn derive_credentials(owner: SecretOwner, secret: SecretChange) -> Credentials
-        = node_admin::DERIVE_CREDENTIALS((owner, secret)) for Admin via requests;
+        = node_admin::DERIVE_CREDENTIALS((owner, secret)) for AuditedAdmin via requests;
     fn account(account: AccountId) -> AccountInfo
-        = node_admin::ACCOUNT(AccountRequest { account }) for Admin via requests;
+        = node_admin::ACCOUNT(AccountRequest { account }) for AuditedAdmin via requests;
     fn account_tree(account: AccountId) -> MailboxTree as Chunks
-        = node_admin::ACCOUNT_TREE(AccountRequest { account }) for Admin via requests;
+        = node_admin::ACCOUNT_TREE(AccountRequest { account }) for AuditedAdmin via requests;
     fn deleted_mail(account: AccountId, query: &DeletedQuery) -> DeletedMail
-        = node_admin::DELETED_MAIL(DeletedMailRequest { account, query => encoded_query }) for Admin via slow;
+        = node_admin::DELETED_MAIL(DeletedMailRequest { account, query => encoded_query }) for AuditedAdmin via slow;
     fn restore_deleted(account: AccountId, id: RequestId, query: &DeletedQuery) -> Restored
         = node_admin::RESTORE_DELETED(RestoreDeletedRequest {
             account, id => encoded_request_id, query => encoded_query,
-        }) for Admin via slow;
+        }) for AuditedAdmin via slow;
     fn transfer_state(account: AccountId, number: TransferNumber) -> Option<TransferState>
-        = node_admin::TRANSFER_STATE(TransferStateRequest { account, number }) for Admin via requests;
+        = node_admin::TRANSFER_STATE(TransferStateRequest { account, number }) for AuditedAdmin via requests;
     fn copy_content_from_group(account: AccountId, blob: BlobId, from: GroupId) -> ()
-        = node_admin::BRING_CONTENT(BringContentRequest { account, blob, from }) for Admin via slow;
+        = node_admin::BRING_CONTENT(BringContentRequest { account, blob, from }) for AuditedAdmin via slow;
     fn accounts(group: GroupId) -> BoxStream<Result<AccountInfo, StoreError>> as Items
-        = node_admin::ACCOUNTS(AccountsRequest { group }) for Admin via requests;
+        = node_admin::ACCOUNTS(AccountsRequest { group }) for AuditedAdmin via requests;
     fn sessions(account: Option<AccountId>) -> Vec<SessionInfo> as Chunks
-        = node_admin::SESSIONS(SessionsRequest { account }) for Admin via requests;
+        = node_admin::SESSIONS(SessionsRequest { account }) for AuditedAdmin via requests;
     fn kick(account: AccountId, session: Option<SessionId>) -> u64
-        = node_admin::KICK(KickRequest { account, session }) for Admin via requests;
+        = node_admin::KICK(KickRequest { account, session }) for AuditedAdmin via requests;
     fn searched_accounts(group: GroupId) -> Vec<AccountId>
-        = node_admin::SEARCHED_ACCOUNTS(SearchedAccountsRequest { group }) for Admin via requests;
+        = node_admin::SEARCHED_ACCOUNTS(SearchedAccountsRequest { group }) for AuditedAdmin via requests;
     fn text_index_status(group: Option<GroupId>) -> Vec<TextIndexStatus>
-        = node_admin::TEXT_INDEXES(TextIndexesRequest { group }) for Admin via requests;
+        = node_admin::TEXT_INDEXES(TextIndexesRequest { group }) for AuditedAdmin via requests;
     fn rebuild_text_index(group: GroupId) -> bool
-        = node_admin::REBUILD_TEXT_INDEX(RebuildTextIndexRequest { group }) for Admin via requests;
+        = node_admin::REBUILD_TEXT_INDEX(RebuildTextIndexRequest { group }) for AuditedAdmin via requests;
     fn back_up_group(group: GroupId, backup: BackupRequest) -> BackupProgress
-        = node_admin::SAVE_GROUP((group, backup)) for Admin via requests;
+        = node_admin::SAVE_GROUP((group, backup)) for AuditedAdmin via requests;
     fn node_status() -> NodeStatus
-        = node_admin::STATUS(Empty {}) for Admin via requests;
+        = node_admin::STATUS(Empty {}) for AuditedAdmin via requests;
 
     client {
         async fn propose(
@@ -95,7 +95,7 @@ calls! {
 
 pub(super) fn serve(services: &mut Services, node: Arc<dyn NodeAdmin>) {
     routes(services, Arc::clone(&node));
-    Service::new(services, node).route(proto::node_admin::PROPOSE, Access::Admin, propose);
+    Service::new(services, node).route(proto::node_admin::PROPOSE, Access::AuditedAdmin, propose);
 }
 
 async fn propose(

@@ -31,7 +31,7 @@ calls! {
     impl NodeLogin for NodeClient, served by routes;
 
     fn end_session(caller: &Caller) -> ()
-        = login::END_SESSION(caller) for Session via requests;
+        = login::END_SESSION(caller) for Login via requests;
 
     client {
         async fn address_record(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
@@ -118,7 +118,7 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn StorageNode>) {
     routes(services, Arc::clone(&node) as _);
     Service::new(services, node)
         .route(proto::login::ADDRESS_RECORD, Access::Lookup, address_record)
-        .route(proto::login::EXCHANGE, Access::Session, exchange)
+        .route(proto::login::EXCHANGE, Access::Login, exchange)
         // This version's client subscribes over the shared stream instead.
         .route(
             proto::login::NOTICES,

@@ -43,17 +43,17 @@ calls! {
     impl NodeScriptAdmin for NodeClient, served by admin_routes;
 
     fn scripts_of(account: AccountId) -> ScriptList
-        = node_admin::SCRIPTS_OF(AccountRequest { account }) for Admin via requests;
+        = node_admin::SCRIPTS_OF(AccountRequest { account }) for AuditedAdmin via requests;
     fn script_of(account: AccountId, name: &ScriptName) -> Bytes
-        = node_admin::SCRIPT_OF(ScriptOfRequest { account, name }) for Admin via requests;
+        = node_admin::SCRIPT_OF(ScriptOfRequest { account, name }) for AuditedAdmin via requests;
     fn script_diagnostics(content: Bytes) -> Vec<ScriptDiagnostic>
-        = node_admin::SCRIPT_FLAWS(ScriptFlawsRequest { content }) for Admin via requests;
+        = node_admin::SCRIPT_FLAWS(ScriptFlawsRequest { content }) for AuditedAdmin via requests;
     fn queued_mail(scope: QueueScope, filter: QueueFilter) -> BoxStream<Result<QueuedMail, StoreError>> as Items
-        = node_admin::QUEUED_MAIL((scope, filter)) for Admin via requests;
+        = node_admin::QUEUED_MAIL((scope, filter)) for AuditedAdmin via requests;
     fn remove_mail(account: AccountId, number: OutgoingNumber, removal: QueueRemoval) -> ()
-        = node_admin::REMOVE_MAIL((account, number, removal)) for Admin via requests;
+        = node_admin::REMOVE_MAIL((account, number, removal)) for AuditedAdmin via requests;
     fn may_file_into(owner: AccountId, user: AccountId, mailbox: &MailboxName) -> bool
-        = node_admin::MAY_FILE_INTO(MayFileIntoRequest { owner, user, mailbox }) for Admin via requests;
+        = node_admin::MAY_FILE_INTO(MayFileIntoRequest { owner, user, mailbox }) for AuditedAdmin via requests;
 }
 
 pub(super) fn serve(services: &mut Services, node: &Arc<dyn StorageNode>) {

@@ -15,11 +15,11 @@ calls! {
     fn domain(name: &DomainName) -> DomainLookup
         = node_admin::DOMAIN(DomainRequest { name }) for Lookup via domain_lookups;
     fn domains(group: GroupId) -> Vec<Domain> as Collected
-        = node_admin::DOMAINS(AccountsRequest { group }) for Admin via slow;
+        = node_admin::DOMAINS(AccountsRequest { group }) for AuditedAdmin via slow;
     fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member>
-        = node_admin::DOMAIN_MEMBERS(DomainMembersRequest { name, first, limit }) for Admin via requests;
+        = node_admin::DOMAIN_MEMBERS(DomainMembersRequest { name, first, limit }) for AuditedAdmin via requests;
     fn acl_entries(account: AccountId) -> Vec<AclEntry> as Collected
-        = node_admin::ACL_ENTRIES(AccountRequest { account }) for Admin via slow;
+        = node_admin::ACL_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
 }
 
 messages! {

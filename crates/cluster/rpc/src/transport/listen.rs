@@ -141,8 +141,12 @@ impl Connected for Connection {
 
     fn connect_info(&self) -> Option<Identity> {
         match self {
-            Self::Tls(stream) => stream.get_ref().peer_identity().cloned().map(Identity::Certified),
-            Self::Unix(_) => Some(Identity::Local),
+            Self::Tls(stream) => {
+                let address = stream.get_ref().transport().peer_addr().ok();
+                let identity = stream.get_ref().peer_identity().cloned()?;
+                Some(Identity::Certified(identity, address.map(|address| address.ip())))
+            }
+            Self::Unix(stream) => Some(Identity::Local(stream.peer_cred().ok().map(|peer| peer.uid()))),
         }
     }
 }

@@ -9,6 +9,7 @@ use tonic::service::Routes;
 use tower::{ServiceExt, service_fn};
 
 use super::Services;
+use crate::status::{reads_details, status, without_details};
 
 /// The services that a process currently serves. Connections survive a replacement: their next call sees the new
 /// services.
@@ -57,7 +58,11 @@ impl Services {
     }
 }
 
-async fn unavailable() -> http::Response<Body> {
+async fn unavailable(request: http::HeaderMap) -> http::Response<Body> {
     // Encoded so that the client knows that the call had no effect.
-    crate::status::status(&StoreError::unavailable("the process is starting")).into_http()
+    let starting = status(&StoreError::unavailable("the process is starting"));
+    match reads_details(&request) {
+        true => starting.into_http(),
+        false => without_details(starting).into_http(),
+    }
 }

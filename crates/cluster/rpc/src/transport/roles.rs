@@ -1,7 +1,9 @@
 //! Authorization: which role may call what.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use audit::{Actor, Via};
 use http::Extensions;
 use tls::{PeerIdentity, Role};
 use tonic::Status;
@@ -13,6 +15,8 @@ use super::Members;
 pub(crate) enum Access {
     /// Mail sessions: proxies only.
     Session,
+    /// Logins: proxies, and storage nodes for the self-service of the REST API.
+    Login,
     /// Address lookups: every role that logs in, delivers or administers.
     Lookup,
     /// Deliveries: the `lmtp` role only.
@@ -31,6 +35,8 @@ pub(crate) enum Access {
     Discovery,
     /// Administration: administrators, storage nodes for each other, and the local socket.
     Admin,
+    /// As [`Self::Admin`], for a port that writes no audit log itself. Calls of administrators are logged by their path.
+    AuditedAdmin,
 }
 
 impl Access {
@@ -44,13 +50,13 @@ impl Access {
         self.check_membership(&peer)?;
         let (roles, admits_local) = self.roles();
         match &peer.identity {
-            Identity::Certified(identity) if !roles.contains(&identity.role) => Err(
+            Identity::Certified(identity, _) if !roles.contains(&identity.role) => Err(
                 Status::permission_denied(format!("not permitted for role {}", identity.role)),
             ),
-            Identity::Local if !admits_local => {
+            Identity::Local(_) if !admits_local => {
                 Err(Status::permission_denied("not permitted over the admin socket"))
             }
-            Identity::Certified(_) | Identity::Local => Ok(peer),
+            Identity::Certified(..) | Identity::Local(_) => Ok(peer),
         }
     }
 
@@ -58,10 +64,11 @@ impl Access {
     fn roles(self) -> (&'static [Role], bool) {
         match self {
             Self::Session => (&[Role::Proxy], false),
+            Self::Login => (&[Role::Proxy, Role::Storage], false),
             Self::Delivery => (&[Role::Lmtp], false),
             Self::Upload => (&[Role::Lmtp, Role::Storage], false),
             Self::Replication => (&[Role::Storage], false),
-            Self::Admin | Self::TopologyChange => (&[Role::Admin, Role::Storage], true),
+            Self::Admin | Self::AuditedAdmin | Self::TopologyChange => (&[Role::Admin, Role::Storage], true),
             Self::Lookup | Self::TopologyRead | Self::Discovery => {
                 (&[Role::Proxy, Role::Lmtp, Role::Admin, Role::Storage], true)
             }
@@ -71,7 +78,12 @@ impl Access {
     /// Rejects storage nodes that have not joined the cluster or were removed from it, where the rule requires that.
     fn check_membership(self, peer: &Peer) -> Result<(), Status> {
         match self {
-            Self::Lookup | Self::Upload | Self::Replication | Self::Admin => peer.require_membership(),
+            Self::Login
+            | Self::Lookup
+            | Self::Upload
+            | Self::Replication
+            | Self::Admin
+            | Self::AuditedAdmin => peer.require_membership(),
             Self::TopologyRead if peer.excluded_at().is_some() => {
                 Err(Status::permission_denied("removed from the cluster"))
             }
@@ -85,10 +97,10 @@ impl Access {
 /// Who is at the other end of a connection.
 #[derive(Clone, Debug)]
 pub(crate) enum Identity {
-    /// A process with a verified certificate.
-    Certified(Arc<PeerIdentity>),
-    /// Any process that can open the Unix socket.
-    Local,
+    /// A process with a verified certificate, and its address.
+    Certified(Arc<PeerIdentity>, Option<IpAddr>),
+    /// Any process that can open the Unix socket, and its user ID.
+    Local(Option<u32>),
 }
 
 /// The process that made a call.
@@ -101,16 +113,32 @@ impl Peer {
     /// Returns the name of the process, to which tokens are issued.
     pub(crate) fn name(&self) -> Arc<str> {
         match &self.identity {
-            Identity::Certified(identity) => identity.node.as_str().into(),
-            Identity::Local => "local".into(),
+            Identity::Certified(identity, _) => identity.node.as_str().into(),
+            Identity::Local(_) => "local".into(),
         }
+    }
+
+    /// Returns how the audit log names the process.
+    pub(crate) fn actor(&self) -> Actor {
+        let (name, via, address) = match &self.identity {
+            Identity::Certified(identity, address) => (
+                format!("{}/{}", identity.role, identity.node.as_str()),
+                Via::Certificate,
+                *address,
+            ),
+            Identity::Local(Some(user)) => (format!("uid {user}"), Via::Socket, None),
+            Identity::Local(None) => ("unknown".to_owned(), Via::Socket, None),
+        };
+        Actor { name, via, address }
     }
 
     /// Returns the peer's name if it is a storage node.
     pub(crate) fn storage_node(&self) -> Option<&str> {
         match &self.identity {
-            Identity::Certified(identity) if identity.role == Role::Storage => Some(identity.node.as_str()),
-            Identity::Certified(_) | Identity::Local => None,
+            Identity::Certified(identity, _) if identity.role == Role::Storage => {
+                Some(identity.node.as_str())
+            }
+            Identity::Certified(..) | Identity::Local(_) => None,
         }
     }
 
@@ -142,7 +170,7 @@ mod tests {
     fn request_of(identity: &str) -> Extensions {
         let mut request = Extensions::new();
         let identity: PeerIdentity = identity.parse().expect("an identity");
-        request.insert(Some(Identity::Certified(Arc::new(identity))));
+        request.insert(Some(Identity::Certified(Arc::new(identity), None)));
         request
     }
 
@@ -152,7 +180,7 @@ mod tests {
             assert_eq!(access.admit(&request).is_ok(), allowed.contains(&name), "{name}");
         }
         let mut local = Extensions::new();
-        local.insert(Some(Identity::Local));
+        local.insert(Some(Identity::Local(None)));
         assert_eq!(access.admit(&local).is_ok(), allowed.contains(&"local"));
         assert!(
             access.admit(&Extensions::new()).is_err(),
@@ -164,6 +192,8 @@ mod tests {
     fn each_role_is_limited_to_its_calls() {
         check(Access::Session, &["proxy"]);
         check(Access::Delivery, &["lmtp"]);
+        check(Access::Login, &["proxy", "storage"]);
+        check(Access::AuditedAdmin, &["admin", "storage", "local"]);
         check(Access::Upload, &["lmtp", "storage"]);
         check(Access::Replication, &["storage"]);
         check(Access::TopologyChange, &["admin", "storage", "local"]);
@@ -184,7 +214,14 @@ mod tests {
         let (member, gone) = ("facteur://storage/node-1", "facteur://storage/node-2");
         assert!(admit(Access::Admin, gone).is_ok(), "before the members are known");
         members.replace(["node-1".to_owned()].into());
-        for access in [Access::Admin, Access::Replication, Access::Lookup, Access::Upload] {
+        for access in [
+            Access::Admin,
+            Access::AuditedAdmin,
+            Access::Login,
+            Access::Replication,
+            Access::Lookup,
+            Access::Upload,
+        ] {
             assert!(admit(access, member).is_ok());
             assert!(admit(access, gone).is_err());
         }

@@ -9,7 +9,7 @@ use super::proto;
 use crate::backend::BackendServer;
 use crate::error::DecodeError;
 use crate::ids::SessionId;
-use crate::login::LoginRule;
+use crate::login::{LoginRule, Protocols};
 use crate::ports::{
     AccessTokenFault, ChannelBinding, ClientCertificate, Login, LoginFailure, LoginLimit, LoginRequest,
     SaslOutcome, SessionInfo, SessionNotice,
@@ -27,6 +27,8 @@ fn protocol(text: &str) -> proto::Protocol {
         POP3 => proto::Protocol::Pop3,
         MANAGESIEVE => proto::Protocol::Managesieve,
         SUBMISSION => proto::Protocol::Submission,
+        Protocols::SELF_SERVICE => proto::Protocol::SelfService,
+        Protocols::PASSWORD_CHANGE => proto::Protocol::PasswordChange,
         _ => proto::Protocol::Unspecified,
     }
 }
@@ -38,6 +40,8 @@ fn protocol_text(protocol: proto::Protocol) -> Result<&'static str, DecodeError>
         proto::Protocol::Pop3 => Ok(POP3),
         proto::Protocol::Managesieve => Ok(MANAGESIEVE),
         proto::Protocol::Submission => Ok(SUBMISSION),
+        proto::Protocol::SelfService => Ok(Protocols::SELF_SERVICE),
+        proto::Protocol::PasswordChange => Ok(Protocols::PASSWORD_CHANGE),
     }
 }
 
@@ -410,6 +414,7 @@ impl From<&SessionInfo> for proto::SessionInfo {
             proxy: info.proxy.clone(),
             since: info.since.0,
             home: info.backend.as_ref().map(ToString::to_string),
+            master: info.master.as_ref().map(ToString::to_string),
         }
     }
 }
@@ -427,6 +432,7 @@ impl TryFrom<proto::SessionInfo> for SessionInfo {
             proxy: info.proxy,
             since: Timestamp(info.since),
             backend: optional_server(info.home)?,
+            master: info.master.as_deref().map(address).transpose()?,
         })
     }
 }

@@ -250,7 +250,8 @@ proptest! {
         prop_assert_eq!(encode_login_request(&again), bytes);
         let info = ports::SessionInfo {
             session, account, address, protocol: "imap".to_owned(), peer: user, proxy, since, backend,
-        };
+master: None,
+};
         check(&vec![info], |infos| encode_session_infos(infos), decode_session_infos);
     }
 

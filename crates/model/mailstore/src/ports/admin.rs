@@ -63,6 +63,8 @@ pub struct AccountAdd {
     pub limits: Option<QuotaLimits>,
     /// The login rules, in force from creation.
     pub login_rules: LoginRules,
+    /// If set, repeating the call with the same address and key returns the same account and changes nothing.
+    pub idempotency_key: Option<String>,
 }
 
 /// One session in the registry.
@@ -84,6 +86,8 @@ pub struct SessionInfo {
     pub since: Timestamp,
     /// The backend, if this is a passthrough session.
     pub backend: Option<BackendServer>,
+    /// The master user who logged in, if it was not the owner.
+    pub master: Option<Address>,
 }
 
 /// The leader of a group, as seen by one node.

@@ -1,23 +1,21 @@
-//! Spawns the server's background tasks: replicas, the admin API, maintenance and membership.
+//! Spawns the server's background tasks: replicas, maintenance and membership.
 
 use std::sync::Arc;
 
 use data_dir::at_rest::rotation::KeyRotation;
 use data_dir::blob_maintenance;
 use host::exit::{Exit, Failure, OrExit};
-use replicas::{BackgroundJob, Content, Controller, Environment, Reporter};
+use replicas::{BackgroundJob, Content, Controller, Environment};
 use router::{Router, find_moved_nodes};
-use rpc::{ReplaceableServices, Services};
-use storage_node::{BackupService, Membership, Node};
+use storage_node::{Membership, Node};
 
 use super::Server;
-use crate::compose::checks::{Checks, StatusPage};
+use crate::compose::checks::Checks;
 use crate::compose::joining::InitialState;
 use crate::compose::moved_nodes::KnownPeers;
 use crate::compose::storage::{self, Storage};
 use crate::compose::topology_clients::TopologyClients;
-use crate::compose::topology_service::TopologyService;
-use crate::compose::{connections, gauges, maintenance, time};
+use crate::compose::{connections, maintenance, time};
 use crate::machine::Machine;
 use crate::options;
 
@@ -37,41 +35,6 @@ impl Server {
             }
             Ok(())
         });
-    }
-
-    /// Serves the admin API and the status page, which only storage nodes offer.
-    pub(super) fn serve_administration(
-        &mut self,
-        admin: &ReplaceableServices,
-        checks: &Arc<Checks>,
-        page: &StatusPage,
-    ) -> Result<(), Failure> {
-        let Some(storage) = &self.storage else {
-            return Ok(());
-        };
-        let (node, replicas) = (storage.node.clone(), storage.replicas.clone());
-        let members = storage.members.clone();
-        let router = self.following_router(Some(&node))?;
-        let mut services = Services::default();
-        let backups = BackupService::new(node, router.clone());
-        rpc::serve_backups(&mut services, Arc::new(backups));
-        let router = Arc::new(router);
-        rpc::serve_admin(&mut services, Arc::clone(&router) as _);
-        rpc::serve_imports(&mut services, Arc::clone(&router) as _);
-        rpc::serve_exports(&mut services, router);
-        let reporter = Arc::new(Reporter::new(replicas.clone()));
-        if let Some(metrics) = &self.metrics {
-            gauges::observe_silence(metrics, Arc::clone(&reporter));
-        }
-        services.add_topology(Arc::new(TopologyService::new(replicas, self.access.clone())));
-        services.add_cluster_admin(Arc::clone(&reporter) as _);
-        services.add_process_checks(Arc::clone(checks) as _);
-        page.connect(Arc::clone(&reporter), Arc::clone(checks));
-        admin.replace(services.for_members(members));
-        let stop = self.tasks.stop_token();
-        self.tasks
-            .spawn_until_stopped(async move { reporter.probe_loop(stop).await });
-        Ok(())
     }
 
     /// Tells the storage nodes about this process, unless it is one of them.
@@ -157,7 +120,7 @@ impl Server {
     }
 
     /// Returns a router for the storage node's own use that follows the topology.
-    fn following_router(&mut self, local: Option<&Node>) -> Result<Router, Failure> {
+    pub(super) fn following_router(&mut self, local: Option<&Node>) -> Result<Router, Failure> {
         let router = connections::router(&self.context, tls::Role::Storage, local)?;
         let following = connections::follow(
             &self.context,

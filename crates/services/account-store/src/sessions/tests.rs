@@ -15,6 +15,7 @@ fn info(session: u8, peer: &str) -> SessionInfo {
         proxy: "proxy-1".into(),
         since: Timestamp(0),
         backend: None,
+        master: None,
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::backend::BackendServer;
-use mailstore::login::AppPasswordNumber;
+use mailstore::login::{AppPasswordNumber, Protocols};
 use mailstore::ports::{
     AccessTokenFault, Login, LoginFailure, LoginRequest, SaslExchange, SaslOutcome, SessionInfo,
 };
@@ -95,7 +95,8 @@ impl PendingLogin<'_> {
 
     /// Hands a master user off to the requested account. Refuses all other users.
     fn act_for_another(mut self, additional: Option<Bytes>) -> Result<SaslOutcome, StoreError> {
-        if !self.authenticator.options.masters.contains(&self.claims.user) {
+        let is_master = self.authenticator.options.masters.contains(&self.claims.user);
+        if !is_master || Protocols::manages_credentials(self.request.protocol) {
             return Ok(refused(self.request));
         }
         let replication = self.authenticator.store.replication();
@@ -153,6 +154,7 @@ impl SessionIdentity {
             proxy: request.proxy.to_string(),
             since: authenticator.store.steady_now(),
             backend: self.backend.clone(),
+            master: self.master.clone(),
         };
         let entitlement = Entitlement {
             credentials_version: self.credentials_version,
@@ -166,6 +168,9 @@ impl SessionIdentity {
             .register(info, entitlement, request.peer_is_shared);
         if let Err(limit) = registered {
             return SaslOutcome::Failure(LoginFailure::TooManySessions(limit));
+        }
+        if self.master.is_some() {
+            authenticator.master_admitted.notify_one();
         }
         let login = Login {
             account: self.account,

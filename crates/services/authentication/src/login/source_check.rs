@@ -3,6 +3,7 @@
 use mailstore::StoreError;
 use mailstore::account::Account;
 use mailstore::address::Address;
+use mailstore::login::{LoginRule, Protocols};
 use mailstore::ports::{LoginFailure, LoginRequest};
 use sasl::{IdentityQuery, UserProfile};
 
@@ -34,6 +35,10 @@ pub(super) fn check_profile(
     if let Some(field) = restrictions.locked_by.as_ref().or(bind_only_by) {
         tracing::info!(user = %profile.address, field, "refused a login that the identity source forbids");
         return Err(refusal(request));
+    }
+    if request.protocol == Protocols::PASSWORD_CHANGE {
+        // The source decides this user's password, so a local one would have no effect.
+        return Err(LoginFailure::Forbidden(LoginRule::Protocol));
     }
     restrictions
         .rules

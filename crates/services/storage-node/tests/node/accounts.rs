@@ -29,6 +29,7 @@ fn add(text: &str) -> AccountAdd {
         secret: SecretChange::password(PASSWORD),
         limits: None,
         login_rules: LoginRules::default(),
+        idempotency_key: None,
     }
 }
 

@@ -79,6 +79,7 @@ fn add(text: &str, password: &str) -> AccountAdd {
         secret: SecretChange::password(password),
         limits: None,
         login_rules: LoginRules::default(),
+        idempotency_key: None,
     }
 }
 

@@ -75,6 +75,11 @@ pub(super) const COMMAND: Label = Label {
     ]),
 };
 
+pub(super) const API_RESULT: Label = Label {
+    name: "result",
+    values: Values::Listed(&["ok", "invalid", "denied", "throttled", "failed"]),
+};
+
 pub(super) const OUTCOME: Label = Label {
     name: "outcome",
     values: Values::Listed(&["ok", "no", "bad"]),
@@ -83,12 +88,14 @@ pub(super) const OUTCOME: Label = Label {
 pub(super) const PROTOCOL: Label = Label {
     name: "protocol",
     values: Values::Listed(&[
+        "api",
         "autoconfig",
         "imap",
         "imaps",
         "lmtp",
         "lookup",
         "managesieve",
+        "passwd",
         "pop3",
         "pop3s",
         "submission",

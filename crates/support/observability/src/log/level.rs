@@ -44,7 +44,8 @@ impl LevelControl {
     /// Returns whether a span or event belongs in the general log.
     pub(crate) fn wants(&self, metadata: &Metadata<'_>) -> bool {
         let target = metadata.target();
-        target != AUTH_TARGET && self.filter.load().would_enable(target, metadata.level())
+        ![AUTH_TARGET, audit::TARGET].contains(&target)
+            && self.filter.load().would_enable(target, metadata.level())
     }
 }
 

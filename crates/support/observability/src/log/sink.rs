@@ -4,9 +4,11 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use opentelemetry::metrics::Meter;
 use tracing_subscriber::fmt::MakeWriter;
 
 use crate::error::Error;
@@ -30,6 +32,8 @@ struct Queue {
     path: Option<PathBuf>,
     waiting: Mutex<Pending>,
     changed: Condvar,
+    /// Lines that were dropped or could not be written.
+    lost: AtomicU64,
 }
 
 #[derive(Default)]
@@ -105,11 +109,21 @@ impl Sink {
         let mut waiting = self.0.lock();
         if waiting.lines.len() + line.len() > QUEUE_BYTES_MAX {
             waiting.dropped += 1;
+            self.0.lost.fetch_add(1, Ordering::Relaxed);
             return;
         }
         waiting.lines.extend_from_slice(line.as_bytes());
         drop(waiting);
         self.0.changed.notify_all();
+    }
+
+    /// Reports the number of lost lines as a counter.
+    pub(crate) fn observe_losses(&self, meter: &Meter, name: &'static str) {
+        let queue = Arc::clone(&self.0);
+        meter
+            .u64_observable_counter(name)
+            .with_callback(move |observer| observer.observe(queue.lost.load(Ordering::Relaxed), &[]))
+            .build();
     }
 
     /// Waits, with a short timeout, until the queued lines are written.
@@ -159,8 +173,11 @@ impl Queue {
                     "dropped log lines because the log output was too slow"
                 );
             }
-            // Ignore errors: a full log disk must not stop mail service.
-            let _ = writer.write_all(&lines);
+            // A full log disk must not stop mail service.
+            if writer.write_all(&lines).is_err() {
+                let count = lines.iter().filter(|byte| **byte == b'\n').count();
+                self.lost.fetch_add(count as u64, Ordering::Relaxed);
+            }
             self.lock().writing = false;
             self.changed.notify_all();
         }

@@ -47,6 +47,8 @@ section! {
         login_cache_ttl: Duration = "5m" in "1s" to "1h";
         /// Maximum number of entries in the login cache.
         login_cache_entries_max: u32 = "10000" in "1" to "10000000";
+        /// Whether users may change their own password and manage their app passwords at `listen.api`.
+        self_service: bool = "true";
         /// Master users: accounts that may log in to any other account with their own password, for webmail and
         /// migrations. They send the other account's name as the authorization identity (RFC 4616). Must match on all
         /// storage nodes.

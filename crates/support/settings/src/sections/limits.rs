@@ -31,6 +31,9 @@ section! {
         /// Maximum number of unauthenticated connections per address in `trusted_networks`.
         trusted_preauth_connections_per_ip_max: u32 = "5000" in "1" to "1000000";
 
+        /// Maximum number of REST API requests per second at one storage node, for each token, and for each client address
+        /// without one. Bursts may reach twice as many.
+        api_requests_per_second_max: u32 = "100" in "1" to "100000";
         /// Maximum number of connections per mail protocol; further ones get a temporary error.
         connections_max: u32 = "50000" in "1" to "10000000";
         /// Maximum number of connections per user, address and protocol. A client typically opens 5 to 20. In trusted

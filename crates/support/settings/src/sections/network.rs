@@ -49,6 +49,9 @@ section! {
         admin_socket: Option<PathBuf> = "admin.sock";
         /// Addresses for the admin API, over gRPC with mutual TLS.
         admin: Vec<SocketAddr> = "";
+        /// Addresses on which a storage node serves the REST API, over HTTPS with the client-facing certificate
+        /// (`docs/operate/rest-api.md`).
+        api: Vec<SocketAddr> = "";
         /// Addresses for traffic within the cluster, over gRPC with mutual TLS. Required on every storage node of a
         /// cluster.
         rpc: Vec<SocketAddr> = "";

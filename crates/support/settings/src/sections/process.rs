@@ -53,10 +53,16 @@ section! {
         /// Log file; standard error if empty.
         file: Option<PathBuf> = "";
         /// Whether to log logins with user name and client address, in the fail2ban format of
-        /// `docs/reference/authentication-log.md`. Names and addresses appear nowhere else unless `mail_addresses` is set.
+        /// `docs/reference/authentication-log.md`. Outside it and the audit log, names and addresses appear only if
+        /// `mail_addresses` is set.
         auth_log: bool = "true";
         /// File for the authentication log; the general log if empty.
         auth_log_file: Option<PathBuf> = "";
+        /// Whether to log administrative changes, exports, restores and master logins as JSON lines, with the names of
+        /// the accounts (`docs/reference/audit-log.md`).
+        audit_log: bool = "true";
+        /// File for the audit log; the general log if empty.
+        audit_log_file: Option<PathBuf> = "";
         /// Whether the mail event log includes mail addresses, client addresses, mailbox names and Message-IDs, and
         /// whether spans name the user and the client address. If false, the log shows `[withheld]`; find a message by
         /// its transaction or account instead.

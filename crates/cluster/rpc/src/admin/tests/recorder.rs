@@ -198,6 +198,7 @@ pub(super) fn session() -> SessionInfo {
         proxy: "proxy-1".into(),
         since: Timestamp(5),
         backend: Some(old_server()),
+        master: None,
     }
 }
 

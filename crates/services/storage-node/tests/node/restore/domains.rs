@@ -17,6 +17,7 @@ fn mark_indexed(site: &Site) {
     known.learn(Topology {
         epoch: Epoch(2),
         has_domain_index: true,
+        api_tokens: Default::default(),
         ..topology
     });
 }

@@ -15,7 +15,8 @@ const SUFFIX_BYTES_MAX: usize = 5;
 
 /// Returns whether password spraying would find this password: it is a common one, or the account's address or a part
 /// of it, in any case and with at most a short suffix.
-pub(crate) fn is_weak(password: &str, address: Option<&Address>) -> bool {
+#[must_use]
+pub fn is_weak(password: &str, address: Option<&Address>) -> bool {
     let names = address.into_iter().flat_map(|address| {
         let address = address.as_str();
         let local_part = address.split('@').next();

@@ -1,0 +1,122 @@
+//! The tokens with which programs call the REST API. Only their hashes are stored.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use mailstore::domain::DomainName;
+use mailstore::time::Timestamp;
+
+use crate::command::Rejection;
+use crate::model::Topology;
+
+/// Maximum number of tokens in a cluster, where one with several domains counts once for each. Every process holds the
+/// whole topology, so this bounds its size.
+pub const API_TOKENS_MAX: usize = 10_000;
+
+/// Maximum length of a token's name, in bytes.
+const NAME_BYTES_MAX: usize = 64;
+
+/// What an administrator may do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AdminRole {
+    /// Everything.
+    SiteAdmin,
+    /// Manages the accounts of certain domains.
+    DomainAdmin,
+    /// Resets passwords, restores deleted mail and ends sessions.
+    HelpDesk,
+    /// Changes nothing.
+    ReadOnly,
+}
+
+impl AdminRole {
+    /// Every role.
+    pub const ALL: [Self; 4] = [Self::SiteAdmin, Self::DomainAdmin, Self::HelpDesk, Self::ReadOnly];
+
+    /// Returns the name that users see.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::SiteAdmin => "site-admin",
+            Self::DomainAdmin => "domain-admin",
+            Self::HelpDesk => "help-desk",
+            Self::ReadOnly => "read-only",
+        }
+    }
+}
+
+/// The BLAKE3 hash of a token's secret. The secret is random and long, so a slow hash would add nothing.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ApiTokenHash(pub [u8; 32]);
+
+/// One token.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ApiToken {
+    /// The name that identifies its holder in the audit log.
+    pub name: String,
+    /// The hash of its secret.
+    pub hash: ApiTokenHash,
+    /// What it may do.
+    pub role: AdminRole,
+    /// The domains that it is limited to; empty for the whole site.
+    pub domains: BTreeSet<DomainName>,
+    /// When it was created.
+    pub created: Timestamp,
+    /// From when on it is refused.
+    pub expires: Timestamp,
+}
+
+impl ApiToken {
+    /// Returns whether a name consists of 1 to 64 ASCII letters, digits and `.-_@`.
+    #[must_use]
+    pub fn is_valid_name(name: &str) -> bool {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_@".contains(&byte);
+        (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
+    }
+
+    fn is_valid(&self) -> bool {
+        let has_valid_scope = match self.role {
+            AdminRole::SiteAdmin => self.domains.is_empty(),
+            AdminRole::DomainAdmin => !self.domains.is_empty(),
+            AdminRole::HelpDesk | AdminRole::ReadOnly => true,
+        };
+        has_valid_scope && Self::is_valid_name(&self.name) && self.created < self.expires
+    }
+}
+
+impl Topology {
+    pub(crate) fn add_api_token(&mut self, token: ApiToken) -> Result<(), Rejection> {
+        if !token.is_valid() {
+            return Err(Rejection::Invalid);
+        }
+        match self.api_tokens.get(&token.hash) {
+            Some(known) if *known == token => return Ok(()),
+            Some(_) => return Err(Rejection::Invalid),
+            None => {}
+        }
+        let tokens = Arc::make_mut(&mut self.api_tokens);
+        // An expired token stays listed, so that its holder learns why it fails, until its name is needed.
+        tokens.retain(|_, known| known.name != token.name || known.expires > token.created);
+        if tokens.values().any(|known| known.name == token.name) {
+            return Err(Rejection::TokenExists);
+        }
+        tokens.insert(token.hash, token);
+        let entries: usize = tokens.values().map(|known| known.domains.len().max(1)).sum();
+        match entries <= API_TOKENS_MAX {
+            true => Ok(()),
+            false => Err(Rejection::TooManyTokens),
+        }
+    }
+
+    pub(crate) fn revoke_api_token(&mut self, name: &str) -> Result<(), Rejection> {
+        let before = self.api_tokens.len();
+        Arc::make_mut(&mut self.api_tokens).retain(|_, known| known.name != name);
+        match self.api_tokens.len() < before {
+            true => Ok(()),
+            false => Err(Rejection::NoSuchToken),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

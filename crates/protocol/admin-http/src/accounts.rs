@@ -1,0 +1,224 @@
+//! Accounts, their quotas and their aliases.
+
+use admin_access::Guard;
+use axum::Json;
+use axum::extract::Path;
+use axum::http::header::LOCATION;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
+use mailstore::Rejection;
+use mailstore::account::{AccountState, QuotaLimits};
+use mailstore::address::Address;
+use mailstore::login::LoginRules;
+use mailstore::ports::{AccountAdd, AccountSelector, Administration};
+use mailstore::query::AccountInfo;
+use serde::Deserialize;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::callers::Admin;
+use crate::input::{self, AccountPath, Body, object};
+use crate::problem::Problem;
+use crate::views::{Account, Quota, Time};
+
+const KEY_BYTES_MAX: usize = 255;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewAccount {
+    #[schema(example = "anna@example.org")]
+    address: String,
+    #[schema(format = Password, example = "correct horse battery")]
+    password: Option<String>,
+    /// In place of `password`: a hash in Dovecot or crypt(3) format.
+    password_hash: Option<String>,
+    /// Replaces all defaults of the domain and the site.
+    #[serde(default, deserialize_with = "object")]
+    quota: Option<Quota>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewAddress {
+    #[schema(example = "anna.berg@example.org")]
+    address: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct AliasPath {
+    /// The account's login address or id.
+    #[param(example = "anna@example.org")]
+    account: String,
+    /// An address, or `*@DOMAIN` for all unknown addresses of a domain.
+    #[param(example = "sales@example.org")]
+    alias: String,
+}
+
+/// Returns an account that has not been removed.
+pub(crate) async fn existing(ports: &Guard, account: &AccountSelector) -> Result<AccountInfo, Problem> {
+    let info = ports.account_show(account).await?;
+    let AccountState::Removed { purge_after } = info.account.state else {
+        return Ok(info);
+    };
+    let detail = format!(
+        "the account was removed, and can be restored until {}",
+        Time::from(purge_after).0
+    );
+    Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail))
+}
+
+fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+    let parse = |value: &axum::http::HeaderValue| {
+        let key = value
+            .to_str()
+            .ok()
+            .filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
+        key.map(str::to_owned).ok_or_else(|| {
+            Problem::invalid(format!(
+                "`Idempotency-Key` must have 1 to {KEY_BYTES_MAX} ASCII characters"
+            ))
+        })
+    };
+    headers.get("Idempotency-Key").map(parse).transpose()
+}
+
+/// Create an account
+#[utoipa::path(post, path = "/v1/accounts", tag = "accounts", request_body = NewAccount,
+    params(("Idempotency-Key" = Option<String>, Header, nullable = false,
+        description = "A request with the address and key of an earlier one returns that account and changes nothing.")),
+    responses((status = 201, description = "The account.", body = Account)))]
+pub(crate) async fn create_account(
+    Admin(ports): Admin,
+    headers: HeaderMap,
+    Body(new): Body<NewAccount>,
+) -> Result<impl IntoResponse, Problem> {
+    let add = AccountAdd {
+        address: input::new_address("address", &new.address)?,
+        secret: input::secret(new.password, new.password_hash)?,
+        limits: new
+            .quota
+            .map(|quota| quota.over(QuotaLimits::default()))
+            .transpose()?,
+        login_rules: LoginRules::default(),
+        idempotency_key: idempotency_key(&headers)?,
+    };
+    let id = ports.account_add(add).await?;
+    let account = Account::from(ports.account_show(&AccountSelector::Id(id)).await?);
+    Ok((
+        StatusCode::CREATED,
+        [(LOCATION, format!("/v1/accounts/{id}"))],
+        Json(account),
+    ))
+}
+
+/// Show an account
+#[utoipa::path(get, path = "/v1/accounts/{account}", tag = "accounts", params(AccountPath),
+    responses((status = 200, description = "The account.", body = Account)))]
+pub(crate) async fn get_account(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+) -> Result<Json<Account>, Problem> {
+    Ok(Json(existing(&ports, &path.selector()?).await?.into()))
+}
+
+/// Remove an account
+///
+/// It can be restored during the site's retention period, and keeps its addresses until then.
+#[utoipa::path(delete, path = "/v1/accounts/{account}", tag = "accounts", params(AccountPath),
+    responses((status = 204, description = "The account is removed.")))]
+pub(crate) async fn delete_account(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+) -> Result<StatusCode, Problem> {
+    ports.account_remove(&path.selector()?, None).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Restore a removed account
+#[utoipa::path(post, path = "/v1/accounts/{account}/restore", tag = "accounts", params(AccountPath),
+    responses((status = 204, description = "The account is back.")))]
+pub(crate) async fn restore_account(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+) -> Result<StatusCode, Problem> {
+    ports.account_restore(&path.selector()?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Suspend an account and end its sessions
+#[utoipa::path(post, path = "/v1/accounts/{account}/suspend", tag = "accounts", params(AccountPath),
+    responses((status = 204, description = "The account is suspended.")))]
+pub(crate) async fn suspend_account(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+) -> Result<StatusCode, Problem> {
+    ports.account_suspend(&path.selector()?, true).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// End the suspension of an account
+#[utoipa::path(post, path = "/v1/accounts/{account}/resume", tag = "accounts", params(AccountPath),
+    responses((status = 204, description = "The account's own suspension has ended; that of its domain stays.")))]
+pub(crate) async fn resume_account(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+) -> Result<StatusCode, Problem> {
+    ports.account_suspend(&path.selector()?, false).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Change the login address of an account
+#[utoipa::path(post, path = "/v1/accounts/{account}/rename", tag = "accounts", params(AccountPath),
+    request_body = NewAddress, responses((status = 204, description = "The old address is free.")))]
+pub(crate) async fn rename_account(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(new): Body<NewAddress>,
+) -> Result<StatusCode, Problem> {
+    let address = input::new_address("address", &new.address)?;
+    ports.account_rename(&path.selector()?, address).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Change the quota of an account
+#[utoipa::path(patch, path = "/v1/accounts/{account}/quota", tag = "accounts", params(AccountPath),
+    request_body = Quota, responses((status = 200, description = "The new quota.", body = Quota)))]
+pub(crate) async fn update_quota(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(change): Body<Quota>,
+) -> Result<Json<Quota>, Problem> {
+    let account = path.selector()?;
+    let limits = change.over(existing(&ports, &account).await?.account.limits)?;
+    ports.account_set_limits(&account, limits).await?;
+    Ok(Json(limits.into()))
+}
+
+/// Add an alias
+#[utoipa::path(put, path = "/v1/accounts/{account}/aliases/{alias}", tag = "aliases", params(AliasPath),
+    responses((status = 204, description = "The account has the alias.")))]
+pub(crate) async fn add_alias(
+    Admin(ports): Admin,
+    Path(path): Path<AliasPath>,
+) -> Result<StatusCode, Problem> {
+    let alias = input::new_address("alias", &path.alias)?;
+    ports.alias_add(&input::account(&path.account)?, alias).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Remove an alias
+#[utoipa::path(delete, path = "/v1/accounts/{account}/aliases/{alias}", tag = "aliases", params(AliasPath),
+    responses((status = 204, description = "The alias is removed.")))]
+pub(crate) async fn delete_alias(
+    Admin(ports): Admin,
+    Path(path): Path<AliasPath>,
+) -> Result<StatusCode, Problem> {
+    let aliases = ports.account_show(&input::account(&path.account)?).await?.aliases;
+    let alias = Address::candidates(&path.alias)
+        .into_iter()
+        .find(|alias| aliases.contains(alias));
+    ports
+        .alias_remove(&alias.ok_or(Rejection::NoSuchAddress)?)
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,150 @@
+//! Finds out who sends a request: the holder of a token, or a user with a password.
+
+use std::sync::Arc;
+
+use admin_access::tokens::{self, TokenFault};
+use admin_access::{Authority, Guard};
+use audit::{Actor, Via};
+use axum::extract::FromRequestParts;
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use logins::Logins;
+use mailstore::ports::{AccountSelector, LoginFailure};
+use sasl::Mechanism;
+use topology::{ApiToken, FeatureLevel};
+use zeroize::Zeroizing;
+
+use crate::problem::Problem;
+use crate::role::{Origin, PROTOCOL, Shared};
+
+const BEARER: &str = "Bearer realm=\"facteur\"";
+const BASIC: &str = "Basic realm=\"facteur\", charset=\"UTF-8\"";
+
+/// The administration ports for the holder of the request's token.
+pub(crate) struct Admin(pub(crate) Guard);
+
+/// The account of the user who has logged in, and the ports for them.
+pub(crate) struct Owner(pub(crate) Guard, pub(crate) AccountSelector);
+
+/// Returns the credentials of this scheme in the `Authorization` header.
+fn credentials<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+    let (given, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    given.eq_ignore_ascii_case(scheme).then(|| credentials.trim())
+}
+
+fn origin(parts: &Parts) -> Result<&Origin, Problem> {
+    let origin = parts.extensions.get();
+    origin.ok_or_else(|| Problem::unavailable("the connection is unknown"))
+}
+
+impl Shared {
+    /// Returns the valid token of a request.
+    pub(crate) fn token(&self, headers: &HeaderMap) -> Result<ApiToken, Problem> {
+        let refuse = |code, detail| Problem::unauthenticated(BEARER, code, detail);
+        let secret = credentials(headers, "Bearer");
+        let secret = secret.ok_or_else(|| refuse("no_token", "send `Authorization: Bearer TOKEN`"))?;
+        let topology = (self.parts.topology)().ok_or_else(|| Problem::unavailable("the node is starting"))?;
+        match tokens::find(&topology, secret, self.parts.environment.now()) {
+            Ok(token) => Ok(token.clone()),
+            Err(TokenFault::Unknown) => Err(refuse("invalid_token", "the token is unknown or was revoked")),
+            Err(TokenFault::Expired) => Err(refuse("expired_token", "the token has expired")),
+        }
+    }
+
+    /// Checks a user's password like any other login, with the same throttle and log.
+    pub(crate) async fn log_in(
+        &self,
+        logins: &Logins,
+        origin: &Origin,
+        (user, password): (&[u8], &[u8]),
+    ) -> Result<Owner, Problem> {
+        if !self.options.self_service {
+            return Err(Problem::new(
+                StatusCode::FORBIDDEN,
+                "forbidden",
+                "self-service is switched off",
+            ));
+        }
+        if (self.parts.topology)().is_none_or(|known| known.feature_level < FeatureLevel::REST_API) {
+            return Err(Problem::unavailable(
+                "self-service needs `facteur cluster finalize-upgrade`",
+            ));
+        }
+        let client = (logins.protocol, origin.client);
+        let exchange = logins.begin(&self.connections, client, &origin.protection, Mechanism::Plain);
+        let login = exchange.password(user, password).await?.map_err(refusal)?.login;
+        logins.authentication.logout(&login.caller()).await;
+        let actor = Actor {
+            name: login.address.to_string(),
+            via: Via::Login,
+            address: Some(origin.client.address),
+        };
+        let guard = self.parts.ports.guard(actor, Authority::Owner(login.account));
+        Ok(Owner(guard, AccountSelector::Id(login.account)))
+    }
+}
+
+fn refusal(failure: LoginFailure) -> Problem {
+    let detail = logins::explain(failure);
+    match failure {
+        LoginFailure::Limited(_) | LoginFailure::TooManySessions(_) => Problem::throttled(detail),
+        LoginFailure::Mechanism | LoginFailure::Unavailable => Problem::unavailable(detail),
+        LoginFailure::Forbidden(mailstore::login::LoginRule::Protocol) => Problem::new(
+            StatusCode::FORBIDDEN,
+            "forbidden",
+            "this needs the account's own password, and a password from an identity source must be changed there",
+        ),
+        LoginFailure::Forbidden(_) => Problem::new(StatusCode::FORBIDDEN, "forbidden", detail),
+        LoginFailure::Credentials
+        | LoginFailure::Malformed
+        | LoginFailure::Cancelled
+        | LoginFailure::AccessToken(_)
+        | LoginFailure::Certificate => Problem::unauthenticated(BASIC, "wrong_password", detail),
+    }
+}
+
+impl FromRequestParts<Arc<Shared>> for Admin {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
+        let address = origin(parts)?.client.address;
+        let token = shared.token(&parts.headers).inspect_err(|_| {
+            if credentials(&parts.headers, "Bearer").is_some() {
+                tracing::info!(
+                    target: "facteur::auth",
+                    result = "failed", protocol = PROTOCOL, mechanism = "token", reason = "credentials", %address, tls = true,
+                );
+            }
+        })?;
+        let authority = Authority::of(&token);
+        let actor = Actor {
+            name: token.name,
+            via: Via::Token,
+            address: Some(address),
+        };
+        Ok(Self(shared.parts.ports.guard(actor, authority)))
+    }
+}
+
+impl FromRequestParts<Arc<Shared>> for Owner {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
+        let missing = || {
+            Problem::unauthenticated(
+                BASIC,
+                "no_password",
+                "send the address and password with HTTP Basic",
+            )
+        };
+        let decoded = credentials(&parts.headers, "Basic").and_then(|text| BASE64_STANDARD.decode(text).ok());
+        let pair = Zeroizing::new(decoded.ok_or_else(missing)?);
+        let mut halves = pair.splitn(2, |byte| *byte == b':');
+        let given = halves.next().zip(halves.next()).ok_or_else(missing)?;
+        shared
+            .log_in(&shared.self_service_logins, origin(parts)?, given)
+            .await
+    }
+}

@@ -1,0 +1,137 @@
+//! Passwords and app passwords.
+
+use admin_access::Guard;
+use axum::Json;
+use axum::extract::Path;
+use axum::http::StatusCode;
+use mailstore::login::{AppPasswordName, Protocols};
+use mailstore::ports::{AccountSelector, Administration};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::accounts::existing;
+use crate::callers::Admin;
+use crate::input::{self, AccountPath, Body};
+use crate::problem::Problem;
+use crate::views::{AppPassword, Page};
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewPassword {
+    #[schema(format = Password, example = "correct horse battery")]
+    password: Option<String>,
+    /// In place of `password`: a hash in Dovecot or crypt(3) format.
+    password_hash: Option<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewAppPassword {
+    #[schema(example = "phone")]
+    name: String,
+    /// Some of `imap`, `pop3`, `managesieve` and `submission`; all if left out.
+    #[schema(example = json!(["imap", "submission"]))]
+    protocols: Option<Vec<String>>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct CreatedAppPassword {
+    name: String,
+    /// It is shown only this once.
+    password: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct AppPasswordPath {
+    /// The account's login address or id.
+    #[param(example = "anna@example.org")]
+    account: String,
+    #[param(example = "phone")]
+    name: String,
+}
+
+pub(crate) type Listed = Result<Json<Page<AppPassword>>, Problem>;
+pub(crate) type Created = Result<(StatusCode, Json<CreatedAppPassword>), Problem>;
+
+fn name(text: &str) -> Result<AppPasswordName, Problem> {
+    AppPasswordName::parse(text)
+        .ok_or_else(|| Problem::invalid("`name` must have 1 to 100 bytes and no control characters"))
+}
+
+pub(crate) async fn list(ports: &Guard, account: &AccountSelector) -> Listed {
+    let passwords = existing(ports, account).await?.app_passwords;
+    Ok(Json(passwords.into_iter().map(AppPassword::from).collect()))
+}
+
+pub(crate) async fn create(ports: &Guard, account: &AccountSelector, new: NewAppPassword) -> Created {
+    let protocols = match &new.protocols {
+        None => Some(Protocols::ALL),
+        Some(names) => Protocols::named(names.iter().map(String::as_str)).filter(|_| !names.is_empty()),
+    };
+    let unknown = || {
+        Problem::invalid(format!(
+            "`protocols` must list some of {}",
+            Protocols::NAMES.join(", ")
+        ))
+    };
+    let name = name(&new.name)?;
+    let password = ports
+        .app_password_add(account, name.clone(), protocols.ok_or_else(unknown)?)
+        .await?;
+    let created = CreatedAppPassword {
+        name: name.as_str().to_owned(),
+        password: password.to_string(),
+    };
+    Ok((StatusCode::CREATED, Json(created)))
+}
+
+pub(crate) async fn delete(
+    ports: &Guard,
+    account: &AccountSelector,
+    text: &str,
+) -> Result<StatusCode, Problem> {
+    ports.app_password_remove(account, &name(text)?).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Set the password of an account and end its sessions
+#[utoipa::path(put, path = "/v1/accounts/{account}/password", tag = "passwords", params(AccountPath),
+    request_body = NewPassword, responses((status = 204, description = "The password is changed.")))]
+pub(crate) async fn set_password(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(new): Body<NewPassword>,
+) -> Result<StatusCode, Problem> {
+    let secret = input::secret(new.password, new.password_hash)?;
+    ports.account_set_secret(&path.selector()?, secret).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// List the app passwords of an account
+#[utoipa::path(get, path = "/v1/accounts/{account}/app-passwords", tag = "passwords", params(AccountPath),
+    responses((status = 200, description = "All of them.", body = Page<AppPassword>)))]
+pub(crate) async fn list_app_passwords(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Listed {
+    list(&ports, &path.selector()?).await
+}
+
+/// Create an app password
+#[utoipa::path(post, path = "/v1/accounts/{account}/app-passwords", tag = "passwords", params(AccountPath),
+    request_body = NewAppPassword, responses((status = 201, description = "The password.", body = CreatedAppPassword)))]
+pub(crate) async fn create_app_password(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(new): Body<NewAppPassword>,
+) -> Created {
+    create(&ports, &path.selector()?, new).await
+}
+
+/// Revoke an app password and end its sessions
+#[utoipa::path(delete, path = "/v1/accounts/{account}/app-passwords/{name}", tag = "passwords", params(AppPasswordPath),
+    responses((status = 204, description = "It is revoked.")))]
+pub(crate) async fn delete_app_password(
+    Admin(ports): Admin,
+    Path(path): Path<AppPasswordPath>,
+) -> Result<StatusCode, Problem> {
+    delete(&ports, &input::account(&path.account)?, &path.name).await
+}

@@ -1,0 +1,185 @@
+//! Parses the parts of a request. Whatever is not understood is refused, so that a typing error cannot widen a change.
+
+use std::time::Duration;
+
+use axum::extract::{FromRequest, Request};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
+use futures::StreamExt;
+use mailstore::AccountId;
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
+use mailstore::ports::{AccountSelector, SecretChange};
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer};
+use tokio::time::timeout;
+use utoipa::IntoParams;
+
+use crate::problem::Problem;
+use crate::role::READ_TIMEOUT;
+
+/// Maximum size of a request body.
+pub(crate) const BODY_BYTES_MAX: usize = 64 * 1024;
+/// How long the rest of an oversized body is discarded. A client that is still sending would miss the response.
+const LINGER: Duration = Duration::from_secs(1);
+const PAGE_DEFAULT: u16 = 100;
+const PAGE_MAX: u16 = 1000;
+
+/// A request body that is a JSON object.
+pub(crate) struct Body<T>(pub(crate) T);
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
+        if !has_type(request.headers(), "application/json") {
+            let detail = "send the body as JSON, with `Content-Type: application/json`";
+            return Err(Problem::new(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                "media_type",
+                detail,
+            ));
+        }
+        let bytes = read(request.into_body()).await?;
+        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+        if !text.trim_ascii_start().starts_with(b"{") {
+            return Err(Problem::malformed("the body must be a JSON object in UTF-8"));
+        }
+        let parsed = axum::Json::from_bytes(text);
+        Ok(Self(
+            parsed.map_err(|error| Problem::malformed(error.body_text()))?.0,
+        ))
+    }
+}
+
+pub(crate) fn has_type(headers: &HeaderMap, expected: &str) -> bool {
+    let given = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let essence = given.and_then(|given| given.split(';').next());
+    essence.is_some_and(|essence| essence.trim().eq_ignore_ascii_case(expected))
+}
+
+/// Buffers the body of a request, within the limits on size and time.
+pub(crate) async fn buffered(request: Request) -> Result<Request, Problem> {
+    let (head, body) = request.into_parts();
+    let bytes = timeout(READ_TIMEOUT, read(body)).await;
+    let bytes = bytes.map_err(|_| {
+        Problem::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "timeout",
+            "the body did not arrive in time",
+        )
+    })?;
+    Ok(Request::from_parts(head, bytes?.into()))
+}
+
+async fn read(body: axum::body::Body) -> Result<Vec<u8>, Problem> {
+    let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+    while let Some(chunk) = chunks.next().await {
+        bytes.extend_from_slice(&chunk.map_err(|error| Problem::malformed(error.to_string()))?);
+        if bytes.len() > BODY_BYTES_MAX {
+            let _ = timeout(LINGER, async { while let Some(Ok(_)) = chunks.next().await {} }).await;
+            let detail = format!("the body exceeds {BODY_BYTES_MAX} bytes");
+            return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", detail));
+        }
+    }
+    Ok(bytes)
+}
+
+/// Tells a field that is `null` from one that is absent, together with `#[serde(default)]`.
+pub(crate) fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    field: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
+}
+
+/// Reads an `int64` that is not negative, or `null`. For JSON Schema, `5.0` is an integer too.
+pub(crate) fn amount<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+    let parse = |number: serde_json::Number| {
+        let whole = number
+            .as_i64()
+            .or_else(|| number.as_f64()?.to_string().parse().ok());
+        let amount = whole.and_then(|whole| u64::try_from(whole).ok());
+        amount.ok_or_else(|| D::Error::custom("expected a whole number from 0 to 2^63 - 1, or null"))
+    };
+    Option::deserialize(field)?.map(parse).transpose()
+}
+
+/// Combines [`present`] and [`amount`].
+pub(crate) fn present_amount<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<u64>>, D::Error> {
+    amount(field).map(Some)
+}
+
+/// Accepts only an object or `null`; serde would also take an array for a struct.
+pub(crate) fn object<'de, T: DeserializeOwned, D: Deserializer<'de>>(
+    field: D,
+) -> Result<Option<T>, D::Error> {
+    let members = Option::<serde_json::Map<_, _>>::deserialize(field)?;
+    let parsed = members.map(|members| serde_json::from_value(members.into()));
+    parsed.transpose().map_err(D::Error::custom)
+}
+
+/// Selects one page of a list.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Paging {
+    /// The `next` of the previous page.
+    pub(crate) after: Option<String>,
+    /// Maximum number of items.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<u16>,
+}
+
+impl Paging {
+    pub(crate) fn limit(&self) -> Result<u16, Problem> {
+        match self.limit.unwrap_or(PAGE_DEFAULT) {
+            limit @ 1..=PAGE_MAX => Ok(limit),
+            _ => Err(Problem::malformed(format!(
+                "`limit` must be between 1 and {PAGE_MAX}"
+            ))),
+        }
+    }
+}
+
+/// The account in a path.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct AccountPath {
+    /// The account's login address or id.
+    #[param(example = "anna@example.org")]
+    account: String,
+}
+
+impl AccountPath {
+    pub(crate) fn selector(&self) -> Result<AccountSelector, Problem> {
+        account(&self.account)
+    }
+}
+
+pub(crate) fn account(text: &str) -> Result<AccountSelector, Problem> {
+    let by_id = AccountId::from_hex(text).map(AccountSelector::Id);
+    let selector = by_id.or_else(|| Address::prepared(text).map(AccountSelector::Address));
+    selector.ok_or_else(|| Problem::invalid("`account` is neither an address nor an account id"))
+}
+
+/// Parses an address that is to be assigned.
+pub(crate) fn new_address(field: &str, text: &str) -> Result<Address, Problem> {
+    let address = Address::for_new_account(text).filter(|address| DomainName::of(address).is_some());
+    address.ok_or_else(|| Problem::invalid(format!("`{field}` is not an address such as anna@example.org")))
+}
+
+pub(crate) fn domain(field: &str, text: &str) -> Result<DomainName, Problem> {
+    DomainName::parse(text).ok_or_else(|| not_a_domain(field))
+}
+
+pub(crate) fn not_a_domain(field: &str) -> Problem {
+    Problem::invalid(format!("`{field}` is not a domain name such as example.org"))
+}
+
+pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<SecretChange, Problem> {
+    match (password, hash) {
+        (Some(password), None) => Ok(SecretChange::password(password)),
+        (None, Some(hash)) => Ok(SecretChange::Hash(hash)),
+        _ => Err(Problem::invalid("give either `password` or `password_hash`")),
+    }
+}

@@ -1,0 +1,23 @@
+//! The REST API: provisioning for administrators with tokens, and self-service for users.
+//!
+//! A handler parses its request, calls an administration port through `admin_access::Guard`, and formats the result. The
+//! OpenAPI document is generated from the handlers.
+//!
+//! Not here: who may do what, and the audit log, which are both in `admin-access`. Start reading at `routes.rs`.
+#![deny(missing_docs)]
+
+mod accounts;
+mod callers;
+mod credentials;
+mod domains;
+mod input;
+mod problem;
+mod role;
+mod routes;
+mod self_service;
+mod sessions;
+mod throttle;
+mod undelete;
+mod views;
+
+pub use role::{Api, ApiOptions, ApiParts};

@@ -1,0 +1,141 @@
+//! Error responses (RFC 9457).
+
+use axum::Json;
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use mailstore::domain::DomainError;
+use mailstore::login::AppPasswordError;
+use mailstore::{Rejection, StoreError};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
+
+/// Why a request failed.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Problem {
+    /// The HTTP status code.
+    status: u16,
+    /// The name of the status code.
+    title: &'static str,
+    /// Identifies the cause for programs, such as `address_taken`.
+    code: &'static str,
+    /// Describes the cause for people.
+    detail: String,
+    #[serde(skip)]
+    challenge: Option<&'static str>,
+}
+
+impl Problem {
+    pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
+        Self {
+            status: status.as_u16(),
+            title: status.canonical_reason().unwrap_or_default(),
+            code,
+            detail: detail.into(),
+            challenge: None,
+        }
+    }
+
+    /// The request does not have the documented form.
+    pub(crate) fn malformed(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "malformed", detail)
+    }
+
+    /// The request has the documented form, but a value in it is not acceptable.
+    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", detail)
+    }
+
+    pub(crate) fn throttled(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::TOO_MANY_REQUESTS, "throttled", detail)
+    }
+
+    pub(crate) fn unavailable(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
+    }
+
+    pub(crate) fn unauthenticated(challenge: &'static str, code: &'static str, detail: &str) -> Self {
+        Self {
+            challenge: Some(challenge),
+            ..Self::new(StatusCode::UNAUTHORIZED, code, detail)
+        }
+    }
+}
+
+impl From<StoreError> for Problem {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Rejected(rejection) => rejection.into(),
+            StoreError::Unauthorized => Self::new(
+                StatusCode::FORBIDDEN,
+                "forbidden",
+                "the token's role or domains do not allow this request",
+            ),
+            StoreError::Limit(limit) => Self::invalid(limit),
+            StoreError::OutcomeUnknown => Self::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "outcome_unknown",
+                "the storage did not respond, and the change may have been made; repeat the request",
+            ),
+            StoreError::Unavailable(_)
+            | StoreError::NotLeader { .. }
+            | StoreError::WrongGroup { .. }
+            | StoreError::Overloaded
+            | StoreError::NoSpace => Self::unavailable(error.to_string()),
+            StoreError::ContentUnavailable | StoreError::Internal(_) => {
+                tracing::error!(%error, "API request failed");
+                Self::new(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    "internal",
+                    "internal error; see the server's log",
+                )
+            }
+        }
+    }
+}
+
+impl From<Rejection> for Problem {
+    fn from(rejection: Rejection) -> Self {
+        let (missing, conflict) = (StatusCode::NOT_FOUND, StatusCode::CONFLICT);
+        let (status, code) = match rejection {
+            Rejection::NoSuchAccount => (missing, "no_such_account"),
+            Rejection::NoSuchAddress => (missing, "no_such_alias"),
+            Rejection::NoSuchMailbox => (missing, "no_such_mailbox"),
+            Rejection::Domain(DomainError::Missing) => (missing, "no_such_domain"),
+            Rejection::AppPassword(AppPasswordError::Missing) => (missing, "no_such_app_password"),
+            Rejection::AddressTaken | Rejection::AccountExists => (conflict, "address_taken"),
+            Rejection::Domain(DomainError::Exists) => (conflict, "domain_exists"),
+            Rejection::AppPassword(AppPasswordError::Exists) => (conflict, "app_password_exists"),
+            Rejection::OverQuota
+            | Rejection::TooManyAliases
+            | Rejection::AppPassword(AppPasswordError::TooMany)
+            | Rejection::Domain(DomainError::TooManyAccounts | DomainError::TooMuchAssigned) => {
+                (conflict, "limit_reached")
+            }
+            Rejection::Secret | Rejection::Name(_) => return Self::invalid(rejection.to_string()),
+            _ => (conflict, "conflict"),
+        };
+        Self::new(status, code, rejection.to_string())
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let challenge = self.challenge;
+        let mut response = (status, [(CONTENT_TYPE, PROBLEM_JSON)], Json(self)).into_response();
+        let headers = response.headers_mut();
+        if let Some(challenge) = challenge {
+            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        }
+        if matches!(
+            status,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+        ) {
+            headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+}

@@ -1,0 +1,108 @@
+//! What users do for themselves, with their own password.
+
+use std::sync::Arc;
+
+use axum::extract::{FromRequest, Path, Request, State};
+use axum::http::StatusCode;
+use axum::{Extension, Form};
+use mailstore::address::Address;
+use mailstore::ports::{Administration, SecretChange};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use crate::callers::Owner;
+use crate::credentials::{self, Created, CreatedAppPassword, Listed, NewAppPassword};
+use crate::input::{Body, has_type};
+use crate::problem::Problem;
+use crate::role::{Origin, Shared};
+use crate::views::{AppPassword, Page};
+
+const FORM: &str = "application/x-www-form-urlencoded";
+/// Minimum length of a password that a user chooses (NIST SP 800-63B).
+const PASSWORD_CHARS_MIN: usize = 8;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PasswordChange {
+    /// The name that the user logs in with.
+    username: String,
+    #[schema(format = Password)]
+    current_password: String,
+    /// At least 8 characters, and not easy to guess.
+    #[schema(format = Password)]
+    new_password: String,
+}
+
+/// Webmail plugins send a form.
+impl<S: Send + Sync> FromRequest<S> for PasswordChange {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        if !has_type(request.headers(), FORM) {
+            return Ok(Body::from_request(request, state).await?.0);
+        }
+        let form = Form::<Self>::from_request(request, state).await;
+        let change = form.map_err(|error| Problem::malformed(error.body_text()))?.0;
+        // The decoder replaces what is not UTF-8, which would set another password than the user typed.
+        match change.new_password.contains(char::REPLACEMENT_CHARACTER) {
+            true => Err(Problem::invalid("`new_password` is not UTF-8")),
+            false => Ok(change),
+        }
+    }
+}
+
+/// Change one's own password
+///
+/// Ends the account's sessions. App passwords stay valid.
+#[utoipa::path(post, path = "/v1/me/password", tag = "self-service", security(()),
+    request_body(content((PasswordChange = "application/json"), (PasswordChange = "application/x-www-form-urlencoded"))),
+    responses((status = 204, description = "The password is changed.")))]
+pub(crate) async fn change_own_password(
+    State(shared): State<Arc<Shared>>,
+    Extension(origin): Extension<Origin>,
+    change: PasswordChange,
+) -> Result<StatusCode, Problem> {
+    let (new, address) = (change.new_password, Address::prepared(&change.username));
+    if new.chars().count() < PASSWORD_CHARS_MIN || sasl::is_weak(&new, address.as_ref()) {
+        let detail =
+            format!("the new password is easy to guess, or has fewer than {PASSWORD_CHARS_MIN} characters");
+        return Err(Problem::new(
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "weak_password",
+            detail,
+        ));
+    }
+    let given = (change.username.as_bytes(), change.current_password.as_bytes());
+    let Owner(ports, account) = shared.log_in(&shared.password_logins, &origin, given).await?;
+    ports
+        .account_set_secret(&account, SecretChange::password(new))
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// List one's own app passwords
+#[utoipa::path(get, path = "/v1/me/app-passwords", tag = "self-service", security(("password" = [])),
+    responses((status = 200, description = "All of them.", body = Page<AppPassword>)))]
+pub(crate) async fn list_own_app_passwords(Owner(ports, account): Owner) -> Listed {
+    credentials::list(&ports, &account).await
+}
+
+/// Create an app password for oneself
+#[utoipa::path(post, path = "/v1/me/app-passwords", tag = "self-service", security(("password" = [])),
+    request_body = NewAppPassword, responses((status = 201, description = "The password.", body = CreatedAppPassword)))]
+pub(crate) async fn create_own_app_password(
+    Owner(ports, account): Owner,
+    Body(new): Body<NewAppPassword>,
+) -> Created {
+    credentials::create(&ports, &account, new).await
+}
+
+/// Revoke one of one's own app passwords
+#[utoipa::path(delete, path = "/v1/me/app-passwords/{name}", tag = "self-service", security(("password" = [])),
+    params(("name" = String, Path, example = "phone")), responses((status = 204, description = "It is revoked.")))]
+pub(crate) async fn delete_own_app_password(
+    Owner(ports, account): Owner,
+    Path(name): Path<String>,
+) -> Result<StatusCode, Problem> {
+    credentials::delete(&ports, &account, &name).await
+}

@@ -1,0 +1,131 @@
+//! Finds and restores deleted mail.
+
+use axum::Json;
+use axum::extract::{Path, Query};
+use mailstore::name::MailboxName;
+use mailstore::ports::Administration;
+use mailstore::time::Timestamp;
+use mailstore::undelete::{DeletedQuery, PointInTime};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::callers::Admin;
+use crate::input::{AccountPath, Body};
+use crate::problem::Problem;
+use crate::views::Time;
+
+/// Selects deleted mail. Without any field, it selects all.
+#[derive(Deserialize, IntoParams, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct DeletedFilter {
+    /// The mailbox that it was deleted from.
+    mailbox: Option<String>,
+    /// Deleted at or after this time, in RFC 3339 format.
+    since: Option<String>,
+    /// Deleted before this time.
+    before: Option<String>,
+    /// A part of the sender. Only for site administrators.
+    sender: Option<String>,
+    /// A part of the subject. Only for site administrators.
+    subject: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct DeletedMail {
+    /// The number of messages that match.
+    messages: u64,
+    mailboxes: Vec<DeletedMailbox>,
+    /// The most recently deleted of those messages.
+    latest: Vec<DeletedMessage>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DeletedMailbox {
+    name: String,
+    deleted: Time,
+    messages: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DeletedMessage {
+    mailbox: Option<String>,
+    deleted: Time,
+    size_bytes: u32,
+    /// Empty except for site administrators.
+    sender: String,
+    /// Empty except for site administrators.
+    subject: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RestoredMail {
+    messages: u64,
+    mailboxes: Vec<String>,
+}
+
+fn time(field: &str, text: Option<String>) -> Result<Option<PointInTime>, Problem> {
+    let parse = |text: String| {
+        let time = text.parse::<jiff::Timestamp>().ok();
+        let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+        let unreadable = || Problem::invalid(format!("`{field}` is not a time such as 2026-03-01T09:30:00Z"));
+        Ok(PointInTime::At(Timestamp(millis.ok_or_else(unreadable)?)))
+    };
+    text.map(parse).transpose()
+}
+
+impl DeletedFilter {
+    fn query(self) -> Result<DeletedQuery, Problem> {
+        let mailbox = self.mailbox.as_deref().map(MailboxName::parse).transpose();
+        Ok(DeletedQuery {
+            mailbox: mailbox.map_err(|error| Problem::invalid(format!("`mailbox`: {error}")))?,
+            since: time("since", self.since)?,
+            before: time("before", self.before)?,
+            sender: self.sender,
+            subject: self.subject,
+        })
+    }
+}
+
+/// Find the deleted mail of an account
+#[utoipa::path(get, path = "/v1/accounts/{account}/deleted-mail", tag = "undelete", params(AccountPath, DeletedFilter),
+    responses((status = 200, description = "What matches.", body = DeletedMail)))]
+pub(crate) async fn find_deleted_mail(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Query(filter): Query<DeletedFilter>,
+) -> Result<Json<DeletedMail>, Problem> {
+    let found = ports.deleted_list(&path.selector()?, &filter.query()?).await?;
+    let mailboxes = found.mailboxes.into_iter().map(|mailbox| DeletedMailbox {
+        name: mailbox.name.to_string(),
+        deleted: mailbox.deleted.into(),
+        messages: mailbox.messages,
+    });
+    let latest = found.last.into_iter().map(|message| DeletedMessage {
+        mailbox: message.mailbox.map(|name| name.to_string()),
+        deleted: message.deleted.into(),
+        size_bytes: message.size,
+        sender: message.sender,
+        subject: message.subject,
+    });
+    Ok(Json(DeletedMail {
+        messages: found.messages,
+        mailboxes: mailboxes.collect(),
+        latest: latest.collect(),
+    }))
+}
+
+/// Restore deleted mail, all that matches or none
+#[utoipa::path(post, path = "/v1/accounts/{account}/deleted-mail/restore", tag = "undelete", params(AccountPath),
+    request_body = DeletedFilter, responses((status = 200, description = "What came back.", body = RestoredMail)))]
+pub(crate) async fn restore_deleted_mail(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(filter): Body<DeletedFilter>,
+) -> Result<Json<RestoredMail>, Problem> {
+    let restored = ports.deleted_restore(&path.selector()?, &filter.query()?).await?;
+    Ok(Json(RestoredMail {
+        messages: restored.messages,
+        mailboxes: restored.mailboxes.iter().map(ToString::to_string).collect(),
+    }))
+}

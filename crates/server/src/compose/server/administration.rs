@@ -1,0 +1,97 @@
+//! Serves administrators: the gRPC API, the REST API and the status page.
+
+use std::sync::Arc;
+
+use admin_access::{Authority, Guard, Ports};
+use admin_http::{Api, ApiParts};
+use host::exit::Failure;
+use host::tcp_socket::Socket;
+use listener::Security;
+use replicas::Reporter;
+use router::Router;
+use rpc::{PerActor, ReplaceableServices, Services};
+use storage_node::BackupService;
+
+use super::Server;
+use crate::compose::checks::{Checks, StatusPage};
+use crate::compose::topology_service::TopologyService;
+use crate::compose::{frontends, gauges};
+use crate::machine::Machine;
+use crate::options;
+
+impl Server {
+    /// Serves both APIs and the status page, which only storage nodes offer.
+    pub(super) fn serve_administration(
+        &mut self,
+        admin: &ReplaceableServices,
+        api: Vec<Socket>,
+        checks: &Arc<Checks>,
+        page: &StatusPage,
+    ) -> Result<(), Failure> {
+        let Some(storage) = &self.storage else {
+            return Ok(());
+        };
+        let (node, replicas) = (storage.node.clone(), storage.replicas.clone());
+        let members = storage.members.clone();
+        let router = self.following_router(Some(&node))?;
+        let mut services = Services::default();
+        let backups = BackupService::new(node, router.clone());
+        let router = Arc::new(router);
+        let privileged = options::admin::privileged_accounts(&self.context.settings);
+        let ports = Arc::new(Ports::new(Arc::clone(&router), Arc::new(backups), privileged));
+        rpc::serve_backups(&mut services, for_site_admins(&ports, |guard| guard as _));
+        rpc::serve_admin(&mut services, for_site_admins(&ports, |guard| guard as _));
+        rpc::serve_imports(&mut services, for_site_admins(&ports, |guard| guard as _));
+        rpc::serve_exports(&mut services, for_site_admins(&ports, |guard| guard as _));
+        self.serve_rest_api(api, ports, router);
+        let reporter = Arc::new(Reporter::new(replicas.clone()));
+        if let Some(metrics) = &self.metrics {
+            gauges::observe_silence(metrics, Arc::clone(&reporter));
+        }
+        services.add_topology(Arc::new(TopologyService::new(replicas, self.access.clone())));
+        services.add_cluster_admin(Arc::clone(&reporter) as _);
+        services.add_process_checks(Arc::clone(checks) as _);
+        page.connect(Arc::clone(&reporter), Arc::clone(checks));
+        admin.replace(services.for_members(members));
+        let stop = self.tasks.stop_token();
+        self.tasks
+            .spawn_until_stopped(async move { reporter.probe_loop(stop).await });
+        Ok(())
+    }
+
+    fn serve_rest_api(&mut self, sockets: Vec<Socket>, ports: Arc<Ports>, router: Arc<Router>) {
+        let Some(certificates) = self
+            .frontends
+            .certificates
+            .as_ref()
+            .filter(|_| !sockets.is_empty())
+        else {
+            return;
+        };
+        let known = self.access.known().clone();
+        let parts = ApiParts {
+            ports,
+            authentication: router,
+            topology: Box::new(move || known.get()),
+            environment: Arc::new(Machine),
+        };
+        let options = options::admin::api(&self.context.settings, self.context.name.as_str());
+        let api = Api::new(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
+        for socket in sockets {
+            let (api, security) = (api.clone(), Security::Implicit(Arc::clone(certificates)));
+            self.tasks.spawn_accept_loop(socket, |listener| async move {
+                api.serve_listener(listener, security).await;
+            });
+        }
+        self.frontends.api = Some(api);
+    }
+}
+
+/// Returns a port for the callers of the gRPC API, who are all site administrators.
+fn for_site_admins<P: ?Sized + 'static>(
+    ports: &Arc<Ports>,
+    as_port: fn(Arc<Guard>) -> Arc<P>,
+) -> PerActor<P> {
+    let ports = Arc::clone(ports);
+    PerActor::new(move |actor| as_port(Arc::new(ports.guard(actor, Authority::SITE_ADMIN))))
+}

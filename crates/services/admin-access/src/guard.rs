@@ -1,0 +1,212 @@
+//! Runs one call: asks the policy, and logs the outcome.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use audit::{Actor, Entry, Outcome};
+use futures::StreamExt;
+use mailstore::StoreError;
+use mailstore::address::Address;
+use mailstore::domain::Domain;
+use mailstore::ports::backup::Backups;
+use mailstore::ports::{AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic};
+use mailstore::undelete::DeletedMail;
+
+use crate::policy::{Authority, Call, Policy, Target};
+
+/// How long a call waits for the address under which the audit log names its account.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The unguarded ports of a storage node, with the site's policy.
+pub struct Ports {
+    pub(crate) administration: Arc<dyn Administration>,
+    pub(crate) import: Arc<dyn Import>,
+    pub(crate) export: Arc<dyn Export>,
+    pub(crate) backups: Arc<dyn Backups>,
+    pub(crate) policy: Policy,
+}
+
+impl Ports {
+    /// Wraps the ports. `privileged` are the addresses of accounts that reach the mail of others, such as master users.
+    pub fn new(
+        store: Arc<impl Administration + Import + Export + 'static>,
+        backups: Arc<dyn Backups>,
+        privileged: BTreeSet<Address>,
+    ) -> Self {
+        let administration: Arc<dyn Administration> = Arc::clone(&store) as _;
+        Self {
+            policy: Policy {
+                directory: Box::new(Arc::clone(&administration)),
+                privileged,
+            },
+            administration,
+            import: Arc::clone(&store) as _,
+            export: store,
+            backups,
+        }
+    }
+
+    /// Returns the ports as one caller may use them.
+    #[must_use]
+    pub fn guard(self: &Arc<Self>, actor: Actor, authority: Authority) -> Guard {
+        Guard {
+            ports: Arc::clone(self),
+            actor,
+            authority,
+        }
+    }
+}
+
+/// The administration ports for one caller. A call that the caller may not make fails with
+/// [`StoreError::Unauthorized`].
+#[derive(Clone)]
+pub struct Guard {
+    pub(crate) ports: Arc<Ports>,
+    actor: Actor,
+    authority: Authority,
+}
+
+impl Guard {
+    pub(crate) async fn admit(&self, action: &'static str, call: Call<'_>) -> Result<Permit<'_>, StoreError> {
+        let decision = self.ports.policy.check(&self.authority, &call).await;
+        let is_denied = decision == Err(StoreError::Unauthorized);
+        let entry = match call.is_audited || is_denied {
+            true => Some(self.entry(action, call).await),
+            false => None,
+        };
+        let Err(error) = decision else {
+            return Ok(Permit {
+                authority: &self.authority,
+                entry,
+            });
+        };
+        match entry {
+            Some(entry) if is_denied => entry.finish(Outcome::Denied, None),
+            Some(entry) => entry.finish(Outcome::Failed, Some(&error)),
+            None => {}
+        }
+        Err(error)
+    }
+
+    async fn entry(&self, action: &'static str, call: Call<'_>) -> Entry {
+        let mut entry = Entry::new(&self.actor, action);
+        entry.detail = call.detail;
+        match call.target {
+            Target::Site | Target::OwnDomains => {}
+            Target::Domain(name) => entry.domain = Some(name.to_string()),
+            Target::Account(account @ AccountSelector::Id(id)) => {
+                let lookup = self.ports.policy.directory.login_address(account);
+                entry.account = Some(match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
+                    Ok(Ok(address)) => address.to_string(),
+                    Ok(Err(_)) | Err(_) => id.to_string(),
+                });
+            }
+            Target::Account(account) => entry.account = Some(name_of(account)),
+            Target::Held(address) | Target::New(address) => entry.account = Some(address.to_string()),
+        }
+        entry
+    }
+}
+
+/// Logs a result. A change whose outcome is not known must not read as one that failed.
+pub(crate) fn log_result<T>(entry: Entry, result: &Result<T, StoreError>) {
+    match result {
+        Err(error @ StoreError::OutcomeUnknown) => entry.finish(Outcome::Unknown, Some(error)),
+        _ => entry.finish_with(result),
+    }
+}
+
+pub(crate) fn name_of(account: &AccountSelector) -> String {
+    match account {
+        AccountSelector::Address(address) => address.to_string(),
+        AccountSelector::Id(id) => id.to_string(),
+    }
+}
+
+/// An item of the stream that a long call returns.
+pub(crate) trait Progress: Send + 'static {
+    /// Returns what went wrong, if this item reports that.
+    fn failure(&self) -> Option<String>;
+}
+
+type Outcomes<T> = Result<BoxStream<Result<T, StoreError>>, StoreError>;
+
+/// A call that was allowed. Its methods log the result, and remove from it what the caller may not see.
+pub(crate) struct Permit<'a> {
+    authority: &'a Authority,
+    entry: Option<Entry>,
+}
+
+impl Permit<'_> {
+    pub(crate) fn finish<T>(self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        if let Some(entry) = self.entry {
+            log_result(entry, &result);
+        }
+        result
+    }
+
+    /// Logs the start now, and the outcome when the stream ends.
+    pub(crate) fn follow<T: Progress>(mut self, result: Outcomes<T>) -> Outcomes<T> {
+        let Some(entry) = self.entry.take_if(|_| result.is_ok()) else {
+            return self.finish(result);
+        };
+        entry.log_start();
+        let followed = futures::stream::unfold((result?, Some(entry), None), async |state| {
+            let (mut items, mut entry, mut failure): (_, Option<Entry>, Option<String>) = state;
+            let item = items.next().await;
+            failure = failure.or_else(|| match item.as_ref()? {
+                Ok(progress) => progress.failure(),
+                Err(error) => Some(error.to_string()),
+            });
+            // A transport stops reading at an error.
+            if let Some(entry) = entry.take_if(|_| !matches!(item, Some(Ok(_)))) {
+                entry.finish_with(&failure.as_ref().map_or(Ok(()), Err));
+            }
+            Some((item?, (items, entry, failure)))
+        });
+        Ok(followed.boxed())
+    }
+
+    /// A script with errors is not stored.
+    pub(crate) fn finish_script(
+        mut self,
+        result: Result<Vec<ScriptDiagnostic>, StoreError>,
+    ) -> Result<Vec<ScriptDiagnostic>, StoreError> {
+        if let Some(entry) = self
+            .entry
+            .take_if(|_| result.as_ref().is_ok_and(|errors| !errors.is_empty()))
+        {
+            entry.finish(Outcome::Failed, Some(&"the script has errors"));
+        }
+        self.finish(result)
+    }
+
+    pub(crate) fn keep_own_domains(
+        self,
+        mut result: Result<Vec<Domain>, StoreError>,
+    ) -> Result<Vec<Domain>, StoreError> {
+        if let Ok(domains) = &mut result {
+            domains.retain(|domain| self.authority.covers(Some(&domain.name)));
+        }
+        self.finish(result)
+    }
+
+    /// Senders and subjects are mail, which only site administrators may read.
+    pub(crate) fn hide_headers(
+        self,
+        mut result: Result<DeletedMail, StoreError>,
+    ) -> Result<DeletedMail, StoreError> {
+        if let Some(mail) = result
+            .as_mut()
+            .ok()
+            .filter(|_| *self.authority != Authority::SITE_ADMIN)
+        {
+            for message in &mut mail.last {
+                message.sender.clear();
+                message.subject.clear();
+            }
+        }
+        self.finish(result)
+    }
+}

@@ -1,0 +1,19 @@
+//! Decides who may make which administrative call, and writes the audit log of those calls.
+//!
+//! A [`Guard`] implements every administration port for one caller. The gRPC API and the REST API reach the storage only
+//! through it. `calls.rs` lists what each call needs, and `policy.rs` decides; whatever it does not allow is denied.
+//!
+//! Not here: transports, and the storage of tokens, which is the topology. Start reading at `policy.rs`.
+#![deny(missing_docs)]
+
+mod calls;
+mod cluster_changes;
+mod guard;
+mod policy;
+#[cfg(test)]
+mod tests;
+pub mod tokens;
+
+pub use cluster_changes::audit_cluster_change;
+pub use guard::{Guard, Ports};
+pub use policy::Authority;

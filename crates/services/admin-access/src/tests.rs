@@ -1,0 +1,224 @@
+//! Tries every call with every role, inside and outside its domain.
+
+mod samples;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use audit::{Actor, Via};
+use mailstore::address::Address;
+use mailstore::domain::{DomainChange, DomainField, DomainName};
+use mailstore::ports::{AccountSelector, Administration, TenantAdministration};
+use mailstore::undelete::DeletedQuery;
+use mailstore::{AccountId, Rejection, StoreError};
+use topology::AdminRole::{self, DomainAdmin, HelpDesk, ReadOnly};
+
+use crate::calls::call_each;
+use crate::policy::Directory;
+use crate::{Authority, Guard, Ports};
+pub(crate) use samples::Sample;
+
+/// What [`Storage`] answers to every call.
+pub(crate) const REACHED: StoreError = StoreError::NoSpace;
+const DENIED: StoreError = StoreError::Unauthorized;
+
+const OWN: &str = "own.example";
+const OTHER: &str = "other.example";
+const REMOVED: &str = "removed.example";
+/// The domain of a master user.
+const STAFF: &str = "staff.example";
+
+/// The calls of each role, in addition to those of the role before it.
+const READ_ONLY: &str =
+    "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts";
+const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick";
+const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
+                            account_set_limits account_allow alias_add alias_remove app_password_add domain_set";
+
+pub(crate) struct Storage;
+
+/// An id belongs to the domain `OTHER`. The alias `foreign@OWN` does too.
+#[async_trait]
+impl Directory for Storage {
+    async fn login_address(&self, account: &AccountSelector) -> Result<Address, StoreError> {
+        match account {
+            AccountSelector::Address(address) => self.holder(address).await,
+            AccountSelector::Id(_) => Ok(Address::sample(OTHER)),
+        }
+    }
+
+    async fn holder(&self, address: &Address) -> Result<Address, StoreError> {
+        match address.as_str().split_once('@') {
+            Some(("foreign", _)) => Ok(Address::sample(OTHER)),
+            Some(("nobody", _)) => Err(Rejection::NoSuchAccount.into()),
+            _ => Ok(address.clone()),
+        }
+    }
+
+    async fn require_domain(&self, name: &DomainName) -> Result<(), StoreError> {
+        match name.as_str() {
+            REMOVED => Err(Rejection::NoSuchAddress.into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn guard(authority: Authority) -> Guard {
+    let mut ports = Ports::new(
+        Arc::new(Storage),
+        Arc::new(Storage),
+        [Address::sample(STAFF)].into(),
+    );
+    ports.policy.directory = Box::new(Storage);
+    let actor = Actor {
+        name: "portal".to_owned(),
+        via: Via::Token,
+        address: None,
+    };
+    Arc::new(ports).guard(actor, authority)
+}
+
+fn admin(role: AdminRole, domains: &[&str]) -> Guard {
+    guard(Authority::Admin(
+        role,
+        domains.iter().copied().map(DomainName::sample).collect(),
+    ))
+}
+
+fn address(text: &str) -> Address {
+    Address::parse(text).expect("an address")
+}
+
+/// Returns the calls that reach the storage. All others must be denied.
+async fn allowed(guard: &Guard, domain: &str) -> BTreeSet<&'static str> {
+    let mut calls = call_each(guard, domain).await;
+    calls.retain(|(_, error)| *error != Some(DENIED));
+    assert!(
+        calls.iter().all(|(_, error)| *error == Some(REACHED)),
+        "{calls:?}"
+    );
+    calls.into_iter().map(|(name, _)| name).collect()
+}
+
+fn names(lists: &[&'static str]) -> BTreeSet<&'static str> {
+    lists.iter().flat_map(|list| list.split_whitespace()).collect()
+}
+
+const ROLES: [(AdminRole, &[&str]); 3] = [
+    (ReadOnly, &[READ_ONLY]),
+    (HelpDesk, &[READ_ONLY, HELP_DESK]),
+    (DomainAdmin, &[READ_ONLY, HELP_DESK, DOMAIN_ADMIN]),
+];
+
+#[tokio::test]
+async fn site_admin_makes_every_call() {
+    for domain in [OWN, STAFF, REMOVED] {
+        let calls = call_each(&guard(Authority::SITE_ADMIN), domain).await;
+        assert!(calls.len() > 50 && calls.iter().all(|(_, error)| *error == Some(REACHED)));
+    }
+}
+
+#[tokio::test]
+async fn each_role_makes_its_calls_in_its_domain_only() {
+    for (role, calls) in ROLES {
+        let scoped = admin(role, &[OWN]);
+        assert_eq!(allowed(&scoped, OWN).await, names(calls), "{role:?}");
+        assert_eq!(allowed(&scoped, OTHER).await, names(&["domain_list"]), "{role:?}");
+    }
+}
+
+#[tokio::test]
+async fn role_without_domains_covers_the_site() {
+    for (role, calls) in &ROLES[..2] {
+        let expected = &names(calls) | &names(&["account_list"]);
+        assert_eq!(allowed(&admin(*role, &[]), OTHER).await, expected, "{role:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_site_admin_changes_or_creates_a_master_user() {
+    let expected = names(&[READ_ONLY, "domain_set"]);
+    assert_eq!(allowed(&admin(DomainAdmin, &[STAFF]), STAFF).await, expected);
+    assert_eq!(
+        allowed(&admin(HelpDesk, &[]), STAFF).await,
+        names(&[READ_ONLY, "account_list"])
+    );
+}
+
+#[tokio::test]
+async fn owner_manages_only_own_credentials() {
+    let own = AccountId([1; 16]);
+    let owner = guard(Authority::Owner(own));
+    assert_eq!(allowed(&owner, OWN).await, names(&[]));
+    let expected = names(&["account_show account_set_secret app_password_add app_password_remove"]);
+    assert_eq!(allowed(&owner, &own.to_string()).await, expected);
+    assert_eq!(allowed(&owner, &AccountId([2; 16]).to_string()).await, names(&[]));
+}
+
+#[tokio::test]
+async fn id_or_alias_does_not_cross_the_border() {
+    let admin = admin(DomainAdmin, &[OWN]);
+    let (own, foreign) = (AccountSelector::sample(OWN), address("foreign@own.example"));
+    assert_eq!(
+        admin
+            .account_suspend(&AccountSelector::Id(AccountId([1; 16])), true)
+            .await,
+        Err(DENIED)
+    );
+    assert_eq!(admin.alias_remove(&foreign).await, Err(DENIED));
+    assert_eq!(
+        admin
+            .account_suspend(&AccountSelector::Address(foreign), true)
+            .await,
+        Err(DENIED)
+    );
+    assert_eq!(admin.alias_add(&own, Address::sample(OTHER)).await, Err(DENIED));
+    assert_eq!(
+        admin.account_rename(&own, Address::sample(OTHER)).await,
+        Err(DENIED)
+    );
+    assert_eq!(
+        admin.account_rename(&own, address("without-domain")).await,
+        Err(DENIED)
+    );
+    assert_eq!(admin.session_list(None).await, Err(DENIED));
+}
+
+#[tokio::test]
+async fn denial_does_not_tell_what_exists() {
+    let admin = admin(DomainAdmin, &[OWN]);
+    let resume = async |text| {
+        admin
+            .account_suspend(&AccountSelector::Address(address(text)), false)
+            .await
+    };
+    assert_eq!(resume("nobody@other.example").await, Err(DENIED));
+    assert_eq!(
+        resume("nobody@own.example").await,
+        Err(Rejection::NoSuchAccount.into())
+    );
+}
+
+#[tokio::test]
+async fn arguments_that_exceed_the_role_are_denied() {
+    let admin = admin(DomainAdmin, &[OWN, REMOVED]);
+    let account = AccountSelector::sample(OWN);
+    assert_eq!(
+        admin.account_remove(&account, Some(Default::default())).await,
+        Err(DENIED)
+    );
+    let query = DeletedQuery {
+        subject: Some("salary".to_owned()),
+        ..DeletedQuery::default()
+    };
+    assert_eq!(admin.deleted_list(&account, &query).await, Err(DENIED));
+    assert_eq!(admin.deleted_restore(&account, &query).await, Err(DENIED));
+    for field in &DomainField::ALL[3..] {
+        let mut change = DomainChange::sample(OWN);
+        change.fields.push(*field);
+        assert_eq!(admin.domain_set(change).await.err(), Some(DENIED), "{field:?}");
+    }
+    let revival = admin.account_add(Sample::sample(REMOVED)).await;
+    assert_eq!(revival, Err(Rejection::NoSuchAddress.into()));
+}

@@ -1,0 +1,21 @@
+"""Schemathesis tests the running server against its own OpenAPI document."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+from environment import PASSWORD, USER
+from rest_api import AUTHORITY, URL, with_token
+
+# A schema cannot say which addresses, hashes and names are acceptable; 422 refuses the others.
+Path("schemathesis.toml").write_text("""
+[checks.positive_data_acceptance]
+expected-statuses = ["2xx", "401", "403", "404", "409", "422", "429"]
+""")
+token = with_token("schemathesis", "site-admin").token
+command = [Path(sys.executable).with_name("schemathesis"), "run", f"{URL}/v1/openapi.json", "--tls-verify", AUTHORITY]
+command += ["--checks", "all", "--seed", "1", "--max-examples", "10", "--generation-database", "none", "--no-shrink"]
+command += ["--suppress-health-check", "too_slow", "--request-timeout", "60"]
+own = subprocess.run([*command, "--include-tag", "self-service", "--auth", f"{USER}:{PASSWORD}"])
+admin = subprocess.run([*command, "--exclude-tag", "self-service", "--header", f"Authorization: Bearer {token}"])
+assert (own.returncode, admin.returncode) == (0, 0)

@@ -1,0 +1,90 @@
+//! The REST API, its roles and the audit log; the cases are in `tests/scripts/rest_api_cases.py`.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::network::Party;
+use cluster_tests::ports::free_address;
+use cluster_tests::server::Access;
+use cluster_tests::{Scratch, Server, ServerOptions, binary};
+
+use crate::script::python_script;
+
+/// Where a site's API listens, and where its processes write the audit log.
+struct Site {
+    api: SocketAddr,
+    home: Scratch,
+}
+
+impl Site {
+    fn new() -> Self {
+        Self {
+            api: free_address(),
+            home: Scratch::new(),
+        }
+    }
+
+    fn common(&self, options: ServerOptions) -> ServerOptions {
+        let quoted = |name| format!("{:?}", self.home.join(name).to_string_lossy());
+        std::fs::create_dir_all(self.home.join("backups")).expect("a directory");
+        options
+            .set("log", "audit_log_file", &quoted("audit.log"))
+            .set("backup", "destination", &quoted("backups"))
+            .set("auth", "master_users", "[\"master@staff.example\"]")
+    }
+
+    fn with_api(&self, options: ServerOptions, rate: &str) -> ServerOptions {
+        self.common(options)
+            .set("listen", "api", &format!("[\"{}\"]", self.api))
+            .set("limits", "api_requests_per_second_max", rate)
+    }
+
+    fn run(&self, script: &str, mail: &Access, node: &Server) {
+        python_script(script, mail, &self.home)
+            .variable("API_PORT", self.api.port().to_string())
+            .variable("API_AUTHORITY", &node.certificates().ca)
+            .variable("WEB_PORT", free_address().port().to_string())
+            .variable("FACTEUR", binary::path())
+            .variable("NODE_CONFIG", node.config_path())
+            .variable("NODE_DATA", node.data())
+            .within(Duration::from_secs(300))
+            .succeed();
+    }
+}
+
+fn run_standalone(script: &str, rate: &str) {
+    let site = Site::new();
+    let server = Server::start_with(site.with_api(ServerOptions::default(), rate));
+    site.run(script, server.access(), &server);
+}
+
+#[test]
+fn provisions_on_one_node() {
+    run_standalone("rest_api_cases.py", "10000");
+}
+
+#[test]
+fn provisions_in_a_cluster() {
+    let site = Site::new();
+    let cluster = Cluster::build(Plan::default(), |party, options| match party {
+        Party::Node(1) => site.with_api(options.slow_elections(), "10000"),
+        _ => site.common(options.slow_elections()),
+    });
+    site.run("rest_api_cases.py", cluster.access(), &cluster.nodes[1]);
+}
+
+#[test]
+fn throttles_each_token() {
+    run_standalone("rest_api_throttle.py", "1");
+}
+
+#[test]
+fn passes_schemathesis() {
+    run_standalone("rest_api_schema.py", "10000");
+}
+
+#[test]
+fn roundcube_changes_password() {
+    run_standalone("roundcube_password.py", "100");
+}
