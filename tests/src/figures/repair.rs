@@ -8,7 +8,7 @@ use super::recovery::add_accounts;
 use crate::cluster::Cluster;
 use crate::comparison::load::Load;
 use crate::comparison::variant::lift_limits;
-use crate::{ServerOptions, log, wait, watch};
+use crate::{log, wait, watch};
 
 /// A refill that takes longer counts as a hang.
 const REFILL_TIME_MAX: Duration = Duration::from_secs(1800);
@@ -32,9 +32,6 @@ pub struct Options {
     /// Number of accounts in the group that is refilled by snapshot; 0 skips this measurement.
     #[arg(long, default_value_t = 20_000)]
     pub empty_accounts: usize,
-    /// Value of `storage.repair_bytes_per_second`; `default` omits the setting, which older builds reject.
-    #[arg(long, default_value = "1GiB")]
-    pub rate: String,
 }
 
 /// Measures a node with mail and a node with empty accounts, each in a new cluster. `load` is the load generator.
@@ -49,15 +46,10 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
         megabytes,
         accounts,
         empty_accounts,
-        ..
     } = *options;
     let report = |name, value| report(BenchmarkResult { name, value, aim: "" });
-    let with_rate = |server: ServerOptions| match options.rate.as_str() {
-        "default" => server,
-        rate => server.set("storage", "repair_bytes_per_second", &format!("{rate:?}")),
-    };
     if megabytes > 0 {
-        let cluster = Cluster::start_with(3, |server| lift_limits(with_rate(server)));
+        let cluster = Cluster::start_with(3, lift_limits);
         log::timed("adding mail", || {
             add_accounts(&cluster.nodes[0], accounts);
             Load::new(load).run_on_cluster(
@@ -75,7 +67,7 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
     if empty_accounts > 0 {
         // The log is compacted early, so that the new replica needs a snapshot.
         let cluster = Cluster::start_with(3, |server| {
-            with_rate(server)
+            server
                 .set("storage", "groups", "1")
                 .set("storage", "snapshot_log_bytes", "\"256KiB\"")
         });

@@ -78,6 +78,7 @@ fn check(what: &str, text: &str, private: &[(&str, String)]) {
 fn verbose(options: ServerOptions) -> ServerOptions {
     options
         .set("log", "level", "\"trace\"")
+        .set("log", "audit_log", "false")
         .set("auth", "failures_per_connection_max", "20")
         .set("limits", "preauth_bad_commands_max", "20")
 }
@@ -87,10 +88,12 @@ fn quoted(path: &std::path::Path) -> String {
 }
 
 #[test]
-fn single_process_logs_names_only_in_authentication_log() {
+fn single_process_logs_names_only_in_authentication_and_audit_logs() {
     let (receiver, scratch) = (Receiver::start(), Scratch::new());
     let attempts = scratch.join("attempts.log");
-    let options = verbose(receiver.configure(ServerOptions::default()));
+    let options = verbose(receiver.configure(ServerOptions::default()))
+        .set("log", "audit_log", "true")
+        .set("log", "audit_log_file", &quoted(&scratch.join("audit.log")));
     let mut server = Server::start_with(options.set("log", "auth_log_file", &quoted(&attempts)));
     let access = server.access().clone();
     exercise(&access);
