@@ -98,6 +98,7 @@ fn every_documented_metric_is_exported() {
             .set("identity", "passwd_file", &format!("{users:?}"))
             .set("forwarding", "servers", "[\"imap.old.example.org\"]")
             .set("listen", "lookup", "[\"127.0.0.1:0\"]")
+            .set("listen", "api", "[\"127.0.0.1:0\"]")
             .set("limits", "trusted_networks", "[]")
             .set("limits", "preauth_connections_per_ip_max", "1")
             .set("limits", "preauth_bad_commands_max", "1")

@@ -195,7 +195,7 @@ mod tests {
                     (
                         _,
                         "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption"
-                    ) | (_, "trace-context")
+                    ) | (_, "trace-context" | "audit")
                         | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")

@@ -11,8 +11,8 @@ mod labels;
 
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, API_RESULT, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX,
-    KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA,
-    REQUEST, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
+    KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER,
+    PROTOCOL, REPLICA, REQUEST, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
 };
 
 /// The instrument type of a metric.
@@ -141,7 +141,11 @@ pub const METRICS: &[Metric] = &[
         &[PROTOCOL, DIRECTION],
         "Mail protocol traffic, before compression and TLS.",
     )),
-    counter("facteur_logins", &[PROTOCOL, MECHANISM, LOGIN], "Login attempts."),
+    counter(
+        "facteur_logins",
+        &[LOGIN_PROTOCOL, MECHANISM, LOGIN],
+        "Login attempts.",
+    ),
     counter("facteur_api_requests", &[API_RESULT], "Requests to the REST API."),
     counter(
         "facteur_audit_lost_lines",

@@ -75,7 +75,8 @@ impl Observability {
             Some(path) => Sink::file(path)?,
             None => log.clone(),
         };
-        let sinks = vec![log.clone(), auth.clone(), audit.clone()];
+        let mut sinks = vec![log.clone(), auth.clone()];
+        sinks.extend(options.audit_log.file.is_some().then(|| audit.clone()));
         let level = LevelControl::new(options.log.level, options.log.filter.as_deref())?;
         let (durations, failures) = (SpanDurations::default(), Arc::<Failures>::default());
         let spans = options.otlp.span_processor(&failures)?.map(Arc::new);

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::try_unfold;
 use mailstore::address::{Address, AddressRecord};
+use mailstore::login::Protocols;
 use mailstore::ports::{
     BoxStream, Caller, LoginRequest, NodeLogin, SaslExchange, SaslOutcome, SessionNotice, StorageNode,
 };
@@ -156,9 +157,11 @@ async fn exchange(
     decode!(start => ExchangeStart { account, request => encoded_request });
     // The token is issued to the process named by the certificate, regardless of the request.
     let proxy = context.peer.name();
-    let exchange = node
-        .begin_login_at(account, LoginRequest { proxy, ..request })
-        .await?;
+    let request = LoginRequest { proxy, ..request };
+    if context.peer.storage_node().is_some() && !Protocols::manages_credentials(request.protocol) {
+        return Err(StoreError::Unauthorized.into());
+    }
+    let exchange = node.begin_login_at(account, request).await?;
     let ready = response(ResponseStep::Ready(proto::Empty {}));
     // The response stream is polled outside the span of its call.
     let span = Span::current();

@@ -102,6 +102,20 @@ pub(super) const PROTOCOL: Label = Label {
     ]),
 };
 
+pub(super) const LOGIN_PROTOCOL: Label = Label {
+    name: "protocol",
+    values: Values::Listed(&[
+        "api",
+        "imap",
+        "imaps",
+        "managesieve",
+        "passwd",
+        "pop3",
+        "pop3s",
+        "submission",
+    ]),
+};
+
 pub(super) const DIRECTION: Label = Label {
     name: "direction",
     values: Values::Listed(&["in", "out"]),
