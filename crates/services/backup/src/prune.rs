@@ -18,7 +18,7 @@ use crate::file::{self, FileId, FileWriter, Kind, new_id};
 use crate::manifest::Manifest;
 use crate::names::{self, RunName, SegmentName, Timeline};
 use crate::pack::{HashPrefix, Index, PACK_BYTES, short};
-use crate::repack::Pack;
+use crate::repack::{Pack, Repacked};
 use crate::repository::{GroupFiles, REQUESTS_MAX};
 use crate::retention::Retention;
 
@@ -277,9 +277,25 @@ impl GroupFiles {
             .into_iter()
             .partition(|pack| condemned.contains_key(&pack.file.id));
         due.retain(|pack| condemned[&pack.file.id] < now.before(GRACE_PERIOD));
-        let deleted = self.delete_packs(&due, &usable, &live).await?;
+        // This usually copies nothing. But a copy can be lost, an item can be referenced again, and earlier versions condemn
+        // packs without repacking them.
+        let repacked = self.repack(&due, &usable, &live).await?;
+        let deleted = self.delete_packs(&due, &repacked).await?;
 
-        let (sources, kept) = select_for_repacking(usable, &live, now);
+        let (damaged, usable): (Vec<_>, Vec<_>) = usable
+            .into_iter()
+            .partition(|pack| repacked.damaged.contains(&pack.file.id));
+        for pack in &damaged {
+            let file = self.full_name(&names::pack(pack.file.id));
+            tracing::warn!(file, "a backup pack has a damaged item; replacing the pack");
+        }
+        let (unused, mut sources, kept) = select_for_repacking(usable, &live, now);
+        sources.extend(damaged);
+        condemned.extend(unused.iter().map(|id| (*id, now)));
+        if !unused.is_empty() && !sources.is_empty() {
+            // A merge that fails for lack of space must not keep that space from being freed.
+            self.put_condemned(&condemned).await?;
+        }
         tracing::debug!(
             group = self.group().0,
             repacked = sources.len(),
@@ -293,18 +309,15 @@ impl GroupFiles {
         Ok(deleted)
     }
 
-    /// Deletes each of these packs once all its live items have an intact copy elsewhere. Returns the number deleted.
-    async fn delete_packs(&self, due: &[Pack], kept: &[Pack], live: &HashSet<HashPrefix>) -> Result<u64> {
-        // This usually copies nothing. But a copy can be lost, an item can be referenced again, and earlier versions condemn
-        // packs without repacking them.
-        let damaged = self.repack(due, kept, live).await?;
+    /// Deletes those packs whose live items have all been read from other packs. Returns the number deleted.
+    async fn delete_packs(&self, due: &[Pack], repacked: &Repacked) -> Result<u64> {
         let mut paths = Vec::new();
         for pack in due {
             let path = names::pack(pack.file.id);
-            if pack.index.names().any(|name| damaged.contains(&short(&name))) {
+            if pack.has_any(&repacked.lost) {
                 let file = self.full_name(&path);
                 tracing::error!(file, "failed to repack a damaged backup item; keeping its pack");
-            } else {
+            } else if !pack.has_any(&repacked.unverified) {
                 paths.push(path);
             }
         }
@@ -315,22 +328,25 @@ impl GroupFiles {
     }
 }
 
-/// Splits packs into those to repack and those to keep. `packs` has the largest first, and only an item's first copy counts
-/// as live, so the result of an interrupted merge supersedes its sources.
+/// Splits packs into the unused ones, those to repack and those to keep. `packs` has the largest first, and only an item's
+/// first copy counts as live, so the result of an interrupted merge supersedes its sources.
 fn select_for_repacking(
     packs: Vec<Pack>,
     live: &HashSet<HashPrefix>,
     now: Timestamp,
-) -> (Vec<Pack>, Vec<Pack>) {
+) -> (Vec<FileId>, Vec<Pack>, Vec<Pack>) {
     let (mut sources, mut small, mut kept) = (Vec::new(), Vec::new(), Vec::new());
-    let mut found = HashSet::new();
+    let (mut unused, mut found) = (Vec::new(), HashSet::new());
     for pack in packs {
         let share = pack
             .index
             .share_of(|name| live.contains(&short(name)) && !found.contains(&short(name)));
         let is_sparse = share < LIVE_FRACTION_MIN;
         if is_sparse && pack.file.written < now.before(GRACE_PERIOD) {
-            sources.push(pack);
+            match share > 0.0 {
+                true => sources.push(pack),
+                false => unused.push(pack.file.id),
+            }
             continue;
         }
         found.extend(pack.index.names().map(|name| short(&name)));
@@ -347,7 +363,7 @@ fn select_for_repacking(
     kept.extend(small);
     // Items of the same age tend to be read and to expire together.
     sources.sort_by_key(|pack| pack.file.written);
-    (sources, kept)
+    (unused, sources, kept)
 }
 
 /// Returns how many of the smallest packs to merge, given their sizes in ascending order. The result is at least twice as

@@ -10,7 +10,7 @@ use futures::{StreamExt, stream};
 use mailstore::BlobId;
 
 use crate::error::Result;
-use crate::file::{FrameReader, Kind};
+use crate::file::{FileId, FrameReader, Kind};
 use crate::names;
 use crate::pack::{HashPrefix, ItemLocation, PACK_BYTES, PackBuilder, PackIndex, short};
 use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX};
@@ -19,6 +19,22 @@ use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX};
 pub(crate) struct Pack {
     pub(crate) file: PackFile,
     pub(crate) index: PackIndex,
+}
+
+impl Pack {
+    pub(crate) fn has_any(&self, items: &HashSet<HashPrefix>) -> bool {
+        self.index.names().any(|name| items.contains(&short(&name)))
+    }
+}
+
+/// What repacking found.
+pub(crate) struct Repacked {
+    /// The live items without an intact copy in a kept pack. Unless lost, they have a new copy that is not read back yet.
+    pub(crate) unverified: HashSet<HashPrefix>,
+    /// Those without any intact copy.
+    pub(crate) lost: HashSet<HashPrefix>,
+    /// The kept packs with a damaged copy.
+    pub(crate) damaged: HashSet<FileId>,
 }
 
 impl GroupFiles {
@@ -40,19 +56,18 @@ impl GroupFiles {
         Ok(packs)
     }
 
-    /// Copies the live items of `sources` to new packs, unless `kept` has an intact copy. Returns those with no intact copy
-    /// in either.
+    /// Copies the live items of `sources` to new packs, unless `kept` has an intact copy.
     pub(crate) async fn repack(
         &self,
         sources: &[Pack],
         kept: &[Pack],
         live: &HashSet<HashPrefix>,
-    ) -> Result<HashSet<HashPrefix>> {
+    ) -> Result<Repacked> {
         let names = sources.iter().flat_map(|pack| pack.index.names());
         let wanted = names.map(|name| short(&name)).filter(|name| live.contains(name));
         let mut copies = ItemScan::new(self, kept, wanted.collect());
         while copies.next().await?.is_some() {}
-        let mut scan = ItemScan::new(self, sources, copies.unread);
+        let mut scan = ItemScan::new(self, sources, copies.unread.clone());
         let mut next = scan.next().await?;
         while next.is_some() {
             let mut pack = PackBuilder::new(self.key());
@@ -64,7 +79,12 @@ impl GroupFiles {
             let (index, data) = pack.finish();
             self.put(&names::pack(index.id), data).await?;
         }
-        Ok(scan.unread)
+        let damaged = kept.iter().filter(|pack| pack.has_any(&copies.unread));
+        Ok(Repacked {
+            damaged: damaged.map(|pack| pack.file.id).collect(),
+            unverified: copies.unread,
+            lost: scan.unread,
+        })
     }
 }
 

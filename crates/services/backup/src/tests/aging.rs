@@ -286,6 +286,50 @@ fn losing_a_file_that_a_merge_wrote_loses_no_mail() {
 }
 
 #[test]
+fn source_outlives_two_damaged_copies_which_are_then_removed() {
+    block_on(async {
+        let mut group = Group::new().await;
+        group.pass_day(6, 6).await;
+        let mut known = group.packs_with(0).await;
+        for _ in 0..2 {
+            group.prune().await.expect("pruned");
+            for pack in group.packs_with(0).await {
+                if !known.contains(&pack) {
+                    group.corrupt(&pack).await;
+                    known.push(pack);
+                }
+            }
+            group.replica.wait(DAY);
+        }
+        assert!(known.len() >= 3, "{known:?}");
+        group.settle().await;
+        assert_eq!(group.faults().await, []);
+        group.assert_intact().await;
+    });
+}
+
+#[test]
+fn unused_packs_are_deleted_although_merges_fail() {
+    block_on(async {
+        let group = Group::after_two_days().await;
+        let (index, data) = pack::build(Some(&key()), &[(BlobId::of(b"unused"), Bytes::from("unused"))]);
+        group
+            .files
+            .put(&names::pack(index.id), data)
+            .await
+            .expect("written");
+        group.bucket.state().refuses_packs = true;
+        for _ in 0..2 {
+            group.replica.wait(DAY);
+            group.prune().await.expect_err("refused");
+        }
+        let packs = group.files.packs().await.expect("listed");
+        assert!(packs.iter().all(|pack| pack.id != index.id));
+        group.assert_intact().await;
+    });
+}
+
+#[test]
 fn damaged_pack_stays_until_a_run_replaces_its_item() {
     block_on(async {
         let mut group = Group::after_two_days().await;
@@ -372,6 +416,7 @@ fn repacking_fills_packs_by_stored_size() {
                 .repack(&packs().await, &[], &live)
                 .await
                 .expect("repacked")
+                .lost
                 .is_empty()
         );
         let counts = Vec::from_iter(packs().await.iter().map(|pack| pack.index.names().count()));

@@ -34,6 +34,7 @@ pub(super) struct State {
     /// Every request after this many fails.
     pub(super) requests_max: Option<usize>,
     pub(super) refuses_deletes: bool,
+    pub(super) refuses_packs: bool,
     modified: HashMap<Path, Duration>,
 }
 
@@ -79,6 +80,9 @@ impl ObjectStore for Bucket {
         let now = Duration::from_millis(self.replica.now().0);
         self.state().modified.insert(path.clone(), now);
         if path.as_ref().contains("/packs/") {
+            if self.state().refuses_packs {
+                return Err(refusal());
+            }
             self.state().written_pack_bytes += data.content_length();
         }
         self.files.put_opts(path, data, options).await
