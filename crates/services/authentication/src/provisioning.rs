@@ -87,7 +87,8 @@ impl Provisioner {
         self.account_for(profile, credentials).await
     }
 
-    /// Fails if the account that holds a user's address is known to be someone else's.
+    /// Fails if the account that holds a user's address is someone else's. An alias proves nothing, so the source
+    /// must then find the same user by the account's own address.
     async fn check_holder(&self, record: &AddressRecord, profile: &UserProfile) -> Result<(), StoreError> {
         if profile.key.is_none() && record.address == profile.address {
             return Ok(());
@@ -106,13 +107,8 @@ impl Provisioner {
             };
         }
         let owner = self.find_recipient(&holder.account.address, None).await?;
-        if has_other_id || owner.is_some_and(|owner| owner.address != profile.address) {
-            tracing::warn!(
-                account = %record.account, alias = %profile.address,
-                "a user of the identity source cannot log in, because their address is an alias of another user's account, which \
-                 receives their mail; run `facteur alias remove ALIAS`"
-            );
-            return Err(OTHER_OWNER);
+        if has_other_id || owner.is_none_or(|owner| owner.address != profile.address) {
+            return Err(report_alias(record.account, &profile.address));
         }
         Ok(())
     }
@@ -137,7 +133,7 @@ impl Provisioner {
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
     ///
     /// # Errors
-    /// If storage is unavailable.
+    /// If storage is unavailable, and [`OTHER_OWNER`] if the address is an alias.
     pub(crate) async fn provision_by_token(&self, address: Address) -> Result<AddressRecord, StoreError> {
         self.account_for(UserProfile::new(address), Credentials::default())
             .await
@@ -159,7 +155,11 @@ impl Provisioner {
             },
         };
         let router = self.store.router()?;
-        Box::pin(router.find_or_provision(&account)).await
+        let record = Box::pin(router.find_or_provision(&account)).await?;
+        match Address::candidates(account.address.as_str()).contains(&record.address) {
+            true => Ok(record),
+            false => Err(report_alias(record.account, &account.address)),
+        }
     }
 
     /// Sets the quota of a locally led account to the source's value. A failure does not reject the user.
@@ -342,6 +342,16 @@ impl Provisioner {
 /// Returns whether an account has this address, in any spelling of its domain.
 pub(crate) fn has_address(account: &Account, address: &Address) -> bool {
     account.address == *address || address.other_spellings().contains(&account.address)
+}
+
+/// Logs that a user's address is an alias of an account, and returns [`OTHER_OWNER`].
+fn report_alias(account: AccountId, alias: &Address) -> StoreError {
+    tracing::warn!(
+        %account, %alias,
+        "an external user cannot log in, because their address is an alias of another account, which receives their mail; run \
+         `facteur alias remove ALIAS`, and if that account is theirs, rename it to this address"
+    );
+    OTHER_OWNER
 }
 
 /// Logs that the source has given an account's address to a user with another ID, and returns [`OTHER_OWNER`].

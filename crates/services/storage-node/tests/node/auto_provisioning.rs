@@ -394,3 +394,47 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
     };
     world.with_maintenance(work).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn alias_does_not_open_an_account_to_an_external_user() {
+    let source = Arc::new(FakeSource::default());
+    source.add_john(0);
+    let world = world(1, &source).await;
+    let router = world.router();
+    let work = async {
+        assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
+        // A local account, and one whose owner has left the source.
+        for (holder, alias) in [(DEMO, "one@example.org"), (JOHN, "two@example.org")] {
+            router
+                .alias_add(&by_address(holder), address(alias))
+                .await
+                .unwrap();
+            source.users.lock().clear();
+            for named in [alias, ""] {
+                let mut exchange = router.begin_login(login_request(named, "XOAUTH2")).await.unwrap();
+                let token = format!("user={named}\u{1}auth=Bearer {alias}\u{1}\u{1}");
+                assert_eq!(
+                    exchange.respond(token.into()).await,
+                    Ok(SaslOutcome::Failure(LoginFailure::Unavailable))
+                );
+            }
+            source
+                .users
+                .lock()
+                .insert(alias, UserProfile::new(address(alias)));
+            assert_eq!(
+                login(&router, alias, PASSWORD).await,
+                Err(LoginFailure::Unavailable)
+            );
+        }
+        source
+            .users
+            .lock()
+            .insert(JOHN, UserProfile::new(address("two@example.org")));
+        assert_eq!(
+            login(&router, "two@example.org", PASSWORD).await,
+            Ok(JOHN.to_owned())
+        );
+    };
+    world.with_maintenance(work).await;
+}
