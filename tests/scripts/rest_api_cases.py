@@ -74,6 +74,7 @@ def test_account_lives_through_every_change(admin, domain, anna):
     admin(409, f"DELETE /domains/{domain}")
     audited(actor="portal", via="token", address="127.0.0.1", action="account_add", account=anna, result="ok")
     audited(action="domain_remove", domain=domain, result="failed")
+    audited(action="domain_set", domain=domain, detail="suspended true", result="ok")
 
 
 def test_creation_can_be_repeated(admin, domain):
@@ -86,6 +87,41 @@ def test_creation_can_be_repeated(admin, domain):
     assert login(address, NEW)
     assert add(admin, address, 409, headers={"Idempotency-Key": "order-2"})["code"] == "address_taken"
     add(admin, address, 409)
+
+
+def test_overlapping_requests_take_turns(admin, domain):
+    address, limits = f"ben@{domain}", {"storage_bytes": 5000, "messages": 600, "mailboxes": 70}
+
+    def create(_):
+        return add(Client(admin.token), address, headers={"Idempotency-Key": "order-1"})["id"]
+
+    def limit(name):
+        Client(admin.token)(200, f"PATCH /accounts/{address}/quota", {name: limits[name]})
+
+    with ThreadPoolExecutor(3) as pool:
+        assert len(set(pool.map(create, range(3)))) == 1
+        list(pool.map(limit, limits))
+    assert admin(200, f"GET /accounts/{address}")["quota"] == limits
+
+
+def test_input_that_would_be_ignored_is_refused(admin, anna):
+    path = f"/accounts/{anna}"
+    assert "no query" in admin(400, f"DELETE {path}?dry_run=true")["detail"]
+    admin(400, f"POST {path}/deleted-mail/restore?mailbox=Trash", {})
+    assert "no body" in admin(400, f"POST {path}/suspend", {"suspended": False})["detail"]
+    assert login(anna)
+    admin(204, f"POST {path}/suspend", {})
+
+
+def test_removed_account_gets_no_credentials_or_aliases(admin, domain, anna):
+    path = f"/accounts/{anna}"
+    admin(204, f"DELETE {path}")
+    for line, body in [
+        (f"PUT {path}/password", {"password": NEW}),
+        (f"POST {path}/app-passwords", {"name": "phone"}),
+        (f"PUT {path}/aliases/sales@{domain}", None),
+    ]:
+        assert admin(404, line, body)["code"] == "account_removed"
 
 
 def test_lists_come_in_pages(admin, domain):

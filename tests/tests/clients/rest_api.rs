@@ -7,7 +7,7 @@ use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
 use cluster_tests::server::Access;
-use cluster_tests::{Scratch, Server, ServerOptions, binary};
+use cluster_tests::{Program, Scratch, Server, ServerOptions, binary, wait};
 
 use crate::script::python_script;
 
@@ -67,11 +67,40 @@ fn provisions_on_one_node() {
 #[test]
 fn provisions_in_a_cluster() {
     let site = Site::new();
-    let cluster = Cluster::build(Plan::default(), |party, options| match party {
+    let mut cluster = Cluster::build(Plan::default(), |party, options| match party {
         Party::Node(1) => site.with_api(options.slow_elections(), "10000"),
         _ => site.common(options.slow_elections()),
     });
+    let token = cluster.nodes[1].admin_ok(&["token", "add", "old", "--role", "read-only"]);
     site.run("rest_api_cases.py", cluster.access(), &cluster.nodes[1]);
+
+    // A token that is revoked while the node is down fails from the first request after its restart.
+    let request = Program::new("curl")
+        .arguments([
+            "--silent",
+            "--retry",
+            "60",
+            "--retry-delay",
+            "1",
+            "--retry-connrefused",
+            "--cacert",
+        ])
+        .arguments([&cluster.nodes[1].certificates().ca])
+        .arguments([
+            "--oauth2-bearer",
+            token.trim(),
+            &format!("https://{}/v1/domains", site.api),
+        ]);
+    cluster.nodes[1].stop();
+    wait::until("the token to be revoked", || {
+        let _ = cluster.nodes[0].administer(&["token", "revoke", "old"], "");
+        let list = cluster.nodes[0].admin_ok(&["token", "list", "-o", "json"]);
+        (!list.contains("\"old\"")).then_some(())
+    });
+    let response = std::thread::spawn(|| request.succeed());
+    cluster.nodes[1].restart();
+    let response = response.join().expect("a response");
+    assert!(response.contains("invalid_token"), "{response}");
 }
 
 #[test]

@@ -48,6 +48,12 @@ async fn effects_of_new_domain(
             "the suspension of its old domain no longer applies to {address}"
         ));
     }
+    let old_domain = DomainName::of(&before.account.address);
+    let aliases = before
+        .aliases
+        .iter()
+        .filter(|alias| DomainName::of(alias) == old_domain);
+    warnings.extend(aliases.map(|alias| format!("it still receives the mail for {alias}")));
     // An earlier version has no borders, and cannot list the entries.
     let entries = service.acl_list(&AccountSelector::Id(before.account.id)).await;
     let grants = |entry: &AclEntry| !entry.is_blocked && entry.rights != Rights::NONE;

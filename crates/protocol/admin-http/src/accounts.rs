@@ -1,8 +1,10 @@
 //! Accounts, their quotas and their aliases.
 
+use std::sync::Arc;
+
 use admin_access::Guard;
 use axum::Json;
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use axum::http::header::LOCATION;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
@@ -18,6 +20,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body, object};
 use crate::problem::Problem;
+use crate::role::Shared;
 use crate::views::{Account, Quota, Time};
 
 const KEY_BYTES_MAX: usize = 255;
@@ -56,7 +59,18 @@ pub(crate) struct AliasPath {
 
 /// Returns an account that has not been removed.
 pub(crate) async fn existing(ports: &Guard, account: &AccountSelector) -> Result<AccountInfo, Problem> {
-    let info = ports.account_show(account).await?;
+    unless_removed(ports.account_show(account).await?)
+}
+
+/// Fails for a removed account. Any other error is left to the change itself, so that the audit log names that.
+pub(crate) async fn changeable(ports: &Guard, account: AccountSelector) -> Result<AccountSelector, Problem> {
+    if let Ok(info) = ports.account_show(&account).await {
+        unless_removed(info)?;
+    }
+    Ok(account)
+}
+
+fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
     let AccountState::Removed { purge_after } = info.account.state else {
         return Ok(info);
     };
@@ -88,6 +102,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
         description = "A request with the address and key of an earlier one returns that account and changes nothing.")),
     responses((status = 201, description = "The account.", body = Account)))]
 pub(crate) async fn create_account(
+    State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
     headers: HeaderMap,
     Body(new): Body<NewAccount>,
@@ -102,6 +117,8 @@ pub(crate) async fn create_account(
         login_rules: LoginRules::default(),
         idempotency_key: idempotency_key(&headers)?,
     };
+    // A repetition waits for the request that it repeats.
+    let _lock = shared.locks.lock(add.address.clone()).await;
     let id = ports.account_add(add).await?;
     let account = Account::from(ports.account_show(&AccountSelector::Id(id)).await?);
     Ok((
@@ -184,11 +201,16 @@ pub(crate) async fn rename_account(
 #[utoipa::path(patch, path = "/v1/accounts/{account}/quota", tag = "accounts", params(AccountPath),
     request_body = Quota, responses((status = 200, description = "The new quota.", body = Quota)))]
 pub(crate) async fn update_quota(
+    State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Body(change): Body<Quota>,
 ) -> Result<Json<Quota>, Problem> {
     let account = path.selector()?;
+    let _lock = shared
+        .locks
+        .lock(existing(&ports, &account).await?.account.id)
+        .await;
     let limits = change.over(existing(&ports, &account).await?.account.limits)?;
     ports.account_set_limits(&account, limits).await?;
     Ok(Json(limits.into()))
@@ -202,7 +224,8 @@ pub(crate) async fn add_alias(
     Path(path): Path<AliasPath>,
 ) -> Result<StatusCode, Problem> {
     let alias = input::new_address("alias", &path.alias)?;
-    ports.alias_add(&input::account(&path.account)?, alias).await?;
+    let account = changeable(&ports, input::account(&path.account)?).await?;
+    ports.alias_add(&account, alias).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

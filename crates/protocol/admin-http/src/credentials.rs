@@ -9,7 +9,7 @@ use mailstore::ports::{AccountSelector, Administration};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::accounts::existing;
+use crate::accounts::{changeable, existing};
 use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
@@ -104,7 +104,8 @@ pub(crate) async fn set_password(
     Body(new): Body<NewPassword>,
 ) -> Result<StatusCode, Problem> {
     let secret = input::secret(new.password, new.password_hash)?;
-    ports.account_set_secret(&path.selector()?, secret).await?;
+    let account = changeable(&ports, path.selector()?).await?;
+    ports.account_set_secret(&account, secret).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -123,7 +124,7 @@ pub(crate) async fn create_app_password(
     Path(path): Path<AccountPath>,
     Body(new): Body<NewAppPassword>,
 ) -> Created {
-    create(&ports, &path.selector()?, new).await
+    create(&ports, &changeable(&ports, path.selector()?).await?, new).await
 }
 
 /// Revoke an app password and end its sessions

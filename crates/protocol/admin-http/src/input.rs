@@ -72,7 +72,7 @@ pub(crate) async fn buffered(request: Request) -> Result<Request, Problem> {
     Ok(Request::from_parts(head, bytes?.into()))
 }
 
-async fn read(body: axum::body::Body) -> Result<Vec<u8>, Problem> {
+pub(crate) async fn read(body: axum::body::Body) -> Result<Vec<u8>, Problem> {
     let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
     while let Some(chunk) = chunks.next().await {
         bytes.extend_from_slice(&chunk.map_err(|error| Problem::malformed(error.to_string()))?);

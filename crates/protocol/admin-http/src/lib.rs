@@ -11,6 +11,7 @@ mod callers;
 mod credentials;
 mod domains;
 mod input;
+mod locks;
 mod problem;
 mod role;
 mod routes;
@@ -18,6 +19,7 @@ mod self_service;
 mod sessions;
 mod throttle;
 mod undelete;
+mod unused_input;
 mod views;
 
 pub use role::{Api, ApiOptions, ApiParts};

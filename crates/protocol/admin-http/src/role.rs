@@ -20,6 +20,7 @@ use opentelemetry::metrics::{Counter, Meter};
 use tokio::time::timeout;
 use topology::Topology;
 
+use crate::locks::Locks;
 use crate::routes;
 use crate::throttle::Throttle;
 
@@ -73,6 +74,7 @@ pub(crate) struct Shared {
     pub(crate) parts: ApiParts,
     pub(crate) connections: Connections,
     pub(crate) throttle: Throttle,
+    pub(crate) locks: Locks,
     pub(crate) self_service_logins: Logins,
     pub(crate) password_logins: Logins,
     pub(crate) requests: Counter<u64>,
@@ -99,6 +101,7 @@ impl Api {
         let shared = Arc::new(Shared {
             connections: Connections::new(options.connections.clone(), usize::MAX),
             throttle: Throttle::new(options.requests_per_second_max),
+            locks: Locks::new(),
             self_service_logins: logins(Protocols::SELF_SERVICE),
             password_logins: logins(Protocols::PASSWORD_CHANGE),
             requests: meter.u64_counter("facteur_api_requests").build(),

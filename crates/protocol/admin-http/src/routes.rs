@@ -22,7 +22,7 @@ use crate::input::{BODY_BYTES_MAX, buffered, has_type};
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::role::{Origin, Shared};
 use crate::throttle::Sender;
-use crate::{accounts, credentials, domains, self_service, sessions, undelete};
+use crate::{accounts, credentials, domains, self_service, sessions, undelete, unused_input};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -88,6 +88,10 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         shared.requests.add(0, &[KeyValue::new("result", result)]);
     }
     complete(&mut document);
+    let router = router.route_layer(from_fn_with_state(
+        Arc::new(document.paths.clone()),
+        unused_input::refuse,
+    ));
     let document = axum::body::Bytes::from(document.to_json().unwrap_or_default());
     router
         .route(

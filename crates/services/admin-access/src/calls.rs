@@ -142,12 +142,12 @@ guarded! {
 
     impl TenantAdministration by administration {
         fn domain_add(name: &DomainName, settings: DomainSettings) -> ()
-            = logged(Site, Target::Domain(name)).with(format!("{settings:?}"));
+            = logged(Site, Target::Domain(name)).with(describe_domain(&DomainField::ALL, &settings));
         fn domain_list() -> Vec<Domain> = quiet(View, Target::OwnDomains), then keep_own_domains;
         fn domain_show(name: &DomainName) -> Domain = quiet(View, Target::Domain(name));
         fn domain_set(change: DomainChange) -> Items<u64>
             = logged(for_fields(&change.fields), Target::Domain(&change.name))
-                .with(format!("{:?} of {:?}", change.fields, change.settings)), then follow;
+                .with(describe_domain(&change.fields, &change.settings)), then follow;
         fn domain_remove(name: &DomainName) -> () = logged(Site, Target::Domain(name));
         fn domain_accounts(name: &DomainName, page: AccountPage) -> Items<AccountInfo>
             = quiet(View, Target::Domain(name));
@@ -272,6 +272,24 @@ fn describe_limits(limits: QuotaLimits) -> String {
     let [bytes, messages, mailboxes] = [limits.storage_bytes, limits.messages, limits.mailboxes]
         .map(|limit| limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string()));
     format!("{bytes} bytes, {messages} messages, {mailboxes} mailboxes")
+}
+
+fn describe_domain(fields: &[DomainField], settings: &DomainSettings) -> String {
+    fn pair(name: &str, value: Option<impl Display>) -> String {
+        value.map_or_else(|| format!("{name} unset"), |value| format!("{name} {value}"))
+    }
+    let defaults = settings.default_limits;
+    let pairs = fields.iter().map(|field| match field {
+        DomainField::DefaultStorage => pair("default storage_bytes", defaults.storage_bytes),
+        DomainField::DefaultMessages => pair("default messages", defaults.messages),
+        DomainField::DefaultMailboxes => pair("default mailboxes", defaults.mailboxes),
+        DomainField::AccountsMax => pair("accounts_max", settings.accounts_max),
+        DomainField::AssignedMax => pair("assigned_bytes_max", settings.assigned_bytes_max),
+        DomainField::Suspended => pair("suspended", Some(settings.is_suspended)),
+        DomainField::Sharing => pair("sharing", settings.sharing.map(|policy| policy.as_str())),
+        DomainField::AliasOf => pair("alias_of", settings.alias_of.as_ref()),
+    });
+    pairs.collect::<Vec<_>>().join(", ")
 }
 
 fn describe_rules(rules: &LoginRules) -> String {

@@ -79,7 +79,10 @@ impl Server {
         let api = Api::new(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
         for socket in sockets {
             let (api, security) = (api.clone(), Security::Implicit(Arc::clone(certificates)));
+            let (access, name) = (self.access.clone(), self.context.name.clone());
             self.tasks.spawn_accept_loop(socket, |listener| async move {
+                // The stored topology may hold tokens that were revoked while this node was down.
+                access.poll_all(name.as_str()).await;
                 api.serve_listener(listener, security).await;
             });
         }
