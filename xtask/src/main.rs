@@ -56,6 +56,8 @@ const USAGE: &str = "usage: cargo xtask <task>
   figures capacity [options..]
                     measure the memory, disk use and start times of one node (as root): --messages N[,N..],
                     --accounts N[,N..], --memory-mib N, --set SECTION.KEY=VALUE; --help lists all options
+  figures repair|scaling [options..]
+                    measure the refill of a replaced node, or the throughput of 3, 6 and 9 nodes (as root)
   figures growth [events..]
                     measure the cost of routine node events with 1, 10 and 100 times as much data: start, segments,
                     tokens, reads; or, alone, the memory of the blob store: blob-memory

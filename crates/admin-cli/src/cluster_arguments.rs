@@ -164,6 +164,8 @@ pub enum LayoutCommand {
         #[command(flatten)]
         force: ForceArguments,
     },
+    /// Show the progress and remaining time of repairs and moves until they end, without changing anything
+    Watch,
 }
 
 /// The node that a command operates on.

@@ -83,4 +83,5 @@ pub(crate) const LAYOUT: &str = "\
 Examples:
   facteur layout plan
   facteur layout apply
-  facteur layout apply --yes --no-wait";
+  facteur layout apply --yes --no-wait
+  facteur layout watch";

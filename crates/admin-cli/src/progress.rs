@@ -32,6 +32,8 @@ pub(crate) struct Progress {
     began: Instant,
     parts: usize,
     bytes: u64,
+    /// The bytes that were copied before tracking began, which say nothing about the rate.
+    bytes_before: Option<u64>,
     screen: Screen,
 }
 
@@ -69,6 +71,7 @@ impl Progress {
             began: Instant::now(),
             parts: 0,
             bytes: 0,
+            bytes_before: None,
             screen,
         }
     }
@@ -114,10 +117,11 @@ impl Progress {
             .max(remaining.iter().map(|part| part.bytes).sum());
         let (done, bytes_done) = (self.parts - remaining.len(), self.bytes - missing);
         let took = self.began.elapsed();
-        let left = match (bytes_done, done) {
+        let bytes_since = bytes_done.saturating_sub(*self.bytes_before.get_or_insert(bytes_done));
+        let left = match (bytes_since, done) {
             (0, 0) => None,
             (0, _) => estimate_remaining(took, remaining.len() as u64, done as u64),
-            _ => estimate_remaining(took, missing, bytes_done),
+            _ => estimate_remaining(took, missing, bytes_since),
         };
         Measure {
             done,
@@ -264,6 +268,17 @@ mod tests {
             "1 of 2 replicas, 2.0 KiB of 4.0 KiB, about 20s left",
         );
         check(&[], "2 of 2 replicas, 4.0 KiB of 4.0 KiB");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn earlier_progress_does_not_shorten_the_estimate() {
+        let mut progress = Progress::on("replicas", Screen::Lines { last_printed: None });
+        assert_eq!(progress.measure(&[part(1000, 500)]).left, None);
+        tokio::time::advance(Duration::from_secs(10)).await;
+        assert_eq!(
+            progress.measure(&[part(1000, 600)]).left,
+            Some(Duration::from_secs(40))
+        );
     }
 
     #[tokio::test(start_paused = true)]

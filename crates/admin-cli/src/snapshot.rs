@@ -8,7 +8,7 @@ pub(crate) use diagnosis::name_of;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use topology::{
-    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
+    ChangeReason, Command, DiskSpace, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
 };
 
 use crate::cluster_service::ClusterService;
@@ -16,6 +16,12 @@ use crate::error::CliError;
 
 /// Maximum number of planning rounds per group.
 const ROUNDS_PER_GROUP_MAX: usize = 16;
+/// Only the controller decides when an unreachable node is given up.
+const REBALANCE: PlanLimits = PlanLimits {
+    gone_after: Duration::MAX,
+    changes_per_node_max: 1,
+    balances: true,
+};
 
 /// The topology and each node's own report.
 pub(crate) struct ClusterSnapshot(pub(crate) ClusterState);
@@ -92,25 +98,57 @@ impl ClusterSnapshot {
         })
     }
 
+    /// Returns what the nodes report, as the planner's input.
+    pub(crate) fn observed(&self) -> NodeLiveness {
+        let disks = self.reports.iter().filter_map(|(node, report)| {
+            let replicas = report.replicas.iter();
+            let groups = replicas.filter_map(|replica| Some((replica.group, replica.content_bytes?)));
+            let disk = DiskSpace {
+                spare_bytes: report.spare_bytes?,
+                groups: groups.collect(),
+            };
+            Some((*node, disk))
+        });
+        NodeLiveness {
+            unreachable: self.silent(),
+            disks: disks.collect(),
+        }
+    }
+
     /// Runs the planner on a copy of the topology until replicas are balanced across zones and nodes.
     pub(crate) fn rebalance_plan(&self) -> RebalancePlan {
-        self.rebalance_plan_with(&NodeLiveness {
-            unreachable: self.silent(),
-        })
+        self.simulate(&self.observed(), REBALANCE)
     }
 
-    /// As [`rebalance_plan`](Self::rebalance_plan), with the moves that have to wait for unreachable nodes.
+    /// As [`rebalance_plan`](Self::rebalance_plan), with the moves that have to wait for unreachable nodes or for space.
     pub(crate) fn full_rebalance_plan(&self) -> RebalancePlan {
-        self.rebalance_plan_with(&NodeLiveness::default())
+        self.simulate(&NodeLiveness::default(), REBALANCE)
     }
 
-    fn rebalance_plan_with(&self, observed: &NodeLiveness) -> RebalancePlan {
-        // Only the controller decides when an unreachable node is given up.
-        let limits = PlanLimits {
-            gone_after: Duration::MAX,
-            changes_per_node_max: 1,
-            balances: false,
+    /// Returns the changes that the controller makes without another command. Its settings are inferred from the changes
+    /// that it has started.
+    pub(crate) fn pending_changes(&self, observed: &NodeLiveness) -> Vec<ReplicaChange> {
+        let begun = |reason: ChangeReason| {
+            let begun = self.topology.groups.keys().filter_map(|id| self.begun(*id));
+            begun.filter(move |step| step.reason == reason.as_str())
         };
+        let mut observed = observed.clone();
+        let gone = begun(ChangeReason::Repair).filter_map(|step| step.to.and(step.from));
+        observed
+            .unreachable
+            .extend(gone.map(|node| (node, REBALANCE.gone_after)));
+        let balances = begun(ChangeReason::Balance).next().is_some();
+        self.simulate(
+            &observed,
+            PlanLimits {
+                balances,
+                ..REBALANCE
+            },
+        )
+        .steps
+    }
+
+    fn simulate(&self, observed: &NodeLiveness, limits: PlanLimits) -> RebalancePlan {
         let mut copy = Some(self.topology.clone());
         let begun = self.topology.groups.keys();
         let mut steps: Vec<ReplicaChange> = begun.filter_map(|id| self.begun(*id)).collect();
@@ -118,7 +156,6 @@ impl ClusterSnapshot {
             // A rejected command changes nothing, so the plan does not rely on it.
             let _ = apply(&mut copy, Command::FinishChange(step.group));
         }
-        let _ = apply(&mut copy, Command::SetBalancing(true));
         for _ in 0..=self.topology.groups.len() * ROUNDS_PER_GROUP_MAX {
             let Some(current) = &copy else { break };
             let planned = plan(current, observed, &limits);

@@ -32,6 +32,9 @@ pub struct Options {
     /// Number of accounts in the group that is refilled by snapshot; 0 skips this measurement.
     #[arg(long, default_value_t = 20_000)]
     pub empty_accounts: usize,
+    /// The value of `storage.repair_bytes_per_second_max`, in MiB.
+    #[arg(long, default_value_t = 128)]
+    pub rate_mib: u32,
 }
 
 /// Measures a node with mail and a node with empty accounts, each in a new cluster. `load` is the load generator.
@@ -46,10 +49,17 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
         megabytes,
         accounts,
         empty_accounts,
+        rate_mib,
     } = *options;
     let report = |name, value| report(BenchmarkResult { name, value, aim: "" });
     if megabytes > 0 {
-        let cluster = Cluster::start_with(3, lift_limits);
+        let cluster = Cluster::start_with(3, |server| {
+            lift_limits(server).set(
+                "storage",
+                "repair_bytes_per_second_max",
+                &format!("\"{rate_mib}MiB\""),
+            )
+        });
         log::timed("adding mail", || {
             add_accounts(&cluster.nodes[0], accounts);
             Load::new(load).run_on_cluster(

@@ -6,7 +6,7 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use topology::{ChangeReason, Command, Group, NodeState, Topology};
+use topology::{ChangeReason, Command, Group, NodeState, SpaceBudget, Topology};
 
 use super::list::write_array;
 use super::node::POLL_INTERVAL;
@@ -323,6 +323,9 @@ async fn begin_move(
     }
     if topology.nodes.get(&to).map(|node| node.state) != Some(NodeState::Active) {
         return Err(invalid(destination, "is not active, so it takes no replica of"));
+    }
+    if !SpaceBudget::new(topology, &snapshot.observed().disks).fits(group, to) {
+        return Err(invalid(destination, "lacks the disk space for a replica of"));
     }
     let step = ReplicaChange {
         group,

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use diagnosis::ClusterState;
 use mailstore::ids::NodeId;
 use serde_json::{Value, json};
-use topology::{Command, NodeState, Topology};
+use topology::{Command, NodeLiveness, NodeState, SpaceBudget, Topology};
 
 use super::confirm;
 use super::node::POLL_INTERVAL;
@@ -19,6 +20,9 @@ use crate::json;
 use crate::progress::{Part, Progress};
 use crate::snapshot::{ClusterSnapshot, RebalancePlan, ReplicaChange};
 use crate::table::{Align, Column, TableWriter};
+
+/// `watch` ends after this many consecutive polls without a change, because the controller pauses between its rounds.
+const IDLE_POLLS: u32 = 3;
 
 const STEP_COLUMNS: [Column; 6] = [
     ("GROUP", Align::Right),
@@ -54,8 +58,17 @@ pub(crate) async fn run(
                     snapshot.name(*node)
                 )?;
             }
-            show(&snapshot, &snapshot.rebalance_plan(), format, console)
+            let plan = snapshot.rebalance_plan();
+            let end = ClusterSnapshot(ClusterState {
+                topology: plan.end.clone(),
+                reports: snapshot.reports.clone(),
+            });
+            for cause in full_nodes(&end, &end.full_rebalance_plan().steps).values() {
+                writeln!(console.errors, "warning: {cause}")?;
+            }
+            show(&snapshot, &plan, format, console)
         }
+        LayoutCommand::Watch => watch(format, service, console).await,
         LayoutCommand::Apply { consent, wait, force } => {
             apply((*consent, *wait, *force), format, service, console).await
         }
@@ -171,7 +184,7 @@ async fn apply(
     )?;
     service.submit(Command::SetBalancing(true)).await??;
     if wait.no_wait {
-        let sentence = "Rebalancing started; run `facteur layout apply` again to watch its progress.";
+        let sentence = "Rebalancing started; `facteur layout watch` shows its progress.";
         return confirm(format, console, sentence);
     }
     writeln!(
@@ -187,16 +200,7 @@ async fn apply(
         if now.rebalance_plan().steps.is_empty() {
             break (now, left);
         }
-        let silent = now.silent();
-        for node in left.iter().filter_map(|step| step.to) {
-            if silent.contains_key(&node) && reported.insert(node) {
-                let node = now.name(node);
-                writeln!(
-                    console.errors,
-                    "facteur: {node} does not respond; moves to it are abandoned after `cluster.node_gone_after`"
-                )?;
-            }
-        }
+        report_unreachable(&now, &left, &mut reported, console)?;
         if !now.topology.balancing {
             // The controller had finished when another node joined.
             service.submit(Command::SetBalancing(true)).await??;
@@ -208,6 +212,76 @@ async fn apply(
     check_moves(&snapshot, &end, &left)?;
     check_zones(&end.topology)?;
     confirm(format, console, "The replicas are balanced.")
+}
+
+async fn watch(
+    format: Format,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let mut progress = Progress::begin("changes", console);
+    let (mut idle_polls, mut reported) = (0, BTreeSet::new());
+    let end = loop {
+        let now = ClusterSnapshot::take(service).await?;
+        let left = now.pending_changes(&now.observed());
+        idle_polls = if left.is_empty() { idle_polls + 1 } else { 0 };
+        match idle_polls {
+            0 => progress.show(&parts(&now, &left), console)?,
+            IDLE_POLLS => break now,
+            _ => {}
+        }
+        report_unreachable(&now, &left, &mut reported, console)?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    progress.end();
+    check_moves(&end, &end, &end.pending_changes(&NodeLiveness::default()))?;
+    let is_stranded = |node: &NodeId| !end.is_reachable(*node) || !end.is_usable(*node);
+    if end
+        .topology
+        .groups
+        .values()
+        .any(|group| group.replicas.values().any(is_stranded))
+    {
+        return Err(CliError::InvalidState(
+            "no replica is being moved, but some are on a node that is unreachable, lost or leaving (cluster status)",
+        ));
+    }
+    confirm(format, console, "No replica changes are left.")
+}
+
+/// Names each destination that does not respond, once.
+fn report_unreachable(
+    now: &ClusterSnapshot,
+    left: &[ReplicaChange],
+    reported: &mut BTreeSet<NodeId>,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let silent = now.silent();
+    for node in left.iter().filter_map(|step| step.to) {
+        if silent.contains_key(&node) && reported.insert(node) {
+            let node = now.name(node);
+            writeln!(
+                console.errors,
+                "facteur: {node} does not respond; moves to it are abandoned after `cluster.node_gone_after`"
+            )?;
+        }
+    }
+    Ok(())
+}
+
+/// Describes the destinations that lack the space for one of the steps.
+fn full_nodes(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> BTreeMap<NodeId, String> {
+    let budget = SpaceBudget::new(&snapshot.topology, &snapshot.observed().disks);
+    let full = steps
+        .iter()
+        .filter_map(|step| step.to.filter(|to| !budget.fits(step.group, *to)));
+    let describe = |node| {
+        (
+            node,
+            format!("{} lacks the disk space for more replicas", snapshot.name(node)),
+        )
+    };
+    full.map(describe).collect()
 }
 
 /// Returns the steps that are not done. They include those that the planner has dropped because their destination is
@@ -229,7 +303,7 @@ fn steps_left(now: &ClusterSnapshot, planned: &[ReplicaChange]) -> Vec<ReplicaCh
 }
 
 /// Fails if steps are left, and names the nodes that are the cause.
-fn check_moves(
+pub(super) fn check_moves(
     start: &ClusterSnapshot,
     end: &ClusterSnapshot,
     left: &[ReplicaChange],
@@ -245,6 +319,7 @@ fn check_moves(
     let mut causes: BTreeMap<NodeId, String> = silent
         .map(|node| (node, format!("{} does not respond", end.name(node))))
         .collect();
+    causes.extend(full_nodes(end, left));
     let destinations = left.iter().filter_map(|step| step.to);
     for node in destinations.filter(|node| state(node) != Some(NodeState::Active)) {
         let state = state(&node).map_or("removed", |state| state.as_str());

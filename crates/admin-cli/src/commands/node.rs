@@ -8,6 +8,7 @@ use mailstore::plural::counted;
 use topology::{Command, FeatureLevel, Group, NodeState, Rejection, Topology};
 
 use super::confirm;
+use super::layout::check_moves;
 use super::quorum::{self, Counting, Disruption};
 use crate::arguments::Format;
 use crate::cluster_arguments::{ForceArguments, NodeCommand, ReuseArguments, WaitArguments};
@@ -330,6 +331,11 @@ async fn await_empty(id: NodeId, (service, console): CommandContext<'_, '_, '_>)
             progress.end();
             return Ok(());
         }
+        let observed = snapshot.observed();
+        if snapshot.pending_changes(&observed).is_empty() {
+            let blocked = snapshot.pending_changes(&observed.ignoring_space());
+            check_moves(&snapshot, &snapshot, &blocked)?;
+        }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -390,7 +396,7 @@ fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) 
     };
     format!(
         "{name} is marked as lost, with {}. {next}, and the lost node is then removed \
-         (cluster status, cluster members).",
+         (layout watch, cluster members).",
         counted(count, "replica")
     )
 }

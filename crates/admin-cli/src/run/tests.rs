@@ -232,6 +232,42 @@ async fn layout_apply_reports_abandoned_moves_with_their_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn commands_name_the_node_that_lacks_space() {
+    let cluster = FakeCluster::default();
+    cluster.fill_new_node();
+    for (command, end) in [
+        ("layout plan", ""),
+        ("layout apply --yes", "[75]\n"),
+        ("group move 1 --from node-3 --to node-4", "[65]\n"),
+        ("node decommission node-3 --yes", "[75]\n"),
+        ("layout watch", "[75]\n"),
+    ] {
+        let text = run_on(&cluster, command).await;
+        assert!(
+            text.contains("node-4 lacks the disk space") && text.ends_with(end),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn layout_watch_follows_a_repair_and_starts_nothing() {
+    let cluster = FakeCluster::default();
+    let text = run_on(&cluster, "layout watch").await;
+    assert!(
+        text.contains("no replica is being moved") && text.ends_with("[75]\n"),
+        "{text}"
+    );
+    run_on(&cluster, "node replace node-3 --yes").await;
+    let text = run_on(&cluster, "layout watch").await;
+    assert!(
+        text.contains("2 of 4 changes, 20.0 MiB of 40.0 MiB, about "),
+        "{text}"
+    );
+    assert!(text.contains("No replica changes are left."), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn leadership_transfer_that_does_not_last_fails() {
     let cluster = FakeCluster::default();
     run_on(&cluster, "node drain node-2 --force").await;

@@ -19,7 +19,7 @@ pub(crate) use client::PeerNetwork;
 pub(crate) use receive::SnapshotReceiver;
 pub(crate) use throttle::SnapshotThrottle;
 
-/// Maximum bytes in one snapshot chunk. Other messages carry one log read: at most 1 MiB plus one entry.
+/// Maximum bytes of one part in a snapshot chunk. Other messages carry one log read: at most 1 MiB plus one entry.
 pub(crate) const CHUNK_BYTES_MAX: usize = 64 * 1024;
 
 /// The type of a message. The transport may use separate connections per type, so that a snapshot never delays a

@@ -22,6 +22,11 @@ use nodes::LivenessTracker;
 const CONCURRENT_GROUPS_MAX: usize = 8;
 /// Timeout of one step, so that a group without a quorum does not block the others.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// After a change has started, this many rounds follow at a shorter interval. A change takes several rounds, and for a
+/// small group the pauses would take longer than the copy.
+const FAST_ROUNDS: u32 = 10;
+/// The interval is divided by this for those rounds.
+const FAST_ROUND_SHARE: u32 = 10;
 
 /// Controller settings.
 #[derive(Clone, Debug)]
@@ -43,6 +48,9 @@ pub struct Controller {
     replicas: Replicas,
     options: ControllerOptions,
     liveness: LivenessTracker,
+    fast_rounds_left: u32,
+    /// Whether a lack of space has been logged and persists.
+    lacks_space: bool,
 }
 
 impl Controller {
@@ -53,6 +61,8 @@ impl Controller {
             replicas,
             options,
             liveness: LivenessTracker::default(),
+            fast_rounds_left: 0,
+            lacks_space: false,
         }
     }
 
@@ -75,7 +85,12 @@ impl Controller {
 
     async fn place_replicas(&mut self) {
         loop {
-            tokio::time::sleep(self.replicas.poll_interval(self.options.interval)).await;
+            let pause = match self.fast_rounds_left {
+                0 => self.replicas.poll_interval(self.options.interval),
+                _ => self.options.interval / FAST_ROUND_SHARE,
+            };
+            self.fast_rounds_left = self.fast_rounds_left.saturating_sub(1);
+            tokio::time::sleep(pause).await;
             if !self.replicas.leads_topology() {
                 self.liveness = LivenessTracker::default();
             } else if let Err(error) = self.round().await {
@@ -88,6 +103,7 @@ impl Controller {
         // The cached topology suffices to see that there is nothing to do, and wakes no quiesced group.
         if let Some(known) = self.replicas.topology_cache().get() {
             let observed = self.liveness.probe(&self.replicas, &known).await;
+            self.warn_of_full_disks(&known, &observed);
             if self.is_converged(&known, &observed) && !may_end_rebalance(&known, &observed) {
                 return Ok(());
             }
@@ -112,8 +128,24 @@ impl Controller {
                 "starting replica change"
             );
             self.submit(&planned.into()).await?;
+            self.fast_rounds_left = FAST_ROUNDS;
         }
         Ok(())
+    }
+
+    /// Logs once that only a lack of space keeps changes from starting.
+    fn warn_of_full_disks(&mut self, topology: &Topology, observed: &NodeLiveness) {
+        let has_plan = |observed| !plan(topology, observed, &self.limits()).is_empty();
+        let unlimited = observed.ignoring_space();
+        let lacks_space = topology.groups.values().all(|group| group.change.is_none())
+            && has_plan(&unlimited)
+            && !has_plan(observed);
+        if lacks_space && !self.lacks_space {
+            tracing::warn!(
+                "cannot place replicas: no eligible node has enough disk space; add a node or enlarge a disk"
+            );
+        }
+        self.lacks_space = lacks_space;
     }
 
     fn limits(&self) -> PlanLimits {

@@ -37,6 +37,17 @@ impl ContentRateLimiter {
         }
     }
 
+    /// Sleeps until the bytes consumed so far are within the rate.
+    pub(crate) async fn ready(&self) {
+        self.consume(0).await;
+    }
+
+    /// Consumes `bytes` without sleeping. The next call of [`ready`](Self::ready) waits for them, even if this caller is
+    /// cancelled.
+    pub(crate) fn charge(&self, bytes: u64) {
+        self.reserve(bytes, Instant::now());
+    }
+
     /// Consumes `bytes` and returns when the next read may start.
     fn reserve(&self, bytes: u64, now: Instant) -> Instant {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second.get());

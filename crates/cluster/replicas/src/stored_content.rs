@@ -1,5 +1,6 @@
 //! Stores message content in local segments and replicates it to a quorum of the group.
 
+mod batch;
 mod copy;
 mod encryption;
 mod fanout;
@@ -49,7 +50,7 @@ const SUMMARY_VERSION: SummaryVersion = SummaryVersion(u16::from_le_bytes([
     mail_message::PARSER_VERSION,
 ]));
 
-/// Maximum concurrent fetches from other replicas.
+/// Maximum concurrent fetches from other replicas, apart from those of the backfill.
 const FETCHES_MAX: usize = 8;
 
 /// Message content of this node's groups.

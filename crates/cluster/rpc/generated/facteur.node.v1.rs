@@ -1026,6 +1026,24 @@ pub struct SettingDigest {
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskSpaceRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiskSpaceResponse {
+    /// Free bytes above the reserve.
+    #[prost(uint64, tag = "1")]
+    pub spare_bytes: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<GroupSize>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupSize {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// Bytes of message content that the node stores.
+    #[prost(uint64, tag = "2")]
+    pub content_bytes: u64,
+}
 /// Replica control, called by the cluster's controller and by group leaders.
 ///
 /// A replica is moved in these idempotent steps: the placement adds the new replica, so that its node starts it; the
@@ -1068,6 +1086,10 @@ pub mod control {
         super::SharedSettingsRequest,
         super::SharedSettingsResponse,
     > = Method::new("/facteur.node.v1.Control/SharedSettings");
+    /// Returns the node's free disk space and the sizes of its groups.
+    pub const DISK_SPACE: Method<super::DiskSpaceRequest, super::DiskSpaceResponse> = Method::new(
+        "/facteur.node.v1.Control/DiskSpace",
+    );
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckAllRequest {
@@ -1197,6 +1219,9 @@ pub struct NodeReport {
     /// Its free disk space is down to the reserve, so it rejects new mail.
     #[prost(bool, tag = "5")]
     pub lacks_room: bool,
+    /// Free bytes above the reserve; absent if not reported.
+    #[prost(uint64, optional, tag = "22")]
+    pub spare_bytes: ::core::option::Option<u64>,
     /// How long a write or sync has waited, while the node's disk counts as hung; otherwise 0.
     #[prost(uint64, tag = "20")]
     pub disk_stall_seconds: u64,

@@ -60,6 +60,20 @@ pub struct FetchPiece {
     #[prost(bytes = "bytes", tag = "1")]
     pub octets: ::prost::bytes::Bytes,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FetchBatchRequest {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// 32 bytes each.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub blobs: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FetchBatchResponse {
+    /// Each is identified by its hash. Blobs that are missing, unreadable or too large for the batch are omitted.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub contents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
 /// Replication of message content between the replicas of a group.
 pub mod content {
     use crate::call::Method;
@@ -78,6 +92,10 @@ pub mod content {
         super::FetchRequest,
         crate::call::Streamed<super::FetchPiece>,
     > = Method::new("/facteur.raft.v1.Content/Fetch");
+    /// Reads several small blobs, for repair.
+    pub const FETCH_BATCH: Method<super::FetchBatchRequest, super::FetchBatchResponse> = Method::new(
+        "/facteur.raft.v1.Content/FetchBatch",
+    );
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaftEnvelope {

@@ -33,6 +33,8 @@ pub struct NodeReport {
     pub replicas: Vec<ReplicaReport>,
     /// Whether its free disk space is down to the reserve, so that it rejects new mail.
     pub disk_at_reserve: bool,
+    /// Free bytes above the reserve; `None` if not reported.
+    pub spare_bytes: Option<u64>,
     /// How long a write or sync has waited, while the node's disk counts as hung; otherwise zero.
     pub disk_stall: Duration,
     /// The certificate of its process that expires first; `None` if not reported.
@@ -123,7 +125,7 @@ messages! {
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
-        settings_mismatch,
+        settings_mismatch, spare_bytes,
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
@@ -180,6 +182,7 @@ mod tests {
             }),
             silent: Duration::from_secs(silent),
             disk_at_reserve: reachable,
+            spare_bytes: reachable.then_some(1 << 40),
             disk_stall: Duration::from_secs(9),
             replicas,
             backup: reachable.then(|| crate::BackupHealth {

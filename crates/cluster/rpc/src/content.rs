@@ -46,6 +46,13 @@ pub trait ContentHandler: Send + Sync + 'static {
         group: GroupId,
         blob: BlobId,
     ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError>;
+
+    /// Reads those of the blobs that are stored locally and small enough to share one gRPC message.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Overloaded`] if too many reads are waiting.
+    async fn load_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError>;
 }
 
 impl Services {
@@ -54,7 +61,8 @@ impl Services {
         Service::new(self, handler)
             .route(content::REPLICATE, Access::Replication, serve_replicate)
             .route(content::STORE, Access::Replication, serve_store)
-            .route(content::FETCH, Access::Replication, serve_fetch);
+            .route(content::FETCH, Access::Replication, serve_fetch)
+            .route(content::FETCH_BATCH, Access::Replication, serve_fetch_batch);
     }
 }
 
@@ -106,6 +114,16 @@ impl ContentClient {
     ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
         let request = encode!(FetchRequest { group, blob });
         Ok(Items::decode(self.channel.call(content::FETCH, request).await?))
+    }
+
+    /// Calls [`ContentHandler::load_batch`] on the peer.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the peer is unreachable, or its version does not have this call.
+    pub async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
+        let request = encode!(FetchBatchRequest { group, blobs });
+        Ok(self.channel.call(content::FETCH_BATCH, request).await?.contents)
     }
 }
 
@@ -240,6 +258,16 @@ async fn serve_fetch(
 ) -> Result<Streamed<proto::FetchPiece>, CallError> {
     decode!(request => FetchRequest { group, blob });
     Ok(Items::encode(handler.load(group, blob).await?))
+}
+
+async fn serve_fetch_batch(
+    handler: Arc<dyn ContentHandler>,
+    _: Context,
+    request: proto::FetchBatchRequest,
+) -> Result<proto::FetchBatchResponse, CallError> {
+    decode!(request => FetchBatchRequest { group, blobs });
+    let contents = handler.load_batch(group, blobs).await?;
+    Ok(proto::FetchBatchResponse { contents })
 }
 
 async fn store_whole(handler: &dyn ContentHandler, content: proto::WholeContent) -> Result<(), StoreError> {

@@ -74,6 +74,15 @@ pub struct MemberView {
     pub matched_index: Option<u64>,
 }
 
+/// The disk space of a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DiskView {
+    /// Free bytes above the reserve.
+    pub spare_bytes: u64,
+    /// Bytes of message content that it stores for each group.
+    pub groups: Vec<(GroupId, u64)>,
+}
+
 /// How far a replica has caught up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaProgress {
@@ -148,6 +157,13 @@ pub trait GroupControl: Send + Sync + 'static {
     ///
     /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn shared_settings(&self) -> Result<Vec<SettingDigest>, StoreError>;
+
+    /// Returns the node's free disk space and the sizes of its groups.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Internal`] if the node's version does not have this call.
+    async fn disk_space(&self) -> Result<DiskView, StoreError>;
 }
 
 impl Services {
@@ -182,6 +198,8 @@ calls! {
         = control::REPLICA_PROGRESS(ReplicaProgressRequest { group, upto => upto_index }) for Replication via channel;
     fn shared_settings() -> Vec<SettingDigest>
         = control::SHARED_SETTINGS(SharedSettingsRequest {}) for Replication via channel;
+    fn disk_space() -> DiskView
+        = control::DISK_SPACE(DiskSpaceRequest {}) for Replication via channel;
     fn add_learner(group: GroupId, replica: u64, node: u64) -> ()
         = control::ADD_LEARNER(AddLearnerRequest { group, replica, node }) for Replication via channel;
     fn change_voters(group: GroupId, voters: Vec<u64>) -> ()
@@ -201,6 +219,8 @@ messages! {
     CertificateView => CertificateEnd { used_for, left => seconds_left as Seconds, is_overdue };
     MemberView => Member { replica, node, votes, matched_index };
     ReplicaProgress => ReplicaProgressResponse { replica, applied_index, checked_index, missing_blobs };
+    DiskView => DiskSpaceResponse { spare_bytes, groups };
+    (GroupId, u64) [(group, content_bytes)] => GroupSize { group, content_bytes };
     () [()] => AddLearnerResponse {};
     () [()] => ChangeVotersResponse {};
     () [()] => RemoveLearnerResponse {};

@@ -41,7 +41,9 @@ pub use call::PerActor;
 pub use clocks::Clocks;
 pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport};
 pub use content::{ContentClient, ContentHandler, Replication};
-pub use control::{CertificateView, ControlClient, GroupControl, GroupView, MemberView, ReplicaProgress};
+pub use control::{
+    CertificateView, ControlClient, DiskView, GroupControl, GroupView, MemberView, ReplicaProgress,
+};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{LastBackup, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport};
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};

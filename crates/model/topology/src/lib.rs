@@ -18,6 +18,7 @@ mod plan;
 mod redundancy;
 mod slot_plan;
 mod slots;
+mod space;
 #[cfg(test)]
 mod testing;
 
@@ -32,3 +33,4 @@ pub use moves::{MOVES_MAX, MoveOutcome, SlotMove};
 pub use plan::{NodeLiveness, PlanLimits, PlannedChange, plan};
 pub use slot_plan::{SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
 pub use slots::{SlotMap, SlotRange};
+pub use space::{DiskSpace, SpaceBudget};

@@ -9,12 +9,26 @@ use mailstore::ids::{NodeId, ReplicaId};
 
 use crate::command::Command;
 use crate::model::{ChangeReason, Group, NodeState, Topology};
+use crate::space::{DiskSpace, SpaceBudget};
 
-/// Node liveness, which the topology does not record.
+/// The liveness and disk space of nodes, which the topology does not record.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NodeLiveness {
     /// Unreachable nodes, and how long each has been unreachable.
     pub unreachable: BTreeMap<NodeId, Duration>,
+    /// The disks of the nodes that report them.
+    pub disks: BTreeMap<NodeId, DiskSpace>,
+}
+
+impl NodeLiveness {
+    /// Returns the same liveness with unlimited disks. What is planned only then is blocked by a lack of space.
+    #[must_use]
+    pub fn ignoring_space(&self) -> Self {
+        Self {
+            unreachable: self.unreachable.clone(),
+            disks: BTreeMap::new(),
+        }
+    }
 }
 
 /// Planner settings.
@@ -90,6 +104,7 @@ struct Planner<'a> {
     /// Running and planned changes per node.
     changes: BTreeMap<NodeId, usize>,
     planned: BTreeSet<GroupId>,
+    space: SpaceBudget,
 }
 
 impl<'a> Planner<'a> {
@@ -101,6 +116,7 @@ impl<'a> Planner<'a> {
             load: BTreeMap::new(),
             changes: BTreeMap::new(),
             planned: BTreeSet::new(),
+            space: SpaceBudget::new(topology, &observed.disks),
         };
         for group in topology.groups.values() {
             for node in group.voters().values() {
@@ -160,14 +176,14 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the node for a new replica of a group, which replaces `leaving`: one in the zone with the fewest other
-    /// replicas of the group, and there the one with the lowest load.
+    /// replicas of the group, and there the one with the lowest load. Only nodes with enough space count.
     ///
     /// Returns `None` while all nodes of the best zones are unreachable but not yet considered gone, because a restart
     /// must not cost a group one of its zones permanently.
-    fn target(&self, group: &Group, leaving: Option<ReplicaId>) -> Option<NodeId> {
+    fn target(&self, id: GroupId, group: &Group, leaving: Option<ReplicaId>) -> Option<NodeId> {
         let nodes = self.topology.nodes.keys().copied();
         let active = nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_gone(*node));
-        let open = active.filter(|node| group.on(*node).is_none());
+        let open = active.filter(|node| group.on(*node).is_none() && self.space.fits(id, *node));
         let best = open.min_by_key(|node| {
             let shared = self.shared(*node, group, leaving);
             (shared, self.is_unreachable(*node), self.load(*node), *node)
@@ -194,7 +210,7 @@ impl<'a> Planner<'a> {
     ) -> Option<PlannedChange> {
         Some(PlannedChange {
             group: id,
-            add_on: Some(self.target(group, Some(replica))?),
+            add_on: Some(self.target(id, group, Some(replica))?),
             remove: Some(replica),
             reason,
         })
@@ -214,7 +230,7 @@ impl<'a> Planner<'a> {
 
     fn grow(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
         let missing = group.replicas.len() < self.voters_wanted();
-        let target = missing.then(|| self.target(group, None)).flatten()?;
+        let target = missing.then(|| self.target(id, group, None)).flatten()?;
         Some(PlannedChange {
             group: id,
             add_on: Some(target),
@@ -283,7 +299,7 @@ impl<'a> Planner<'a> {
         let nodes = self.topology.nodes.keys().copied();
         let active =
             nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_unreachable(*node));
-        let open = active.filter(|node| group.on(*node).is_none());
+        let open = active.filter(|node| group.on(*node).is_none() && self.space.fits(id, *node));
         let moves = open.flat_map(|to| {
             group
                 .replicas
@@ -324,6 +340,7 @@ impl<'a> Planner<'a> {
             *self.changes.entry(node).or_default() += 1;
         }
         if let Some(node) = change.add_on {
+            self.space.reserve(change.group, node);
             *self.load.entry(node).or_default() += 1;
         }
         let left = change.remove.and_then(|replica| group.replicas.get(&replica));

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,9 +35,6 @@ use crate::options::{backup, outgoing, sieve};
 /// Timeout and poll interval of the leadership transfer at shutdown.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(2);
 const HAND_OVER_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Rate limit for fetching missing blobs, which leaves capacity for clients.
-const FETCH_BYTES_PER_SECOND_MAX: NonZeroU64 = NonZeroU64::new(32 * 1024 * 1024).expect("not zero");
 
 /// Holds the full-text indexes, which can be rebuilt at any time.
 const TEXT_INDEX_DIRECTORY: &str = "text";
@@ -105,7 +101,7 @@ impl Storage {
             content: content.clone(),
             events: Arc::new(events.clone()),
             known: known.clone(),
-            fetch_bytes_per_second_max: FETCH_BYTES_PER_SECOND_MAX,
+            fetch_bytes_per_second_max: options::repair_rate(&context.settings),
             starts_max: options::starts_max(&context.settings),
         };
         let replicas = or_exit_on_start_error(Replicas::open(parts, assigned).await, "cannot start")?;

@@ -1,6 +1,6 @@
 //! Options for the storage node: log, tables, blobs, replication and logins.
 
-use std::num::NonZeroUsize;
+use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
@@ -31,7 +31,7 @@ const MEMTABLE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Interval between the controller's passes over nodes and groups.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum concurrent membership changes per node, which leaves capacity for clients.
-const CHANGES_PER_NODE_MAX: usize = 2;
+const CHANGES_PER_NODE_MAX: usize = 4;
 /// Queue length per blocking thread before further work is rejected.
 const WAITING_PER_THREAD: usize = 64;
 /// Minimum number of concurrent replica starts, even with fewer CPUs, because they also wait for the disk.
@@ -137,6 +137,7 @@ pub fn groups(settings: &Settings) -> GroupOptions {
             settings::ReadPolicy::ReadIndex => ReadPolicy::ReadIndex,
         },
         snapshot_log_bytes,
+        snapshot_bytes_per_second: repair_rate(settings),
         log_bytes_max: settings
             .storage
             .wal_bytes_max
@@ -144,6 +145,11 @@ pub fn groups(settings: &Settings) -> GroupOptions {
             .map_or(log_bytes_max, ByteSize::bytes),
         ..GroupOptions::default()
     }
+}
+
+/// Returns the rate limit of repairs in bytes per second.
+pub fn repair_rate(settings: &Settings) -> NonZeroU64 {
+    NonZeroU64::new(settings.storage.repair_bytes_per_second_max.bytes()).unwrap_or(NonZeroU64::MIN)
 }
 
 /// Returns the controller's options, with the initial topology if the cluster is being bootstrapped.

@@ -10,15 +10,12 @@ use disk::{Disk, DiskPath};
 use parking_lot::Mutex;
 
 use crate::compaction::Backlog;
-use crate::engine::{Body, Change, Outcome};
+use crate::engine::{Change, Outcome};
 use crate::index::{Index, Key, keys_of};
 use crate::queue::{Job, Queue, commit};
 use crate::read::{BlobReader, read_summary};
 use crate::segments::Segments;
 use crate::{BlobId, BlobStoreOptions, Engine, Error, GroupId, Result, SummaryVersion, UnixSeconds, Upload};
-
-/// Called once, when a blob is durable or has failed. It runs on the writer thread and must not block.
-pub type Callback = Box<dyn FnOnce(Result<BlobId>) + Send>;
 
 /// The blobs of one disk. Cheap to clone; dropping the last clone drains the queue, stops the writer and writes a
 /// checkpoint. Mutating calls block until they are durable.
@@ -89,15 +86,6 @@ pub struct Summary {
     pub bytes: Bytes,
 }
 
-/// A whole blob in memory, with its summary.
-#[derive(Debug, Clone, Copy)]
-pub struct BlobWithSummary<'a> {
-    /// The blob.
-    pub bytes: &'a [u8],
-    /// Its summary.
-    pub summary: &'a Summary,
-}
-
 impl BlobStore {
     /// Starts the store with one thread that writes blobs and one that maintains the index.
     ///
@@ -126,58 +114,6 @@ impl BlobStore {
             shared: Arc::clone(&owner.shared),
             _owner: Arc::new(owner),
         }
-    }
-
-    /// Stores an in-memory blob, which is durable on return. If the group already has it, durably renews its touch time
-    /// instead.
-    ///
-    /// # Errors
-    /// [`Error::NoSpace`], [`Error::TooLarge`] and disk errors.
-    pub fn put(&self, group: GroupId, bytes: &[u8], now: UnixSeconds) -> Result<BlobId> {
-        let (blob, change) = self.shared.put_change(group, bytes, now)?;
-        self.shared.submit_and_wait(change)?;
-        Ok(blob)
-    }
-
-    /// Stores an in-memory blob and its summary with one write and one fsync. If the group already has the blob,
-    /// durably renews its touch time and replaces the summary.
-    ///
-    /// # Errors
-    /// As [`BlobStore::put`].
-    pub fn put_with_summary(
-        &self,
-        group: GroupId,
-        bytes: &[u8],
-        summary: &Summary,
-        now: UnixSeconds,
-    ) -> Result<BlobId> {
-        let (sender, receiver) = sync_channel(1);
-        let done = Box::new(move |result| {
-            // The receiver waits below unless its thread died, in which case the result is not needed.
-            let _ = sender.send(result);
-        });
-        let jobs = self
-            .shared
-            .put_jobs(group, BlobWithSummary { bytes, summary }, now, done)?;
-        self.shared.submit_all(jobs)?;
-        receiver.recv().unwrap_or(Err(Error::Closed))
-    }
-
-    /// Like [`BlobStore::put_with_summary`], but non-blocking: returns as soon as the blob is queued, and calls `done`
-    /// when it is durable.
-    ///
-    /// # Errors
-    /// [`Error::QueueFull`] and the errors of [`BlobStore::put`]; `done` is then dropped without being called. Later
-    /// failures are passed to `done`.
-    pub fn put_with_summary_then(
-        &self,
-        group: GroupId,
-        content: BlobWithSummary<'_>,
-        now: UnixSeconds,
-        done: Callback,
-    ) -> Result<()> {
-        let jobs = self.shared.put_jobs(group, content, now, done)?;
-        self.shared.try_submit_all(jobs)
     }
 
     /// Starts a streaming upload, whose length need not be known and may exceed memory.
@@ -398,7 +334,7 @@ impl Shared {
         self.queue.push(jobs)
     }
 
-    fn try_submit_all(&self, jobs: Vec<Job>) -> Result<()> {
+    pub(crate) fn try_submit_all(&self, jobs: Vec<Job>) -> Result<()> {
         if self.is_inline() {
             return self.submit_all(jobs);
         }
@@ -427,72 +363,6 @@ impl Shared {
 
     fn is_below_reserve(&self) -> Result<bool> {
         Ok(self.disk.free_bytes()? < self.options.reserve_bytes)
-    }
-
-    /// Builds the jobs that store an in-memory blob and its summary.
-    fn put_jobs(
-        &self,
-        group: GroupId,
-        content: BlobWithSummary<'_>,
-        now: UnixSeconds,
-        done: Callback,
-    ) -> Result<Vec<Job>> {
-        let (blob, put) = self.put_change(group, content.bytes, now)?;
-        let attach = self.summary_change((group, blob), content.summary)?;
-        let put = Job {
-            change: put,
-            done: Box::new(move |result| done(result.map(|_| blob))),
-        };
-        if self.has_summary(&(group, blob), content.summary.version)? {
-            return Ok(vec![put]);
-        }
-        // The summary follows the blob in the same batch, so both become durable together. Its outcome is ignored,
-        // since it can be recomputed.
-        let attach = Job {
-            change: attach,
-            done: Box::new(|_| {}),
-        };
-        Ok(vec![put, attach])
-    }
-
-    /// Builds the change that stores a summary.
-    pub(crate) fn summary_change(&self, key: Key, summary: &Summary) -> Result<Change> {
-        let bytes_max = self.options.upload_buffer_bytes_max;
-        if summary.bytes.len() > bytes_max {
-            return Err(Error::TooLarge {
-                bytes_max: bytes_max as u64,
-            });
-        }
-        let (version, content) = (summary.version, summary.bytes.clone());
-        Ok(Change::Summary {
-            key,
-            version,
-            content,
-        })
-    }
-
-    /// Builds the change that stores an in-memory blob.
-    pub(crate) fn put_change(
-        &self,
-        group: GroupId,
-        bytes: &[u8],
-        time: UnixSeconds,
-    ) -> Result<(BlobId, Change)> {
-        let bytes_max = self.options.blob_bytes_max.min(u64::from(u32::MAX / 2));
-        if bytes.len() as u64 > bytes_max {
-            return Err(Error::TooLarge { bytes_max });
-        }
-        self.require_space(bytes.len())?;
-        let blob = BlobId::of(bytes);
-        let key: Key = (group, blob);
-        Ok((
-            blob,
-            Change::Put {
-                key,
-                time,
-                body: Body::of(bytes),
-            },
-        ))
     }
 }
 

@@ -148,6 +148,10 @@ impl ContentPeer for SimPeerLink {
     ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
         self.content().await?.load(group, blob).await
     }
+
+    async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
+        self.content().await?.load_batch(group, blobs).await
+    }
 }
 
 #[async_trait]
@@ -162,6 +166,10 @@ impl GroupControl for SimPeerLink {
 
     async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {
         self.control().await?.shared_settings().await
+    }
+
+    async fn disk_space(&self) -> Result<rpc::DiskView, StoreError> {
+        self.control().await?.disk_space().await
     }
 
     async fn add_learner(&self, group: GroupId, replica: u64, node: u64) -> Result<(), StoreError> {

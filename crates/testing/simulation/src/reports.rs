@@ -45,6 +45,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
             content_bytes: None,
         }],
         disk_at_reserve: false,
+        spare_bytes: None,
         disk_stall: Duration::ZERO,
         certificate: None,
     };

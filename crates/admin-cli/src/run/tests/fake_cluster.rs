@@ -113,6 +113,13 @@ impl FakeCluster {
         self
     }
 
+    /// Leaves the fourth node without disk space.
+    pub(super) fn fill_new_node(&self) {
+        lock(&self.observed)
+            .disks
+            .insert(NodeId(4), topology::DiskSpace::default());
+    }
+
     /// Leaves a group without a leader that responds.
     pub(super) fn lose_leader(&self, group: GroupId) {
         lock(&self.leaders).insert(group, SILENT);
@@ -216,6 +223,11 @@ impl ClusterService for FakeCluster {
                 settings_mismatch: None,
                 silent: Duration::from_secs(if silent { 95 } else { 0 }),
                 disk_at_reserve: *node == FULL,
+                spare_bytes: Some(if lock(&self.observed).disks.contains_key(node) {
+                    0
+                } else {
+                    u64::MAX
+                }),
                 disk_stall: Duration::ZERO,
                 replicas: if silent { Vec::new() } else { replicas.collect() },
                 backup: None,

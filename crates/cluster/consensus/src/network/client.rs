@@ -42,6 +42,8 @@ const APPEND_DEADLINE_FACTOR: u32 = 4;
 /// The lowest bandwidth at which entries still arrive. A message that times out is resent from the start, so it would
 /// never get through a slower link.
 const BYTES_PER_SECOND_MIN: u32 = 1024 * 1024;
+/// Small parts of a snapshot are sent together until they reach this size. Each account has at least one part.
+const BATCH_BYTES: usize = 256 * 1024;
 
 /// Creates clients for the peers of one replica.
 #[derive(Clone)]
@@ -129,19 +131,25 @@ impl PeerClient {
             vote: WireVote::from(&vote),
             transfer,
             sequence: 0,
+            accepts_batches: false,
             deadline,
         };
         let mut outgoing = OutgoingSnapshot::new(snapshot);
         loop {
-            let read = self.network.blocking.run(move || (outgoing.read(), outgoing));
-            let (read, rest) = read.await.map_err(rpc_error)?;
-            let Some((bytes, completes)) = read.map_err(|error| rpc_error(error.into()))? else {
+            let read = move || (outgoing.read_batch(BATCH_BYTES), outgoing);
+            let (read, rest) = self.network.blocking.run(read).await.map_err(rpc_error)?;
+            let read = read.map_err(|error| rpc_error(error.into()))?;
+            if read.is_empty() {
                 break;
-            };
-            sender.bytes(bytes, completes).await?;
+            }
+            sender.send(read).await?;
             outgoing = rest;
         }
-        let outcome = sender.chunk(Bytes::new(), false, true).await?;
+        let end = WireChunk {
+            ends: true,
+            ..WireChunk::default()
+        };
+        let outcome = sender.chunk(end).await?;
         messages::required_vote(outcome.vote).map_err(malformed)
     }
 }
@@ -152,36 +160,57 @@ struct SnapshotSender<'a> {
     vote: WireVote,
     transfer: u64,
     sequence: u64,
+    /// Known from the first response.
+    accepts_batches: bool,
     deadline: Duration,
 }
 
 impl SnapshotSender<'_> {
+    /// Sends consecutive small parts as a batch, and the rest in chunks.
+    async fn send(&mut self, read: Vec<(Bytes, bool)>) -> Result<(), RpcError> {
+        let is_small = |(bytes, completes): &(Bytes, bool)| *completes && bytes.len() <= CHUNK_BYTES_MAX;
+        let mut read = read.into_iter().peekable();
+        while let Some(first) = read.next() {
+            if !self.accepts_batches || !is_small(&first) {
+                self.bytes(first.0, first.1).await?;
+                continue;
+            }
+            let mut batch = vec![first.0];
+            while let Some((part, _)) = read.next_if(is_small) {
+                batch.push(part);
+            }
+            self.chunk(WireChunk {
+                batch,
+                ..WireChunk::default()
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
     /// Sends bytes of the manifest or of one part, in chunks.
     async fn bytes(&mut self, mut bytes: Bytes, completes: bool) -> Result<(), RpcError> {
         loop {
-            let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX));
-            self.client.network.throttle.acquire(chunk.len()).await;
-            self.chunk(chunk, completes && bytes.is_empty(), false).await?;
+            let chunk = WireChunk {
+                bytes: bytes.split_to(bytes.len().min(CHUNK_BYTES_MAX)),
+                completes: completes && bytes.is_empty(),
+                ..WireChunk::default()
+            };
+            self.chunk(chunk).await?;
             if bytes.is_empty() {
                 return Ok(());
             }
         }
     }
 
-    async fn chunk(
-        &mut self,
-        bytes: Bytes,
-        completes: bool,
-        ends: bool,
-    ) -> Result<WireChunkOutcome, RpcError> {
+    async fn chunk(&mut self, content: WireChunk) -> Result<WireChunkOutcome, RpcError> {
+        self.client.network.throttle.acquire(content.encoded_len()).await;
         let chunk = WireChunk {
             vote: Some(self.vote),
             transfer: self.transfer,
             sender: self.client.network.replica.0,
             sequence: self.sequence,
-            bytes,
-            completes,
-            ends,
+            ..content
         };
         self.sequence += 1;
         let payload = chunk.encode_to_vec().into();
@@ -189,7 +218,10 @@ impl SnapshotSender<'_> {
             .client
             .call(PeerCallKind::Snapshot, payload, self.deadline)
             .await?;
-        wire::decode(response, "a snapshot chunk response").map_err(malformed)
+        let outcome: WireChunkOutcome =
+            wire::decode(response, "a snapshot chunk response").map_err(malformed)?;
+        self.accepts_batches = outcome.accepts_batches;
+        Ok(outcome)
     }
 }
 

@@ -142,6 +142,9 @@ pub(super) struct WireChunk {
     /// Whether the snapshot is complete and should be installed.
     #[prost(bool, tag = "7")]
     pub(super) ends: bool,
+    /// A batch, instead of `bytes`. Each item completes the manifest or a part.
+    #[prost(bytes = "bytes", repeated, tag = "8")]
+    pub(super) batch: Vec<Bytes>,
 }
 
 /// The response to a chunk. Only the last one carries a vote: the receiver's, after installation.
@@ -149,6 +152,9 @@ pub(super) struct WireChunk {
 pub(super) struct WireChunkOutcome {
     #[prost(message, optional, tag = "1")]
     pub(super) vote: Option<WireVote>,
+    /// Whether the receiver reads [`WireChunk::batch`]. An older version would ignore it.
+    #[prost(bool, tag = "2")]
+    pub(super) accepts_batches: bool,
 }
 
 /// A vote or pre-vote request.

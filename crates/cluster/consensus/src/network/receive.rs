@@ -42,7 +42,12 @@ impl SnapshotReceiver {
             let vote = messages::required_vote(chunk.vote).map_err(|error| malformed(&error.to_string()))?;
             return Ok(Received::Complete(vote, transfer.incoming.finish()?));
         }
-        transfer.incoming = transfer.incoming.add(&chunk.bytes, chunk.completes)?;
+        if chunk.batch.is_empty() {
+            transfer.incoming = transfer.incoming.add(&chunk.bytes, chunk.completes)?;
+        }
+        for part in &chunk.batch {
+            transfer.incoming = transfer.incoming.add(part, true)?;
+        }
         self.current = Some(transfer);
         Ok(Received::Partial)
     }

@@ -104,6 +104,7 @@ impl<M: Machine> Group<M> {
         };
         Ok(WireChunkOutcome {
             vote: vote.as_ref().map(WireVote::from),
+            accepts_batches: true,
         }
         .encode_to_vec()
         .into())

@@ -47,7 +47,10 @@ impl SnapshotThrottle {
             *paid_until = begins + price;
             begins
         };
-        tokio::time::sleep_until(begins).await;
+        // Even a deadline in the past can wait for the timer's next millisecond.
+        if begins > Instant::now() {
+            tokio::time::sleep_until(begins).await;
+        }
     }
 }
 

@@ -25,6 +25,18 @@ impl OutgoingSnapshot {
         }
     }
 
+    /// Repeats [`read`](Self::read) until it has `bytes_min` bytes or the snapshot ends. Blocks.
+    pub(crate) fn read_batch(&mut self, bytes_min: usize) -> Result<Vec<(Bytes, bool)>, SnapshotError> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while bytes < bytes_min
+            && let Some(read) = self.read()?
+        {
+            bytes += read.0.len();
+            batch.push(read);
+        }
+        Ok(batch)
+    }
+
     /// Returns the next bytes, and whether they complete the manifest or a part. Blocks.
     pub(crate) fn read(&mut self) -> Result<Option<(Bytes, bool)>, SnapshotError> {
         if !self.manifest.is_finished() {

@@ -94,6 +94,41 @@ async fn a_new_replica_is_filled_by_a_snapshot() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn small_subjects_are_sent_in_batches() {
+    let cluster = Cluster::new(2, options());
+    let group = cluster.node(1).start().await.expect("started");
+    group
+        .initialize([(ReplicaId(1), NodeId(1))].into())
+        .await
+        .expect("begins");
+    cluster.leader().await;
+    let value = |number: usize| "x".repeat(if number == 250 { 100_000 } else { 1000 + number });
+    for number in 0..500 {
+        let written = cluster
+            .node(1)
+            .set(&format!("s{number}"), "k", &value(number))
+            .await;
+        written.expect("committed");
+    }
+    cluster.node(2).start().await.expect("started");
+    let before = cluster.network.calls();
+    group
+        .add_learner(ReplicaId(2), NodeId(2))
+        .await
+        .expect("caught up");
+    let calls = cluster.network.calls() - before;
+    let snapshot = cluster.group(2).status().snapshot.expect("a snapshot");
+    assert!(
+        snapshot.index > 400 && calls < 40,
+        "{snapshot:?} in {calls} calls"
+    );
+    for number in 0..400 {
+        let read = cluster.node(2).peek(&format!("s{number}"), "k").await;
+        assert_eq!(read.expect("read"), Some(value(number)));
+    }
+}
+
 /// Clients share the same disk and network.
 #[tokio::test(start_paused = true)]
 async fn snapshot_transfer_is_rate_limited() {

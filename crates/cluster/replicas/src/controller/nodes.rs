@@ -1,4 +1,4 @@
-//! Tracks which nodes are reachable.
+//! Tracks which nodes are reachable, and their disk space.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use mailstore::StoreError;
 use mailstore::ids::NodeId;
-use rpc::GroupControl;
+use rpc::{DiskView, GroupControl};
 use tokio::time::Instant;
-use topology::{NodeLiveness, Topology};
+use topology::{DiskSpace, NodeLiveness, Topology};
 
 use crate::replicas::{Replicas, TOPOLOGY};
 
@@ -28,22 +28,27 @@ pub(super) struct LivenessTracker {
 }
 
 impl LivenessTracker {
-    /// Probes every node, or returns the last result if it is recent.
+    /// Probes every node, or returns the last result if it is recent and covers the same nodes.
     pub(super) async fn probe(&mut self, replicas: &Replicas, topology: &Topology) -> NodeLiveness {
         let now = Instant::now();
         if let Some((at, observed)) = &self.last
             && now - *at < PROBE_INTERVAL
+            && self.last_seen.keys().eq(topology.nodes.keys())
         {
             return observed.clone();
         }
         let nodes: Vec<NodeId> = topology.nodes.keys().copied().collect();
-        let asked = nodes
-            .into_iter()
-            .map(|node| async move { (node, answers(replicas, node).await) });
+        let asked = nodes.into_iter().map(|node| async move {
+            (
+                node,
+                tokio::time::timeout(PROBE_TIMEOUT, probe(replicas, node)).await,
+            )
+        });
         let mut observed = NodeLiveness::default();
-        for (node, answers) in join_all(asked).await {
+        for (node, response) in join_all(asked).await {
             let last_seen = self.last_seen.entry(node).or_insert(now);
-            if answers {
+            if let Ok(Ok(disk)) = response {
+                observed.disks.extend(disk.map(|disk| (node, disk)));
                 *last_seen = now;
             } else {
                 observed.unreachable.insert(node, now - *last_seen);
@@ -55,13 +60,20 @@ impl LivenessTracker {
     }
 }
 
-async fn answers(replicas: &Replicas, node: NodeId) -> bool {
-    let Some(control) = replicas.control_of(node) else {
-        return false;
-    };
-    let asked = tokio::time::timeout(PROBE_TIMEOUT, control.group_status(TOPOLOGY)).await;
-    // `NotLeader` from a node without a replica of this group also proves that it is up.
-    matches!(asked, Ok(Ok(_) | Err(StoreError::NotLeader { .. })))
+/// Returns the disk space of a node that is up, or `None` if its version does not report it.
+async fn probe(replicas: &Replicas, node: NodeId) -> Result<Option<DiskSpace>, StoreError> {
+    let control = replicas.control_of(node);
+    let control = control.ok_or(StoreError::unavailable("the node has no address"))?;
+    match control.disk_space().await {
+        Err(StoreError::Internal(_)) => {}
+        Err(error) => return Err(error),
+        Ok(DiskView { spare_bytes, groups }) => return Ok(Some(DiskSpace { spare_bytes, groups })),
+    }
+    match control.group_status(TOPOLOGY).await {
+        // `NotLeader` from a node without a replica of this group also proves that it is up.
+        Ok(_) | Err(StoreError::NotLeader { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 impl Replicas {

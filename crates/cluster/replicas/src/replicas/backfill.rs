@@ -5,6 +5,7 @@
 //! from the other replicas. A new replica is only promoted when nothing is missing, since a voter is expected to have
 //! every referenced blob. A blob that no replica has does not delay a promotion.
 
+mod fetch;
 mod positions;
 mod scan;
 
@@ -22,11 +23,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::Replicas;
 use super::stable_reads::catching_up;
-use crate::stored_content::FetchFailure;
+use fetch::BatchPermits;
 use positions::Positions;
 
-/// Maximum concurrent blob fetches per group.
-const FETCHES_MAX: usize = 4;
+/// Maximum number of groups that one background task works on at once.
+const GROUPS_MAX: usize = 4;
 /// Interval between checks for missing blobs.
 const FILL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum delay before the accounts with unfetchable blobs are checked again, since they may no longer reference
@@ -36,8 +37,6 @@ const RESCAN_PAUSE_MAX: Duration = Duration::from_secs(600);
 const OWNER_SEARCH_INTERVAL: Duration = Duration::from_secs(600);
 /// After this many passes that fetched nothing, readiness stops waiting for the missing blobs.
 const FAILED_PASSES_MAX: u32 = 3;
-/// Maximum backoff before a voter retries its fetches.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The backfill state of each group.
 #[derive(Default)]
@@ -46,6 +45,7 @@ pub(super) struct Backfills {
     /// The last result for each group, readable while a backfill holds the group's lock.
     seen: Mutex<BTreeMap<GroupId, BackfillResult>>,
     positions: Positions,
+    batches: BatchPermits,
 }
 
 #[derive(Clone, Copy)]
@@ -251,50 +251,6 @@ impl Replicas {
         Ok(())
     }
 
-    async fn fetch(&self, group: GroupId, fill: &mut Backfill) {
-        let missing: Vec<BlobId> = fill.missing.iter().copied().collect();
-        let wanted = missing.len();
-        let fetches = stream::iter(missing).map(|blob| async move {
-            let fetched = self.inner.content.try_fetch(group, blob).await;
-            let size = self
-                .inner
-                .content
-                .size_of(group, blob)
-                .ok()
-                .flatten()
-                .unwrap_or(0);
-            self.inner.fetch_limiter.consume(size).await;
-            (blob, fetched)
-        });
-        let mut fetches = std::pin::pin!(fetches.buffer_unordered(FETCHES_MAX));
-        while let Some((blob, fetched)) = fetches.next().await {
-            match fetched {
-                Ok(()) => drop(fill.missing.remove(&blob)),
-                Err(FetchFailure::Lost) => {
-                    tracing::error!(group = group.0, %blob, "blob is lost: no replica has it");
-                    fill.missing.remove(&blob);
-                    fill.lost.insert(blob);
-                }
-                Err(FetchFailure::Unreachable) => {}
-            }
-            self.inner.fills.publish(group, fill);
-        }
-        let (left, now) = (fill.missing.len(), Instant::now());
-        fill.failed_passes = match left > 0 && left == wanted {
-            true => fill.failed_passes.saturating_add(1),
-            false => 0,
-        };
-        if fill.failed_passes == 1 {
-            tracing::warn!(
-                group = group.0,
-                bodies = left,
-                "failed to fetch missing message bodies; retrying"
-            );
-        }
-        fill.retry = Some(now + (FILL_INTERVAL * fill.failed_passes).min(RETRY_PAUSE_MAX));
-        fill.plan_rescan(now);
-    }
-
     /// Backfills learners until `stop` is cancelled.
     pub fn fill_learners(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
@@ -351,12 +307,16 @@ impl Replicas {
         due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             due.tick().await;
-            for group in self.inner.groups.all() {
-                let id = group.id();
-                if let Err(error) = work(group).await {
-                    tracing::debug!(group = id.0, %error, "failed to check for missing bodies; retrying");
+            let groups = stream::iter(self.inner.groups.all());
+            let pass = groups.for_each_concurrent(GROUPS_MAX, |group| {
+                let (id, work) = (group.id(), work(group));
+                async move {
+                    if let Err(error) = work.await {
+                        tracing::debug!(group = id.0, %error, "failed to check for missing bodies; retrying");
+                    }
                 }
-            }
+            });
+            pass.await;
         }
     }
 }

@@ -44,4 +44,8 @@ impl ContentHandler for StoredContentHandler {
     ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
         self.content.stream(group, blob)
     }
+
+    async fn load_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
+        self.content.read_batch(group, blobs).await
+    }
 }

@@ -69,9 +69,12 @@ impl ContentPlacement for ReplicaPlacement {
             nodes.extend(group.status().members.values());
         }
         nodes.remove(&replicas.inner.groups.node());
+        let mut nodes: Vec<NodeId> = nodes.into_iter().collect();
+        // Different groups prefer different nodes, which spreads the reads of a repair.
+        let first = group.0 as usize % nodes.len().max(1);
+        nodes.rotate_left(first);
         // Each attempt at a node that is down may take its whole timeout.
         let dead = replicas.inner.groups.dead_nodes();
-        let mut nodes: Vec<NodeId> = nodes.into_iter().collect();
         nodes.sort_by_key(|node| dead.contains(node));
         let links = nodes.into_iter().filter_map(|node| self.peers.link(node));
         links.map(|link| link.content).collect()

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use consensus::{Group, GroupStatus, NodeId, ReplicaId, Role, TopologyMachine};
 use mailstore::{GroupId, StoreError};
-use rpc::{GroupControl, GroupView, MemberView, ReplicaProgress};
+use rpc::{DiskView, GroupControl, GroupView, MemberView, ReplicaProgress};
 
 use super::Replicas;
 use super::any_group::AnyGroup;
@@ -126,6 +126,19 @@ impl GroupControl for Replicas {
 
     async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {
         Ok(self.inner.settings.own())
+    }
+
+    async fn disk_space(&self) -> Result<DiskView, StoreError> {
+        let content = &self.inner.content;
+        let groups = self.inner.groups.all().into_iter().map(|group| group.id());
+        Ok(DiskView {
+            groups: groups.map(|id| (id, content.size_of_group(id))).collect(),
+            spare_bytes: if self.disk_at_reserve() {
+                0
+            } else {
+                content.spare_bytes()
+            },
+        })
     }
 
     async fn add_learner(&self, id: GroupId, replica: u64, node: u64) -> Result<(), StoreError> {

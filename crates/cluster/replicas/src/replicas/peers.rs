@@ -203,6 +203,10 @@ impl ContentPeer for RemoteContent {
     ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
         self.0.fetch(group, blob).await
     }
+
+    async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
+        self.0.fetch_batch(group, blobs).await
+    }
 }
 
 struct RemotePush(rpc::Replication);

@@ -120,6 +120,7 @@ impl Reporter {
             silent,
             replicas: Vec::new(),
             disk_at_reserve: false,
+            spare_bytes: None,
             disk_stall: Duration::ZERO,
             certificate: None,
             backup: None,
@@ -139,6 +140,7 @@ impl Reporter {
             .buffered(CONCURRENT_REQUESTS_MAX)
             .filter_map(futures::future::ready);
         let views: Vec<(GroupId, GroupView)> = answered.collect().await;
+        let disk = within(control.disk_space()).await;
         let replicas = views.iter().map(|(group, view)| replica_report(*group, view));
         NodeReport {
             node,
@@ -147,6 +149,7 @@ impl Reporter {
             silent: Duration::ZERO,
             replicas: replicas.collect(),
             disk_at_reserve: views.iter().any(|(_, view)| view.disk_at_reserve),
+            spare_bytes: disk.ok().map(|disk| disk.spare_bytes),
             disk_stall: views
                 .iter()
                 .map(|(_, view)| view.disk_stall)

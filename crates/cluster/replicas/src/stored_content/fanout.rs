@@ -180,6 +180,10 @@ mod tests {
         ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
             Err(StoreError::ContentUnavailable)
         }
+
+        async fn fetch_batch(&self, _: GroupId, _: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
+            Ok(Vec::new())
+        }
     }
 
     #[async_trait]

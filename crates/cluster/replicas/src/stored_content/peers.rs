@@ -25,6 +25,12 @@ pub trait ContentPeer: Send + Sync + 'static {
         group: GroupId,
         blob: BlobId,
     ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError>;
+
+    /// Downloads those of the blobs that the node has and that are small.
+    ///
+    /// # Errors
+    /// When the node is unreachable, or its version does not have this call.
+    async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError>;
 }
 
 /// An upload to one other node.

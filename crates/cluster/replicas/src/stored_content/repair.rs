@@ -30,6 +30,8 @@ pub(crate) enum FetchFailure {
 impl StoredContent {
     /// Fetches a blob from any other replica that has it.
     pub(crate) async fn fetch_missing(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {
+        // The semaphore is never closed.
+        let _permit = self.inner.fetches.acquire().await;
         let fetched = self.try_fetch(group, blob).await;
         if fetched.is_err() {
             self.report_missing(group, blob);
@@ -56,11 +58,9 @@ impl StoredContent {
             .unwrap_or_default()
     }
 
-    /// As [`fetch_missing`](Self::fetch_missing), but the error says whether an early retry is worthwhile.
+    /// As [`fetch_missing`](Self::fetch_missing), but the error says whether an early retry is worthwhile. The
+    /// caller limits the concurrency.
     pub(crate) async fn try_fetch(&self, group: GroupId, blob: BlobId) -> Result<(), FetchFailure> {
-        let permit = self.inner.fetches.acquire().await;
-        // The semaphore is never closed while the node runs.
-        let _permit = permit.map_err(|_| FetchFailure::Unreachable)?;
         if self
             .has_blob(group, blob)
             .map_err(|_| FetchFailure::Unreachable)?
@@ -77,7 +77,7 @@ impl StoredContent {
             let fetched = tokio::time::timeout(FETCH_TIMEOUT, self.fetch_from(&*holder, group, blob)).await;
             match fetched {
                 Ok(Ok(())) => {
-                    tracing::info!(group = group.0, %blob, "fetched missing blob from another replica");
+                    tracing::debug!(group = group.0, %blob, "fetched missing blob from another replica");
                     return Ok(());
                 }
                 Ok(Err(StoreError::ContentUnavailable)) => {}
@@ -165,6 +165,11 @@ impl StoredContent {
     /// Returns the total size of a group's local blobs.
     pub(crate) fn size_of_group(&self, group: GroupId) -> u64 {
         self.inner.store.group_len(store_group(group))
+    }
+
+    /// Returns the free bytes above the reserve.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        (self.inner.free_bytes)().saturating_sub(self.inner.store.reserve_bytes())
     }
 
     /// Returns the groups with local blobs.

@@ -21,7 +21,7 @@ use super::read::{SUMMARY_PENDING, summarise};
 use super::{SUMMARY_VERSION, StoredContent, store_group};
 
 /// Content up to this size is buffered in memory and written in one go, with its summary.
-const MEMORY_BYTES_MAX: u64 = 256 * 1024;
+pub(super) const MEMORY_BYTES_MAX: u64 = 256 * 1024;
 
 /// Content up to this size is summarized and queued on the calling task, which is faster than waking another thread.
 const NONBLOCKING_BYTES_MAX: usize = 64 * 1024;
@@ -159,7 +159,7 @@ impl StoredContent {
     }
 }
 
-fn summary(data: &Bytes) -> Result<Summary, StoreError> {
+pub(super) fn summary(data: &Bytes) -> Result<Summary, StoreError> {
     // The key may be in an entry that is not applied yet.
     if BodyHeader::parse(data).is_some() {
         return Ok(Summary {

@@ -1,3 +1,4 @@
+mod space;
 mod zones;
 
 use proptest::prelude::*;
@@ -77,7 +78,16 @@ fn group_does_not_shrink_to_voters_without_a_quorum() {
         Command::SetNodeState(NodeId(3), NodeState::Leaving),
     );
     let unreachable = [(NodeId(2), Duration::from_secs(5))].into();
-    assert_eq!(converge(&mut topology, &NodeLiveness { unreachable }), 0);
+    assert_eq!(
+        converge(
+            &mut topology,
+            &NodeLiveness {
+                unreachable,
+                ..NodeLiveness::default()
+            }
+        ),
+        0
+    );
     converge(&mut topology, &NodeLiveness::default());
     assert_eq!(loads(&topology), [3, 3, 0]);
 }
@@ -130,6 +140,7 @@ fn unreachable_node_is_replaced_after_timeout() {
     converge(&mut topology, &NodeLiveness::default());
     let unreachable = |seconds| NodeLiveness {
         unreachable: [(NodeId(2), Duration::from_secs(seconds))].into(),
+        ..NodeLiveness::default()
     };
     assert_eq!(converge(&mut topology, &unreachable(599)), 0);
     let had = loads(&topology)[1];
@@ -144,6 +155,7 @@ fn group_without_quorum_is_skipped() {
     let long = Duration::from_secs(3600);
     let observed = NodeLiveness {
         unreachable: [(NodeId(1), long), (NodeId(2), long)].into(),
+        ..NodeLiveness::default()
     };
     let known = topology.as_ref().expect("founded");
     for change in plan(known, &observed, &LIMITS) {

@@ -269,3 +269,51 @@ async fn group_without_quorum_does_not_block_other_membership_changes() {
     changed.expect("the change is not blocked by the other group");
     assert!(cluster.settled().await.groups[&stuck].change.is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn repair_avoids_the_node_that_the_group_does_not_fit() {
+    for (full, free) in [(4, 5), (5, 4)] {
+        let mut world = World::new(&WorldOptions {
+            machines: 5,
+            groups: 1,
+            has_topology: true,
+            ..WorldOptions::single(5)
+        });
+        world.boot_all().await.expect("the nodes boot");
+        // Such a world runs the controllers itself.
+        let work = world
+            .names()
+            .iter()
+            .map(|name| (name.clone(), JoinSet::new()))
+            .collect();
+        let cluster = Cluster { world, work };
+        let account = cluster
+            .world
+            .add_account(DEMO, PASSWORD)
+            .await
+            .expect("an account");
+        let mut session = cluster.world.session(DEMO, PASSWORD).await.expect("a login");
+        let content = mail("large", &"some text\r\n".repeat(90_000));
+        session
+            .append(&inbox(), &content, no_flags())
+            .await
+            .expect("appended");
+        let machine = cluster.world.machine(&format!("node-{full}"));
+        machine
+            .disk
+            .set_capacity_bytes(machine.options.blobs.reserve_bytes + 900_000);
+        // The controller's last probe expires.
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let leave = Command::SetNodeState(NodeId(3), topology::NodeState::Leaving);
+        cluster.submit(&leave).await.expect("accepted");
+        let end = until("the node is empty", async || {
+            Some(cluster.settled().await).filter(|topology| topology.replicas_on(NodeId(3)).count() == 0)
+        })
+        .await;
+        let group = &end.groups[&end.slots.group_of(account.slot())];
+        assert_eq!(
+            Vec::from_iter(group.replicas.values().map(|node| node.0)),
+            [1, 2, free]
+        );
+    }
+}

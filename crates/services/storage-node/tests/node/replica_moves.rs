@@ -1,5 +1,7 @@
 //! Moving replicas between nodes while the group accepts writes.
 
+mod batches;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -54,6 +54,9 @@ section! {
         scrub_interval: Duration = "14d" in "0" to "3650d";
         /// Maximum read rate of a scrub, per second.
         scrub_bytes_per_second_max: ByteSize = "16MiB" in "64KiB" to "16GiB";
+        /// Maximum rate, per second, at which a node fetches the message bodies that its replicas lack. The same limit
+        /// applies separately to the snapshots that it sends.
+        repair_bytes_per_second_max: ByteSize = "128MiB" in "1MiB" to "16GiB";
         /// Time after a blob was last stored during which it is not garbage-collected, which protects messages that are
         /// still being added. Each group is swept once in this time, and at least daily.
         blob_retention: Duration = "24h" in "1h" to "365d";

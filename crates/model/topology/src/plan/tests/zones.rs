@@ -130,6 +130,7 @@ fn replacement_waits_for_a_restarting_node_in_the_right_zone() {
     let targets = |unreachable: Duration| {
         let observed = NodeLiveness {
             unreachable: [(NodeId(5), unreachable)].into(),
+            ..NodeLiveness::default()
         };
         let planned = plan(known(&topology), &observed, &LIMITS).into_iter();
         planned

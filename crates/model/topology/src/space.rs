@@ -1,0 +1,76 @@
+//! Decides whether a group fits on a node's disk.
+
+use std::collections::BTreeMap;
+
+use mailstore::GroupId;
+use mailstore::ids::NodeId;
+
+use crate::model::Topology;
+
+/// A replica's tables, snapshots and log are estimated as the size of its bodies divided by this.
+const METADATA_SHARE: u64 = 8;
+
+/// The disk space of a node.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct DiskSpace {
+    /// Free bytes above the reserve.
+    pub spare_bytes: u64,
+    /// The size of the bodies that it stores for each group, before compression.
+    pub groups: Vec<(GroupId, u64)>,
+}
+
+/// The space that each node has left once its replicas are complete.
+#[derive(Debug)]
+pub struct SpaceBudget {
+    group_bytes: BTreeMap<GroupId, u64>,
+    spare_bytes: BTreeMap<NodeId, u64>,
+}
+
+impl SpaceBudget {
+    /// Computes the budget. The reports may be older than the topology: a replica that they omit counts as empty.
+    #[must_use]
+    pub fn new(topology: &Topology, disks: &BTreeMap<NodeId, DiskSpace>) -> Self {
+        let mut budget = Self {
+            group_bytes: BTreeMap::new(),
+            spare_bytes: BTreeMap::new(),
+        };
+        let mut stored = BTreeMap::new();
+        for (node, disk) in disks {
+            budget.spare_bytes.insert(*node, disk.spare_bytes);
+            for (group, bytes) in &disk.groups {
+                let bytes = bytes.saturating_add(bytes / METADATA_SHARE);
+                stored.insert((*group, *node), bytes);
+                budget.group_bytes.insert(*group, budget.size(*group).max(bytes));
+            }
+        }
+        for (id, group) in &topology.groups {
+            for node in group.voters().into_values() {
+                let stored = stored.get(&(*id, node)).unwrap_or(&0);
+                budget.subtract(node, budget.size(*id) - stored);
+            }
+        }
+        budget
+    }
+
+    /// Returns whether a new replica of the group fits on the node. It does if the node's version reports no space.
+    #[must_use]
+    pub fn fits(&self, group: GroupId, node: NodeId) -> bool {
+        let spare = self.spare_bytes.get(&node);
+        spare.is_none_or(|spare| self.size(group) < *spare)
+    }
+
+    /// Reserves the space for a new replica.
+    pub(crate) fn reserve(&mut self, group: GroupId, node: NodeId) {
+        self.subtract(node, self.size(group));
+    }
+
+    fn size(&self, group: GroupId) -> u64 {
+        self.group_bytes.get(&group).copied().unwrap_or(0)
+    }
+
+    fn subtract(&mut self, node: NodeId, bytes: u64) {
+        if let Some(spare) = self.spare_bytes.get_mut(&node) {
+            *spare = spare.saturating_sub(bytes);
+        }
+    }
+}
