@@ -16,6 +16,9 @@ token = with_token("schemathesis", "site-admin").token
 command = [Path(sys.executable).with_name("schemathesis"), "run", f"{URL}/v1/openapi.json", "--tls-verify", AUTHORITY]
 command += ["--checks", "all", "--seed", "1", "--max-examples", "10", "--generation-database", "none", "--no-shrink"]
 command += ["--suppress-health-check", "too_slow", "--request-timeout", "60"]
-own = subprocess.run([*command, "--include-tag", "self-service", "--auth", f"{USER}:{PASSWORD}"])
-admin = subprocess.run([*command, "--exclude-tag", "self-service", "--header", f"Authorization: Bearer {token}"])
-assert (own.returncode, admin.returncode) == (0, 0)
+own = ["--include-tag", "self-service", "--auth", f"{USER}:{PASSWORD}"]
+admin = ["--exclude-tag", "self-service", "--header", f"Authorization: Bearer {token}"]
+# The stateful phase starts over whenever the server's state keeps it from replaying a scenario, so it needs a limit.
+phases = [["--phases", "examples,coverage,fuzzing"], ["--phases", "stateful", "--max-time", "8"]]
+codes = [subprocess.run([*command, *caller, *phase]).returncode for caller in (own, admin) for phase in phases]
+assert codes == [0] * 4
