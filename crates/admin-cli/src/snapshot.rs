@@ -8,7 +8,7 @@ pub(crate) use diagnosis::name_of;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use topology::{
-    ChangeReason, Command, DiskSpace, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
+    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
 };
 
 use crate::cluster_service::ClusterService;
@@ -96,23 +96,6 @@ impl ClusterSnapshot {
             reason: change.reason.as_str(),
             begun: true,
         })
-    }
-
-    /// Returns what the nodes report, as the planner's input.
-    pub(crate) fn observed(&self) -> NodeLiveness {
-        let disks = self.reports.iter().filter_map(|(node, report)| {
-            let replicas = report.replicas.iter();
-            let groups = replicas.filter_map(|replica| Some((replica.group, replica.content_bytes?)));
-            let disk = DiskSpace {
-                spare_bytes: report.spare_bytes?,
-                groups: groups.collect(),
-            };
-            Some((*node, disk))
-        });
-        NodeLiveness {
-            unreachable: self.silent(),
-            disks: disks.collect(),
-        }
     }
 
     /// Runs the planner on a copy of the topology until replicas are balanced across zones and nodes.

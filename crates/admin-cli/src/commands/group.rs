@@ -6,7 +6,7 @@ use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use topology::{ChangeReason, Command, Group, NodeState, SpaceBudget, Topology};
+use topology::{ChangeReason, Command, Group, NodeState, Topology};
 
 use super::list::write_array;
 use super::node::POLL_INTERVAL;
@@ -324,8 +324,9 @@ async fn begin_move(
     if topology.nodes.get(&to).map(|node| node.state) != Some(NodeState::Active) {
         return Err(invalid(destination, "is not active, so it takes no replica of"));
     }
-    if !SpaceBudget::new(topology, &snapshot.observed().disks).fits(group, to) {
-        return Err(invalid(destination, "lacks the disk space for a replica of"));
+    if !snapshot.space().fits(group, to) {
+        let problem = "lacks the disk space (facteur status) for a replica of";
+        return Err(replica_error(destination, problem, group, Exit::TemporaryFailure));
     }
     let step = ReplicaChange {
         group,

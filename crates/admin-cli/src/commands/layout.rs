@@ -1,11 +1,13 @@
 //! `facteur layout`.
 
+mod watch;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use diagnosis::ClusterState;
 use mailstore::ids::NodeId;
 use serde_json::{Value, json};
-use topology::{Command, NodeLiveness, NodeState, SpaceBudget, Topology};
+use topology::{Command, NodeState, Topology};
 
 use super::confirm;
 use super::node::POLL_INTERVAL;
@@ -20,9 +22,6 @@ use crate::json;
 use crate::progress::{Part, Progress};
 use crate::snapshot::{ClusterSnapshot, RebalancePlan, ReplicaChange};
 use crate::table::{Align, Column, TableWriter};
-
-/// `watch` ends after this many consecutive polls without a change, because the controller pauses between its rounds.
-const IDLE_POLLS: u32 = 3;
 
 const STEP_COLUMNS: [Column; 6] = [
     ("GROUP", Align::Right),
@@ -68,7 +67,7 @@ pub(crate) async fn run(
             }
             show(&snapshot, &plan, format, console)
         }
-        LayoutCommand::Watch => watch(format, service, console).await,
+        LayoutCommand::Watch => watch::run(format, service, console).await,
         LayoutCommand::Apply { consent, wait, force } => {
             apply((*consent, *wait, *force), format, service, console).await
         }
@@ -200,7 +199,16 @@ async fn apply(
         if now.rebalance_plan().steps.is_empty() {
             break (now, left);
         }
-        report_unreachable(&now, &left, &mut reported, console)?;
+        let silent = now.silent();
+        for node in left.iter().filter_map(|step| step.to) {
+            if silent.contains_key(&node) && reported.insert(node) {
+                let node = now.name(node);
+                writeln!(
+                    console.errors,
+                    "facteur: {node} does not respond; moves to it are abandoned after `cluster.node_gone_after`"
+                )?;
+            }
+        }
         if !now.topology.balancing {
             // The controller had finished when another node joined.
             service.submit(Command::SetBalancing(true)).await??;
@@ -214,64 +222,9 @@ async fn apply(
     confirm(format, console, "The replicas are balanced.")
 }
 
-async fn watch(
-    format: Format,
-    service: &dyn ClusterService,
-    console: &mut Console<'_>,
-) -> Result<(), CliError> {
-    let mut progress = Progress::begin("changes", console);
-    let (mut idle_polls, mut reported) = (0, BTreeSet::new());
-    let end = loop {
-        let now = ClusterSnapshot::take(service).await?;
-        let left = now.pending_changes(&now.observed());
-        idle_polls = if left.is_empty() { idle_polls + 1 } else { 0 };
-        match idle_polls {
-            0 => progress.show(&parts(&now, &left), console)?,
-            IDLE_POLLS => break now,
-            _ => {}
-        }
-        report_unreachable(&now, &left, &mut reported, console)?;
-        tokio::time::sleep(POLL_INTERVAL).await;
-    };
-    progress.end();
-    check_moves(&end, &end, &end.pending_changes(&NodeLiveness::default()))?;
-    let is_stranded = |node: &NodeId| !end.is_reachable(*node) || !end.is_usable(*node);
-    if end
-        .topology
-        .groups
-        .values()
-        .any(|group| group.replicas.values().any(is_stranded))
-    {
-        return Err(CliError::InvalidState(
-            "no replica is being moved, but some are on a node that is unreachable, lost or leaving (cluster status)",
-        ));
-    }
-    confirm(format, console, "No replica changes are left.")
-}
-
-/// Names each destination that does not respond, once.
-fn report_unreachable(
-    now: &ClusterSnapshot,
-    left: &[ReplicaChange],
-    reported: &mut BTreeSet<NodeId>,
-    console: &mut Console<'_>,
-) -> Result<(), CliError> {
-    let silent = now.silent();
-    for node in left.iter().filter_map(|step| step.to) {
-        if silent.contains_key(&node) && reported.insert(node) {
-            let node = now.name(node);
-            writeln!(
-                console.errors,
-                "facteur: {node} does not respond; moves to it are abandoned after `cluster.node_gone_after`"
-            )?;
-        }
-    }
-    Ok(())
-}
-
 /// Describes the destinations that lack the space for one of the steps.
 fn full_nodes(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> BTreeMap<NodeId, String> {
-    let budget = SpaceBudget::new(&snapshot.topology, &snapshot.observed().disks);
+    let budget = snapshot.space();
     let full = steps
         .iter()
         .filter_map(|step| step.to.filter(|to| !budget.fits(step.group, *to)));

@@ -238,7 +238,7 @@ async fn commands_name_the_node_that_lacks_space() {
     for (command, end) in [
         ("layout plan", ""),
         ("layout apply --yes", "[75]\n"),
-        ("group move 1 --from node-3 --to node-4", "[65]\n"),
+        ("group move 1 --from node-3 --to node-4", "[75]\n"),
         ("node decommission node-3 --yes", "[75]\n"),
         ("layout watch", "[75]\n"),
     ] {
@@ -265,6 +265,27 @@ async fn layout_watch_follows_a_repair_and_starts_nothing() {
         "{text}"
     );
     assert!(text.contains("No replica changes are left."), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn layout_watch_shows_no_progress_while_a_change_is_blocked() {
+    let faults: [(fn(&FakeCluster), _); 2] = [
+        (FakeCluster::stop_new_node, "node-4 does not respond"),
+        (
+            |cluster| cluster.lose_leader(mailstore::GroupId(1)),
+            "a group has no leader, and node-3 does not respond",
+        ),
+    ];
+    for (fault, cause) in faults {
+        let cluster = FakeCluster::default();
+        cluster.begin_move();
+        fault(&cluster);
+        let text = run_on(&cluster, "layout watch").await;
+        assert!(
+            text.contains(&format!("waiting, because {cause}")) && !text.contains("MiB"),
+            "{text}"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]

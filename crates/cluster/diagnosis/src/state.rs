@@ -7,7 +7,7 @@ use host::size::human;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use rpc::{CertificateView, NodeReport, ReplicaReport};
-use topology::{NodeState, Topology};
+use topology::{DiskSpace, NodeLiveness, NodeState, SpaceBudget, Topology};
 
 /// The storage nodes and their groups at one time.
 pub struct ClusterState {
@@ -61,7 +61,13 @@ impl ClusterState {
     /// Returns the message bytes in a complete replica of the group.
     #[must_use]
     pub fn size(&self, group: GroupId) -> u64 {
-        self.known_size(group).unwrap_or(0)
+        let largest = || {
+            let replicas = self.topology.groups.get(&group)?.replicas.iter();
+            replicas
+                .filter_map(|(replica, node)| self.replica(*node, *replica)?.content_bytes)
+                .max()
+        };
+        self.known_size(group).or_else(largest).unwrap_or(0)
     }
 
     /// As [`size`](Self::size); `None` if no leader reports it.
@@ -120,6 +126,48 @@ impl ClusterState {
             "{name} differs from {reference} in settings that must match: {}",
             mismatch.names.join(", ")
         ))
+    }
+
+    /// Returns what the nodes report, as the planner's input.
+    #[must_use]
+    pub fn observed(&self) -> NodeLiveness {
+        let disks = self.reports.iter().filter_map(|(node, report)| {
+            let replicas = report.replicas.iter();
+            let groups = replicas.filter_map(|replica| Some((replica.group, replica.content_bytes?)));
+            let disk = DiskSpace {
+                spare_bytes: report.spare_bytes?,
+                groups: groups.collect(),
+            };
+            Some((*node, disk))
+        });
+        NodeLiveness {
+            unreachable: self.silent(),
+            disks: disks.collect(),
+        }
+    }
+
+    /// Returns the active nodes that respond and could become voters of a group, or are becoming one.
+    pub(crate) fn destinations(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
+        let voters = self
+            .topology
+            .groups
+            .get(&group)
+            .map(topology::Group::current_voters)
+            .unwrap_or_default();
+        let active = self
+            .topology
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.state == NodeState::Active);
+        active
+            .map(|(id, _)| *id)
+            .filter(move |id| self.is_reachable(*id) && !voters.values().any(|node| node == id))
+    }
+
+    /// Returns the space that the nodes have for new replicas.
+    #[must_use]
+    pub fn space(&self) -> SpaceBudget {
+        SpaceBudget::new(&self.topology, &self.observed().disks)
     }
 
     /// Returns whether a node can keep hosting voters.

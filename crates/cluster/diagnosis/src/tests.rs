@@ -75,6 +75,38 @@ fn voter_that_lacks_bodies_or_has_not_checked_is_a_problem() {
 }
 
 #[test]
+fn replacement_is_watched_unless_it_lacks_space() {
+    let with_new_node = |old, spare_bytes| {
+        after(|state, processes| {
+            let mut node = state.topology.nodes[&NodeId(3)].clone();
+            node.name = "node-4".to_owned();
+            state.topology.nodes.insert(NodeId(4), node);
+            let report = NodeReport {
+                node: NodeId(4),
+                replicas: Vec::new(),
+                spare_bytes: Some(spare_bytes),
+                ..third(state).clone()
+            };
+            state.reports.insert(NodeId(4), report);
+            processes.push(process("node-4", "storage"));
+            state.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = old;
+        })
+    };
+    check(
+        &with_new_node(NodeState::Lost, 1),
+        &[("node-3 is lost and not replaced yet", "facteur layout watch")],
+    );
+    check(&with_new_node(NodeState::Leaving, 1), &[]);
+    check(
+        &with_new_node(NodeState::Leaving, 0),
+        &[(
+            "group 1: no node has the disk space for a new replica",
+            "facteur node add",
+        )],
+    );
+}
+
+#[test]
 fn each_fault_of_a_node_has_its_command() {
     check(
         &after(|state, _| third(state).disk_stall = Duration::from_millis(9_500)),

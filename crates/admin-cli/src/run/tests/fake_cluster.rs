@@ -113,6 +113,22 @@ impl FakeCluster {
         self
     }
 
+    /// Starts moving group 1 from the second node to the fourth.
+    pub(super) fn begin_move(&self) {
+        let command = Command::BeginChange {
+            group: GroupId(1),
+            add_on: Some(NodeId(4)),
+            remove: Some(ReplicaId(5)),
+            reason: topology::ChangeReason::Order,
+        };
+        apply(&mut lock(&self.topology), command).expect("a valid change");
+    }
+
+    /// Makes the fourth node unreachable.
+    pub(super) fn stop_new_node(&self) {
+        lock(&self.observed).unreachable.insert(NodeId(4), Duration::ZERO);
+    }
+
     /// Leaves the fourth node without disk space.
     pub(super) fn fill_new_node(&self) {
         lock(&self.observed)

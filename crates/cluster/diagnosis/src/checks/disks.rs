@@ -44,5 +44,26 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         let text = format!("the disk of {node} is hung: a write has waited for {stall}");
         Problem::new(Check::Disks, &text, fix)
     });
-    without_space.chain(hung).collect()
+    without_space
+        .chain(hung)
+        .chain(unplaced_groups(cluster))
+        .collect()
+}
+
+/// Reports the groups that need a new replica which fits on none of the nodes that could take it.
+fn unplaced_groups(cluster: &Diagnosis) -> Option<Problem> {
+    let (state, space) = (&cluster.state, cluster.state.space());
+    let wanted = state.topology.voters_among(state.topology.nodes.len());
+    let blocked = state.topology.groups.iter().filter(|(id, group)| {
+        let is_healthy = |node: &&NodeId| state.is_usable(**node) && state.is_reachable(**node);
+        let mut nodes = state.destinations(**id).peekable();
+        group.change.is_none()
+            && group.replicas.values().filter(is_healthy).count() < wanted
+            && nodes.peek().is_some()
+            && !nodes.any(|node| space.fits(**id, node))
+    });
+    let which = format_groups(&blocked.map(|(id, _)| *id).collect::<Vec<_>>())?;
+    let text = format!("{which}: no node has the disk space for a new replica");
+    let fix = Fix::new("Enlarge a volume, or add a node.", "facteur node add");
+    Some(Problem::new(Check::Disks, &text, fix))
 }

@@ -34,9 +34,18 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
 pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, nodes) = (&cluster.state, &cluster.state.topology.nodes);
     let has_leaders = state.topology.groups.keys().all(|id| state.leader(*id).is_some());
-    let replace_disk = || {
-        let advice = "Start it with an empty data directory, or add another node.";
-        Fix::new(advice, "facteur node add")
+    let replace_disk = |lost| {
+        let mut groups = state.topology.replicas_on(lost);
+        match groups.any(|(group, _)| state.destinations(group).next().is_some()) {
+            true => Fix::new(
+                "Its replicas are rebuilt on other nodes automatically.",
+                "facteur layout watch",
+            ),
+            false => Fix::new(
+                "Start it with an empty data directory, or add another node.",
+                "facteur node add",
+            ),
+        }
     };
     let unreachable = state.silent().into_iter().map(|(node, silent)| {
         let (name, silent) = (state.name(node), span(silent));
@@ -48,16 +57,16 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
             );
         }
         let fix = match nodes.get(&node).map(|node| node.state) {
-            Some(NodeState::Lost) => replace_disk(),
+            Some(NodeState::Lost) => replace_disk(node),
             _ => cluster.node_process(node).restart(advice),
         };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
-    let lost = nodes.values().filter(|node| node.state == NodeState::Lost);
-    let lost = lost.map(|node| {
+    let lost = nodes.iter().filter(|(_, node)| node.state == NodeState::Lost);
+    let lost = lost.map(|(id, node)| {
         (
             format!("{} is lost and not replaced yet", node.name),
-            replace_disk(),
+            replace_disk(*id),
         )
     });
     let found = unreachable.chain(lost);

@@ -141,6 +141,7 @@ impl Reporter {
             .filter_map(futures::future::ready);
         let views: Vec<(GroupId, GroupView)> = answered.collect().await;
         let disk = within(control.disk_space()).await;
+        let spare_bytes = disk.ok().map(|disk| disk.spare_bytes);
         let replicas = views.iter().map(|(group, view)| replica_report(*group, view));
         NodeReport {
             node,
@@ -148,8 +149,8 @@ impl Reporter {
             settings_mismatch: None,
             silent: Duration::ZERO,
             replicas: replicas.collect(),
-            disk_at_reserve: views.iter().any(|(_, view)| view.disk_at_reserve),
-            spare_bytes: disk.ok().map(|disk| disk.spare_bytes),
+            disk_at_reserve: spare_bytes == Some(0) || views.iter().any(|(_, view)| view.disk_at_reserve),
+            spare_bytes,
             disk_stall: views
                 .iter()
                 .map(|(_, view)| view.disk_stall)

@@ -1,0 +1,79 @@
+//! `facteur layout watch`.
+
+use mailstore::ids::NodeId;
+use topology::NodeLiveness;
+
+use super::{check_moves, parts};
+use crate::arguments::Format;
+use crate::cluster_service::ClusterService;
+use crate::commands::confirm;
+use crate::commands::node::POLL_INTERVAL;
+use crate::console::Console;
+use crate::error::CliError;
+use crate::progress::Progress;
+use crate::snapshot::{ClusterSnapshot, ReplicaChange};
+
+/// `watch` ends after this many consecutive polls without a change, because the controller pauses between its rounds.
+const IDLE_POLLS: u32 = 3;
+
+pub(super) async fn run(
+    format: Format,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let mut progress = Progress::begin("changes", console);
+    let (mut idle_polls, mut reported) = (0, None);
+    let end = loop {
+        let now = ClusterSnapshot::take(service).await?;
+        let left = now.pending_changes(&now.observed());
+        idle_polls = if left.is_empty() { idle_polls + 1 } else { 0 };
+        if idle_polls == IDLE_POLLS {
+            break now;
+        }
+        let cause = left.iter().find_map(|step| obstacle(&now, step));
+        if cause != reported {
+            // The plan omits blocked changes, which would count as done, and the pause would distort the rate.
+            std::mem::replace(&mut progress, Progress::begin("changes", console)).end();
+            if let Some(cause) = &cause {
+                writeln!(
+                    console.errors,
+                    "facteur: waiting, because {cause} (cluster status)"
+                )?;
+            }
+            reported = cause;
+        }
+        if reported.is_none() && !left.is_empty() {
+            progress.show(&parts(&now, &left), console)?;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    progress.end();
+    check_moves(&end, &end, &end.pending_changes(&NodeLiveness::default()))?;
+    let mut hosts = end
+        .topology
+        .groups
+        .values()
+        .flat_map(|group| group.replicas.values());
+    if hosts.any(|node| !end.is_reachable(*node) || !end.is_usable(*node)) {
+        return Err(CliError::InvalidState(
+            "no replica is being moved, but some are on a node that is unreachable, lost or leaving (cluster members)",
+        ));
+    }
+    confirm(format, console, "No replica changes are left.")
+}
+
+/// Returns what keeps a change from making progress.
+fn obstacle(now: &ClusterSnapshot, step: &ReplicaChange) -> Option<String> {
+    if let Some(node) = step.to.filter(|node| !now.is_reachable(*node)) {
+        return Some(format!("{} does not respond", now.name(node)));
+    }
+    let mut others = now.topology.groups.get(&step.group)?.replicas.values();
+    let is_needed = |node: &&NodeId| Some(**node) != step.from && !now.is_reachable(**node);
+    let node = others
+        .find(is_needed)
+        .filter(|_| now.leader(step.group).is_none())?;
+    Some(format!(
+        "a group has no leader, and {} does not respond",
+        now.name(*node)
+    ))
+}
