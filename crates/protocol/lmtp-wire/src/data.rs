@@ -56,10 +56,7 @@ impl DataDecoder {
         let mut rest = input;
         while self.state != State::End {
             if self.state == State::Text {
-                let plain = rest
-                    .iter()
-                    .position(|&b| b == b'\r' || b == b'\n')
-                    .unwrap_or(rest.len());
+                let plain = memchr::memchr2(b'\r', b'\n', rest).unwrap_or(rest.len());
                 let (text, after) = rest.split_at_checked(plain).unwrap_or((rest, &[]));
                 output.extend_from_slice(text);
                 rest = after;
