@@ -1,7 +1,5 @@
 //! A new replica fetches bodies in batches, within the rate limit.
 
-use tokio::time::Instant;
-
 use super::*;
 
 /// Returns a group whose new learner has the rows of messages with these sizes, but not their bodies.
@@ -45,7 +43,7 @@ async fn small_bodies_share_an_fsync_and_survive_a_power_cut() {
 async fn interrupted_fetches_stay_within_the_rate_limit() {
     // At the simulation's 16 MiB/s, these take a second. The first requests do not wait.
     let fixture = with_empty_learner(&[250_000; 68]).await;
-    let (learner, began) = (fixture.replicas(4), Instant::now());
+    let (learner, began) = (fixture.replicas(4), tokio::time::Instant::now());
     let fetch = || tokio::time::timeout(PAUSE, learner.replica_progress(fixture.group, 0));
     while fetch().await.is_err() {}
     let seconds = began.elapsed().as_secs_f64();
