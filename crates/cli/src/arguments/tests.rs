@@ -39,7 +39,7 @@ token: add list revoke
 cluster: init status members finalize-upgrade
 node: add cordon uncordon drain decommission* replace*
 group: list show transfer-leader add move-slots* cancel-moves show-text-index rebuild-text-index move
-layout: plan apply*";
+layout: plan apply* watch";
 
 fn parse(line: &str) -> Result<Arguments, clap::Error> {
     Arguments::try_parse_from(std::iter::once("facteur").chain(line.split_whitespace()))
