@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// The disk's atomic write size.
 const SECTOR_BYTES: u64 = 512;
+const FLIPPED_BIT: u8 = 0x10;
 
 /// Returns the files below a directory, sorted by path.
 #[must_use]
@@ -57,7 +58,7 @@ pub fn overwrite(file: &Path, at: u64, bytes: &[u8]) {
 }
 
 /// Flips one bit of a non-zero byte in the middle of a file's content. Padding is zeros, and corrupting it would have
-/// no effect.
+/// no effect. A second call restores the file, because a byte that would become zero is skipped too.
 ///
 /// # Panics
 /// If there is no such byte.
@@ -68,7 +69,7 @@ pub fn flip(file: &Path) {
         .iter()
         .enumerate()
         .skip(end / 2)
-        .find(|(_, byte)| **byte != 0);
+        .find(|(_, byte)| **byte & !FLIPPED_BIT != 0);
     let at = used.map(|(at, _)| at).unwrap_or(end);
     let at = u64::try_from(at).expect("invariant: a file offset");
     let handle = File::options()
@@ -79,7 +80,7 @@ pub fn flip(file: &Path) {
     let mut byte = [0];
     handle.read_exact_at(&mut byte, at).expect("a byte to flip");
     handle
-        .write_all_at(&[byte[0] ^ 0x10], at)
+        .write_all_at(&[byte[0] ^ FLIPPED_BIT], at)
         .expect("the write succeeds");
 }
 
