@@ -16,6 +16,18 @@ fn options() -> GroupOptions {
     }
 }
 
+/// Returns two nodes, of which the first leads alone and the second is not started.
+async fn first_of_two(options: GroupOptions) -> Cluster {
+    let cluster = Cluster::new(2, options);
+    let group = cluster.node(1).start().await.expect("started");
+    group
+        .initialize([(ReplicaId(1), NodeId(1))].into())
+        .await
+        .expect("begins");
+    cluster.leader().await;
+    cluster
+}
+
 async fn write(cluster: &Cluster, node: u64, entries: u32) {
     for at in 0..entries {
         let (subject, key) = (format!("s{}", at % 50), format!("k{at}"));
@@ -46,13 +58,8 @@ async fn log_is_purged_after_snapshot() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_replica_is_filled_by_a_snapshot() {
-    let mut cluster = Cluster::new(2, options());
-    let group = cluster.node(1).start().await.expect("started");
-    group
-        .initialize([(ReplicaId(1), NodeId(1))].into())
-        .await
-        .expect("begins");
-    cluster.leader().await;
+    let mut cluster = first_of_two(options()).await;
+    let group = cluster.group(1);
     write(&cluster, 1, 500).await;
     // One value larger than a snapshot chunk.
     let large = "x".repeat(500_000);
@@ -96,13 +103,8 @@ async fn a_new_replica_is_filled_by_a_snapshot() {
 
 #[tokio::test(start_paused = true)]
 async fn small_subjects_are_sent_in_batches() {
-    let cluster = Cluster::new(2, options());
-    let group = cluster.node(1).start().await.expect("started");
-    group
-        .initialize([(ReplicaId(1), NodeId(1))].into())
-        .await
-        .expect("begins");
-    cluster.leader().await;
+    let cluster = first_of_two(options()).await;
+    let group = cluster.group(1);
     let value = |number: usize| "x".repeat(if number == 250 { 100_000 } else { 1000 + number });
     for number in 0..500 {
         let written = cluster
@@ -136,13 +138,8 @@ async fn snapshot_transfer_is_rate_limited() {
         snapshot_bytes_per_second: NonZeroU64::new(50_000).expect("not zero"),
         ..options()
     };
-    let cluster = Cluster::new(2, options);
-    let group = cluster.node(1).start().await.expect("started");
-    group
-        .initialize([(ReplicaId(1), NodeId(1))].into())
-        .await
-        .expect("begins");
-    cluster.leader().await;
+    let cluster = first_of_two(options).await;
+    let group = cluster.group(1);
     let large = "x".repeat(500_000);
     cluster
         .node(1)
