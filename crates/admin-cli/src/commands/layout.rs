@@ -101,7 +101,11 @@ fn show(
         )?);
     }
     if rebalance_plan.steps.is_empty() {
-        writeln!(console.output, "Nothing to move.\n")?;
+        let summary = match snapshot.full_rebalance_plan().steps.is_empty() {
+            true => "Nothing to move.",
+            false => "Replicas need to move, but no move can start now.",
+        };
+        writeln!(console.output, "{summary}\n")?;
     } else {
         let mut table = TableWriter::begin(console.output, STEP_COLUMNS);
         for step in &rebalance_plan.steps {

@@ -37,6 +37,20 @@ async fn commands_name_the_node_that_lacks_space() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn layout_plan_distinguishes_blocked_moves_from_none() {
+    for block in [FakeCluster::fill_new_node, FakeCluster::stop_new_node] {
+        let cluster = FakeCluster::default();
+        block(&cluster);
+        let text = run_on(&cluster, "layout plan").await;
+        assert!(text.contains("no move can start now"), "{text}");
+    }
+    let cluster = FakeCluster::default();
+    run_on(&cluster, "layout apply --yes").await;
+    let text = run_on(&cluster, "layout plan").await;
+    assert!(text.contains("Nothing to move."), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn layout_watch_follows_a_repair_and_starts_nothing() {
     let cluster = FakeCluster::default();
     let text = run_on(&cluster, "layout watch").await;
