@@ -6,10 +6,13 @@ use anyhow::Result;
 
 use crate::{run, suites, test_build};
 
-/// The test that replaces one binary with the other.
-const TEST: &str = "upgrade::the_next_version_comes_and_goes_without_a_failed_command";
+/// The tests that replace one binary with the other.
+const TESTS: [&str; 2] = [
+    "upgrade::the_next_version_comes_and_goes_without_a_failed_command",
+    "upgrade::each_version_refills_a_node_of_the_other",
+];
 
-/// Builds another revision in its own directory, which later calls reuse, and runs the test with that binary as the old
+/// Builds another revision in its own directory, which later calls reuse, and runs the tests with that binary as the old
 /// version and this one as the new.
 pub fn from(root: &Path, revision: &str) -> Result<()> {
     let commit = run::output(
@@ -34,7 +37,7 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
     )?;
     let [this, _] = test_build::servers(root)?;
     let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
-    test.args(["--test", "cluster", "--", "--exact", TEST]);
+    test.args(["--test", "cluster", "--", "--exact"]).args(TESTS);
     test.env("FACTEUR_BINARY", built.join("debug/facteur"));
     test.env("FACTEUR_NEXT_BINARY", this);
     run::finish(test)

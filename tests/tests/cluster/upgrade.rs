@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::steady::SteadyLoad;
-use cluster_tests::{Server, ServerOptions, binary, bulk, wait};
+use cluster_tests::{Imap, Server, ServerOptions, binary, bulk, mail, wait, watch};
 
 /// The marker that `tests/next` writes into log entries once the feature level is raised.
 const MARK: &[u8] = b"written by facteur-next";
@@ -111,6 +111,43 @@ fn the_next_version_comes_and_goes_without_a_failed_command() {
     replace_proxies(&mut cluster, &load, binary::next());
     replace_nodes(&mut cluster, &load, binary::path());
     load.end();
+}
+
+/// Every disk is emptied in turn, so the mail survives only as copies that have passed between the versions in both
+/// directions. `cargo xtask upgrade` runs this test with released binaries.
+#[test]
+fn each_version_refills_a_node_of_the_other() {
+    let mut cluster = Cluster::start_with(3, patient);
+    let sent = [
+        mail::message("inline", "in the log"),
+        mail::large_message("batched", 100_000),
+        mail::incompressible_message("streamed", 1_200_000),
+    ];
+    Imap::login(cluster.access()).append_all("INBOX", &sent);
+    bulk::fill_log(cluster.access(), ENTRIES);
+    for program in [binary::next(), binary::path()] {
+        for index in [2, 1, 0] {
+            cluster.await_health();
+            cluster.nodes[index].stop();
+            let (name, other) = (format!("node-{}", index + 1), &cluster.nodes[(index + 1) % 3]);
+            wait::until("the node to be replaced", || {
+                let replaced = other.administer(&["node", "replace", &name, "--yes"], "");
+                replaced.status.success().then_some(())
+            });
+            let node = &mut cluster.nodes[index];
+            std::fs::remove_dir_all(node.data()).expect("removed");
+            node.reconfigure(|options| options.program(program));
+            node.restart();
+            wait::until("the replacement to be ready", || {
+                (watch::get(node, "/readyz").status == 200).then_some(())
+            });
+        }
+    }
+    let stored = Imap::login(cluster.access()).dump("INBOX").into_iter();
+    assert!(
+        stored.map(|message| message.body).eq(sent),
+        "the messages differ from what was sent"
+    );
 }
 
 #[test]
