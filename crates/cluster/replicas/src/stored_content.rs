@@ -284,9 +284,9 @@ fn store_error(error: &blobstore::Error) -> StoreError {
         blobstore::Error::QueueFull => StoreError::Overloaded,
         blobstore::Error::NoSpace => StoreError::NoSpace,
         blobstore::Error::TooLarge { .. } => mailstore::Rejection::MessageTooLarge.into(),
-        blobstore::Error::NotFound { .. } | blobstore::Error::Corrupt { .. } => {
-            StoreError::ContentUnavailable
-        }
+        blobstore::Error::NotFound { .. }
+        | blobstore::Error::Corrupt { .. }
+        | blobstore::Error::InvalidChunks => StoreError::ContentUnavailable,
         blobstore::Error::Closed => StoreError::unavailable("the node is stopping"),
         blobstore::Error::Poisoned { .. } | blobstore::Error::Disk { .. } => {
             StoreError::unavailable("the disk has failed")

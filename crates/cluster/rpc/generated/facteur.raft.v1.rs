@@ -54,11 +54,17 @@ pub struct FetchRequest {
     /// 32 bytes.
     #[prost(bytes = "bytes", tag = "2")]
     pub blob: ::prost::bytes::Bytes,
+    /// Whether the pieces may be packed. Earlier versions ignore this.
+    #[prost(bool, tag = "3")]
+    pub accepts_packed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchPiece {
     #[prost(bytes = "bytes", tag = "1")]
     pub octets: ::prost::bytes::Bytes,
+    /// If set, the octets are a chunk table and compressed chunks, as in the blob store, that hold this many bytes.
+    #[prost(uint64, optional, tag = "2")]
+    pub unpacked_size: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchBatchRequest {

@@ -15,10 +15,30 @@ use crate::generated::raft::{self as proto, content};
 use crate::multiplexer::{Multiplexer, NumberedResponse, serve_multiplexed};
 use crate::status::{status, store_error};
 use crate::transport::{Access, Dialer, Services};
-use crate::wire::{Wire, decode, encode, wrappers};
+use crate::wire::{Wire, decode, encode, messages};
 
 /// Content up to this size is sent in one gRPC message.
 const WHOLE_BYTES_MAX: u64 = 64 * 1024;
+
+/// A request for a blob that another node stores.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ContentRequest {
+    /// The group that has the blob.
+    pub group: GroupId,
+    /// The blob.
+    pub blob: BlobId,
+    /// Whether the pieces may be packed. Earlier versions never pack them.
+    pub accepts_packed: bool,
+}
+
+/// A part of a requested blob.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ContentPiece {
+    /// The bytes, which are in the blob store's format if the piece is packed.
+    pub octets: Bytes,
+    /// For a packed piece, how many bytes of the blob it holds.
+    pub unpacked_size: Option<u64>,
+}
 
 /// Stores and loads the content of the groups on this node.
 #[async_trait]
@@ -43,9 +63,8 @@ pub trait ContentHandler: Send + Sync + 'static {
     /// [`StoreError::ContentUnavailable`] if this node does not have it.
     async fn load(
         &self,
-        group: GroupId,
-        blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError>;
+        request: ContentRequest,
+    ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError>;
 
     /// Reads those of the blobs that are stored locally and small enough to share one gRPC message.
     ///
@@ -109,10 +128,9 @@ impl ContentClient {
     /// Fails if the peer does not have it.
     pub async fn fetch(
         &self,
-        group: GroupId,
-        blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
-        let request = encode!(FetchRequest { group, blob });
+        request: ContentRequest,
+    ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
+        let request = request.into_wire();
         Ok(Items::decode(self.channel.call(content::FETCH, request).await?))
     }
 
@@ -211,8 +229,9 @@ fn piece(piece: Piece) -> proto::ReplicatePiece {
     proto::ReplicatePiece { piece: Some(piece) }
 }
 
-wrappers! {
-    FetchPiece { octets: Bytes };
+messages! {
+    ContentRequest => FetchRequest { group, blob, accepts_packed };
+    ContentPiece => FetchPiece { octets, unpacked_size };
 }
 
 async fn serve_replicate(
@@ -256,8 +275,7 @@ async fn serve_fetch(
     _: Context,
     request: proto::FetchRequest,
 ) -> Result<Streamed<proto::FetchPiece>, CallError> {
-    decode!(request => FetchRequest { group, blob });
-    Ok(Items::encode(handler.load(group, blob).await?))
+    Ok(Items::encode(handler.load(Wire::from_wire(request)?).await?))
 }
 
 async fn serve_fetch_batch(

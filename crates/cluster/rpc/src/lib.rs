@@ -40,7 +40,7 @@ pub use backup_health::BackupHealth;
 pub use call::PerActor;
 pub use clocks::Clocks;
 pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport};
-pub use content::{ContentClient, ContentHandler, Replication};
+pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, Replication};
 pub use control::{
     CertificateView, ControlClient, DiskView, GroupControl, GroupView, MemberView, ReplicaProgress,
 };

@@ -13,7 +13,8 @@ use parking_lot::MutexGuard;
 
 use crate::chunk;
 use crate::engine::{Body, Change};
-use crate::format::{CHUNK_ENTRY_BYTES, ChunkEntry};
+use crate::format::CHUNK_ENTRY_BYTES;
+use crate::packed;
 use crate::queue::commit;
 use crate::store::Shared;
 use crate::write_buffer::BufferedFile;
@@ -51,14 +52,9 @@ impl PackedBlob {
     /// Returns the bytes of the blob, or `None` if the content is corrupt.
     #[must_use]
     pub fn unpack(&self) -> Option<Vec<u8>> {
-        let mut at = chunk::count(self.len).checked_mul(CHUNK_ENTRY_BYTES)?;
-        let (len, mut bytes) = (usize::try_from(self.len).ok()?, Vec::new());
-        for line in ChunkEntry::decode_table(self.content.get(..at)?)? {
-            let end = at.checked_add(usize::try_from(line.stored_bytes).ok()?)?;
-            let stored = self.content.slice_ref(self.content.get(at..end)?);
-            let raw_len = (len - bytes.len()).min(chunk::CHUNK_BYTES);
-            bytes.extend_from_slice(&chunk::load(stored, line.compressed, line.crc, raw_len)?);
-            at = end;
+        let mut bytes = Vec::new();
+        for chunk in packed::unpack(&self.content, self.len) {
+            bytes.extend_from_slice(&chunk?.1);
         }
         Some(bytes)
     }

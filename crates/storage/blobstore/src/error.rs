@@ -37,6 +37,9 @@ pub enum Error {
         /// The segment that holds the corrupt bytes.
         segment: SegmentId,
     },
+    /// Packed chunks that were passed to an upload are corrupt.
+    #[error("received chunks are corrupt")]
+    InvalidChunks,
     /// The blob is larger than the configured limit.
     #[error("blob exceeds the limit of {bytes_max} bytes")]
     TooLarge {
@@ -77,7 +80,7 @@ impl Error {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoSpace | Self::QueueFull | Self::Closed => ErrorKind::Transient,
-            Self::NotFound { .. } | Self::TooLarge { .. } => ErrorKind::Caller,
+            Self::NotFound { .. } | Self::InvalidChunks | Self::TooLarge { .. } => ErrorKind::Caller,
             Self::Corrupt { .. }
             | Self::Poisoned { .. }
             | Self::Disk { .. }

@@ -13,10 +13,12 @@ use crate::format::{
 };
 use crate::index::{Blob, Key, Location, State};
 use crate::store::{Shared, Summary};
-use crate::{Error, Result};
+use crate::{Error, PackedChunks, Result};
 
 /// Maximum number of attempts when compaction moves the blob concurrently.
 const ATTEMPTS_MAX: usize = 8;
+/// Maximum number of chunks that [`BlobReader::next_packed`] returns at once.
+const PACKED_CHUNKS_MAX: usize = 8;
 
 /// An iterator over a range of a blob, in chunks of at most 64 KiB. Each chunk is verified before it is returned;
 /// iteration ends after an error.
@@ -86,6 +88,47 @@ impl BlobReader {
         self.range.end.saturating_sub(self.range.start)
     }
 
+    /// Like [`Iterator::next`], but returns several whole chunks without decompressing them, so the range is widened to
+    /// chunk boundaries. Their checksums are verified.
+    pub fn next_packed(&mut self) -> Option<Result<PackedChunks>> {
+        self.advance(Self::pack_chunks)
+    }
+
+    /// Runs `read` unless the range is exhausted. An error exhausts it.
+    fn advance<T>(&mut self, read: fn(&mut Self) -> Result<T>) -> Option<Result<T>> {
+        (self.remaining() > 0).then(|| read(self).inspect_err(|_| self.range.start = self.range.end))
+    }
+
+    fn pack_chunks(&mut self) -> Result<PackedChunks> {
+        let start = self.range.start - self.range.start % CHUNK_BYTES as u64;
+        let first = chunk::count(start);
+        let end = chunk::count(self.range.end).min(first + PACKED_CHUNKS_MAX);
+        let Some(chunks) = self.chunks.get(first..end) else {
+            return self.report_corruption();
+        };
+        let mut content = Vec::with_capacity(chunks.len() * (CHUNK_ENTRY_BYTES + CHUNK_BYTES));
+        content.extend(chunks.iter().flat_map(|chunk| chunk.line.encode()));
+        for chunk in chunks {
+            match read_chunk(chunk)? {
+                Some(stored) if crc32c::crc32c(&stored) == chunk.line.crc => {
+                    content.extend_from_slice(&stored)
+                }
+                Some(_) | None => return self.report_corruption(),
+            }
+        }
+        self.range.start = self.blob.len.min(end as u64 * CHUNK_BYTES as u64);
+        Ok(PackedChunks {
+            len: self.range.start - start,
+            content: content.into(),
+        })
+    }
+
+    /// Marks the blob corrupt, and fails.
+    fn report_corruption<T>(&self) -> Result<T> {
+        self.shared.mark_corrupt(&self.key, self.blob.location)?;
+        Err(corrupt(self.key, &self.blob))
+    }
+
     fn next_chunk(&mut self) -> Result<Bytes> {
         let number = usize::try_from(self.range.start / CHUNK_BYTES as u64).unwrap_or(usize::MAX);
         let chunk_start = number as u64 * CHUNK_BYTES as u64;
@@ -95,9 +138,7 @@ impl BlobReader {
             None => None,
         };
         let Some(raw) = raw else {
-            self.range.start = self.range.end;
-            self.shared.mark_corrupt(&self.key, self.blob.location)?;
-            return Err(corrupt(self.key, &self.blob));
+            return self.report_corruption();
         };
         let end = self.range.end.min(chunk_start + raw_len as u64);
         let inside = |at: u64| usize::try_from(at - chunk_start).unwrap_or(usize::MAX);
@@ -111,14 +152,7 @@ impl Iterator for BlobReader {
     type Item = Result<Bytes>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.range.start >= self.range.end {
-            return None;
-        }
-        let next = self.next_chunk();
-        if next.is_err() {
-            self.range.start = self.range.end;
-        }
-        Some(next)
+        self.advance(Self::next_chunk)
     }
 }
 
@@ -236,16 +270,18 @@ fn record_address(shared: &Shared, location: Location) -> RecordAddress {
 
 /// Reads and verifies a chunk; `None` if it is corrupt.
 fn load_chunk(address: &ChunkLocation, raw_len: usize) -> Result<Option<Bytes>> {
-    if address.line.stored_bytes as usize > CHUNK_BYTES {
-        return Ok(None);
+    let ChunkEntry { compressed, crc, .. } = address.line;
+    Ok(read_chunk(address)?.and_then(|stored| chunk::load(stored, compressed, crc, raw_len)))
+}
+
+/// Reads a chunk's stored bytes without verifying them; `None` if its location is invalid.
+fn read_chunk(address: &ChunkLocation) -> Result<Option<Bytes>> {
+    let len = address.line.stored_bytes as usize;
+    match &address.stored {
+        _ if len > CHUNK_BYTES => Ok(None),
+        Some(stored) => Ok(Some(stored.clone())),
+        None => Ok(read_bytes(&*address.file, address.offset, len)?.map(Bytes::from)),
     }
-    let stored = match &address.stored {
-        Some(stored) => Some(stored.clone()),
-        None => {
-            read_bytes(&*address.file, address.offset, address.line.stored_bytes as usize)?.map(Bytes::from)
-        }
-    };
-    Ok(stored.and_then(|stored| chunk::load(stored, address.line.compressed, address.line.crc, raw_len)))
 }
 
 /// Reads bytes; `None` if the file is too short.

@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use crate::chunk::{self, CHUNK_BYTES};
 use crate::engine::{Body, Change, Outcome};
 use crate::format::ManifestEntry;
+use crate::packed::{self, PackedChunks};
 use crate::queue::Job;
 use crate::{BlobId, BlobStore, Error, GroupId, Result, UnixSeconds};
 
@@ -46,18 +47,32 @@ impl Upload {
     /// # Errors
     /// [`Error::TooLarge`], [`Error::NoSpace`] and disk errors; the upload should then be dropped.
     pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
-        let options = &self.store.shared.options;
-        let (bytes_max, buffer_bytes_max) = (options.blob_bytes_max, options.upload_buffer_bytes_max);
-        if self.len + bytes.len() as u64 > bytes_max {
-            return Err(Error::TooLarge { bytes_max });
-        }
-        self.hasher.update(bytes);
-        self.len += bytes.len() as u64;
+        self.accept(bytes)?;
+        let buffer_bytes_max = self.store.shared.options.upload_buffer_bytes_max;
         for piece in bytes.chunks(CHUNK_BYTES) {
             self.buffer.extend_from_slice(piece);
             self.streaming |= self.buffer.len() > buffer_bytes_max;
             if self.streaming {
                 self.send_chunks(CHUNK_BYTES)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Upload::push`], for the result of [`crate::BlobReader::next_packed`]. The chunks are decompressed for the
+    /// hash, but a long upload writes the full ones as they are.
+    ///
+    /// # Errors
+    /// [`Error::InvalidChunks`], and as [`Upload::push`].
+    pub fn push_packed(&mut self, chunks: &PackedChunks) -> Result<()> {
+        self.streaming |= chunks.len > self.store.shared.options.upload_buffer_bytes_max as u64;
+        for chunk in packed::unpack(&chunks.content, chunks.len) {
+            let (stored, raw) = chunk.ok_or(Error::InvalidChunks)?;
+            if self.streaming && self.buffer.is_empty() && raw.len() == CHUNK_BYTES {
+                self.accept(&raw)?;
+                self.send(Change::Chunk(stored.into_owned()))?;
+            } else {
+                self.push(&raw)?;
             }
         }
         Ok(())
@@ -106,6 +121,17 @@ impl Upload {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    /// Adds bytes to the length and the hash.
+    fn accept(&mut self, bytes: &[u8]) -> Result<()> {
+        let bytes_max = self.store.shared.options.blob_bytes_max;
+        if self.len + bytes.len() as u64 > bytes_max {
+            return Err(Error::TooLarge { bytes_max });
+        }
+        self.hasher.update(bytes);
+        self.len += bytes.len() as u64;
+        Ok(())
     }
 
     /// Sends chunks to the writer while at least `least` bytes are buffered.

@@ -13,8 +13,8 @@ use mailstore::slots::{SlotCommand, SlotSet};
 use mailstore::{BlobId, GroupId, StoreError};
 use replicas::{ContentPeer, ContentPush, NodeAddress, PeerLink, PeerLinks, StoredContentHandler};
 use rpc::{
-    ContentHandler, ContentProgress, CopyProgress, GroupControl, GroupView, RaftCall, RaftHandler, RaftKind,
-    ReplicaProgress, SlotControl, SlotMove, SlotSubject, SubjectRows,
+    ContentHandler, ContentPiece, ContentProgress, ContentRequest, CopyProgress, GroupControl, GroupView,
+    RaftCall, RaftHandler, RaftKind, ReplicaProgress, SlotControl, SlotMove, SlotSubject, SubjectRows,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -143,10 +143,9 @@ impl ContentPeer for SimPeerLink {
 
     async fn fetch(
         &self,
-        group: GroupId,
-        blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
-        self.content().await?.load(group, blob).await
+        request: ContentRequest,
+    ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
+        self.content().await?.load(request).await
     }
 
     async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {

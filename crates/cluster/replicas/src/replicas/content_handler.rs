@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::ports::BoxStream;
 use mailstore::{BlobId, GroupId, StoreError};
-use rpc::ContentHandler;
+use rpc::{ContentHandler, ContentPiece, ContentRequest};
 
 use crate::stored_content::StoredContent;
 
@@ -39,10 +39,9 @@ impl ContentHandler for StoredContentHandler {
 
     async fn load(
         &self,
-        group: GroupId,
-        blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
-        self.content.stream(group, blob)
+        request: ContentRequest,
+    ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
+        self.content.stream(request)
     }
 
     async fn load_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {

@@ -11,8 +11,8 @@ use mailstore::ports::BoxStream;
 use mailstore::{BlobId, GroupId, StoreError};
 use parking_lot::RwLock;
 use rpc::{
-    ContentClient, ControlClient, Dialer, GroupControl, RaftCall, RaftClient, RaftFailure, RaftHandler,
-    RaftKind, SlotControl, SlotsClient,
+    ContentClient, ContentPiece, ContentRequest, ControlClient, Dialer, GroupControl, RaftCall, RaftClient,
+    RaftFailure, RaftHandler, RaftKind, SlotControl, SlotsClient,
 };
 
 use super::placement::{NodeAddress, Placement};
@@ -198,10 +198,9 @@ impl ContentPeer for RemoteContent {
 
     async fn fetch(
         &self,
-        group: GroupId,
-        blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
-        self.0.fetch(group, blob).await
+        request: ContentRequest,
+    ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
+        self.0.fetch(request).await
     }
 
     async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {

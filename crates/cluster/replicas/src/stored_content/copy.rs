@@ -1,14 +1,15 @@
 //! Copies blobs between groups when accounts move.
 
-use bytes::Bytes;
 use futures::StreamExt;
-use mailstore::ports::BoxStream;
 use mailstore::{BlobId, GroupId, StoreError};
+use rpc::ContentRequest;
 
 use super::StoredContent;
-use super::repair::{FETCH_TIMEOUT, UNKNOWN_SIZE};
+use super::receive::{Pieces, verify_id};
+use super::repair::FETCH_TIMEOUT;
 
-type ChunkStream = BoxStream<Result<Bytes, StoreError>>;
+/// The size assumed for a blob of unknown size, so that it is streamed rather than buffered.
+const UNKNOWN_SIZE: u64 = u64::MAX;
 
 impl StoredContent {
     /// Fetches a blob for `group` from a node that has it in `from`, this node first. Falls back to the group's own
@@ -25,11 +26,16 @@ impl StoredContent {
         if self.has_blob(group, blob)? {
             return Ok(());
         }
+        let request = ContentRequest {
+            group: from,
+            blob,
+            accepts_packed: true,
+        };
         for source in 0.. {
-            let Some(chunks) = self.open_source(source, blob, from).await else {
+            let Some(chunks) = self.open_source(source, request).await else {
                 break;
             };
-            let stored = async { self.store_locally(group, blob, chunks?).await };
+            let stored = async { self.store_fetched(group, blob, chunks?).await };
             let stored = tokio::time::timeout(FETCH_TIMEOUT, stored).await;
             match stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
                 Ok(()) => return Ok(()),
@@ -49,8 +55,14 @@ impl StoredContent {
         blob: BlobId,
         from: GroupId,
     ) -> Result<(), StoreError> {
+        // Followers receive uploads unpacked.
+        let request = ContentRequest {
+            group: from,
+            blob,
+            accepts_packed: false,
+        };
         for source in 0.. {
-            let Some(chunks) = self.open_source(source, blob, from).await else {
+            let Some(chunks) = self.open_source(source, request).await else {
                 break;
             };
             let stored = async { self.replicate(group, blob, chunks?).await };
@@ -68,52 +80,27 @@ impl StoredContent {
     async fn open_source(
         &self,
         source: usize,
-        blob: BlobId,
-        from: GroupId,
-    ) -> Option<Result<ChunkStream, StoreError>> {
+        request: ContentRequest,
+    ) -> Option<Result<Pieces, StoreError>> {
         let Some(other) = source.checked_sub(1) else {
-            return Some(self.stream(from, blob));
+            return Some(self.stream(request));
         };
-        let holder = self.inner.placement.holders(from).into_iter().nth(other)?;
-        let fetched = tokio::time::timeout(FETCH_TIMEOUT, holder.fetch(from, blob)).await;
+        let holder = self
+            .inner
+            .placement
+            .holders(request.group)
+            .into_iter()
+            .nth(other)?;
+        let fetched = tokio::time::timeout(FETCH_TIMEOUT, holder.fetch(request)).await;
         Some(fetched.unwrap_or(Err(StoreError::OutcomeUnknown)))
     }
 
-    /// Stores a blob locally.
-    async fn store_locally(
-        &self,
-        group: GroupId,
-        blob: BlobId,
-        mut chunks: ChunkStream,
-    ) -> Result<(), StoreError> {
-        let mut incoming = self.receive(group, UNKNOWN_SIZE);
-        while let Some(data) = chunks.next().await {
-            incoming = incoming.push(data?).await?;
-        }
-        verify_id(incoming.finish().await?, blob)
-    }
-
-    /// Stores a blob on a quorum of the group's replicas.
-    async fn replicate(
-        &self,
-        group: GroupId,
-        blob: BlobId,
-        mut chunks: ChunkStream,
-    ) -> Result<(), StoreError> {
+    /// Stores unpacked pieces on a quorum of the group's replicas.
+    async fn replicate(&self, group: GroupId, blob: BlobId, mut chunks: Pieces) -> Result<(), StoreError> {
         let mut upload = self.begin_upload(group, UNKNOWN_SIZE)?;
         while let Some(data) = chunks.next().await {
-            upload.push(data?).await?;
+            upload.push(data?.octets).await?;
         }
         verify_id(upload.finish().await?.blob, blob)
-    }
-}
-
-/// Verifies the received blob's id. Wrong data is stored under its own hash, stays unreferenced and is
-/// garbage-collected.
-fn verify_id(stored: BlobId, wanted: BlobId) -> Result<(), StoreError> {
-    if stored == wanted {
-        Ok(())
-    } else {
-        Err(StoreError::ContentUnavailable)
     }
 }

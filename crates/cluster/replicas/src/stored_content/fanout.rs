@@ -175,9 +175,8 @@ mod tests {
 
         async fn fetch(
             &self,
-            _: GroupId,
-            _: BlobId,
-        ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
+            _: rpc::ContentRequest,
+        ) -> Result<BoxStream<Result<rpc::ContentPiece, StoreError>>, StoreError> {
             Err(StoreError::ContentUnavailable)
         }
 

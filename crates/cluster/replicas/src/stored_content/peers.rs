@@ -9,6 +9,7 @@ use mailstore::body_key::BodyKey;
 use mailstore::ids::ReplicaId;
 use mailstore::ports::BoxStream;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use rpc::{ContentPiece, ContentRequest};
 
 /// Another node that hosts a replica.
 #[async_trait]
@@ -22,9 +23,8 @@ pub trait ContentPeer: Send + Sync + 'static {
     /// When the node lacks it or is unreachable.
     async fn fetch(
         &self,
-        group: GroupId,
-        blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError>;
+        request: ContentRequest,
+    ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError>;
 
     /// Downloads those of the blobs that the node has and that are small.
     ///

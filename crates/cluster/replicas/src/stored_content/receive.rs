@@ -1,13 +1,18 @@
 //! Receives blobs from a group's leader, and serves blobs to other replicas.
 
+use blobstore::{BlobReader, PackedChunks};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::try_unfold;
 use mailstore::ports::BoxStream;
 use mailstore::{BlobId, GroupId, StoreError};
+use rpc::{ContentPiece, ContentRequest};
 
 use super::upload::LocalUpload;
 use super::{StoredContent, store_blob, store_error, store_group};
+
+/// The pieces of a blob.
+pub(super) type Pieces = BoxStream<Result<ContentPiece, StoreError>>;
 
 /// An upload to the local segments only.
 pub(crate) struct IncomingBlob {
@@ -39,12 +44,35 @@ impl StoredContent {
         }
     }
 
-    /// Streams a local blob.
-    pub(crate) fn stream(
+    /// Durably stores a fetched blob on this node, and verifies its id.
+    pub(super) async fn store_fetched(
         &self,
         group: GroupId,
         blob: BlobId,
-    ) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
+        mut pieces: Pieces,
+    ) -> Result<(), StoreError> {
+        let mut upload = Box::new(self.inner.store.begin(store_group(group)));
+        while let Some(piece) = pieces.next().await {
+            let ContentPiece {
+                octets: content,
+                unpacked_size,
+            } = piece?;
+            let pushed = self.write_to(upload, move |upload| match unpacked_size {
+                Some(len) => upload.push_packed(&PackedChunks { len, content }),
+                None => upload.push(&content),
+            });
+            upload = pushed.await?;
+        }
+        verify_id(LocalUpload::Streamed(upload).finish(self, group).await?, blob)
+    }
+
+    /// Streams a local blob.
+    pub(crate) fn stream(&self, request: ContentRequest) -> Result<Pieces, StoreError> {
+        let ContentRequest {
+            group,
+            blob,
+            accepts_packed,
+        } = request;
         let length = self.size_of(group, blob)?;
         let length = length.ok_or(StoreError::ContentUnavailable)?;
         let reader = self
@@ -53,8 +81,9 @@ impl StoredContent {
             .reader(store_group(group), &store_blob(blob), 0..length);
         let reader = reader.map_err(|error| store_error(&error))?;
         let pool = self.inner.writers.clone();
-        let chunks = try_unfold((reader, pool), |(mut reader, pool)| async move {
-            let (chunk, reader) = pool.run(move || (reader.next(), reader)).await?;
+        let next = if accepts_packed { next_packed } else { next_plain };
+        let chunks = try_unfold((reader, pool), move |(mut reader, pool)| async move {
+            let (chunk, reader) = pool.run(move || (next(&mut reader), reader)).await?;
             match chunk {
                 None => Ok(None),
                 Some(Ok(chunk)) => Ok(Some((chunk, (reader, pool)))),
@@ -62,5 +91,29 @@ impl StoredContent {
             }
         });
         Ok(chunks.boxed())
+    }
+}
+
+fn next_plain(reader: &mut BlobReader) -> Option<blobstore::Result<ContentPiece>> {
+    Some(reader.next()?.map(|octets| ContentPiece {
+        octets,
+        unpacked_size: None,
+    }))
+}
+
+fn next_packed(reader: &mut BlobReader) -> Option<blobstore::Result<ContentPiece>> {
+    Some(reader.next_packed()?.map(|chunks| ContentPiece {
+        octets: chunks.content,
+        unpacked_size: Some(chunks.len),
+    }))
+}
+
+/// Verifies the received blob's id. Wrong data is stored under its own hash, stays unreferenced and is
+/// garbage-collected.
+pub(super) fn verify_id(stored: BlobId, wanted: BlobId) -> Result<(), StoreError> {
+    if stored == wanted {
+        Ok(())
+    } else {
+        Err(StoreError::ContentUnavailable)
     }
 }

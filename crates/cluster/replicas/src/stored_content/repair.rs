@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use blobstore::{CompactionStep, UnixSeconds};
-use futures::StreamExt;
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, GroupId, StoreError};
+use rpc::ContentRequest;
 
 use super::peers::ContentPeer;
 use super::{StoredContent, store_blob, store_group};
@@ -15,8 +15,6 @@ use crate::content::{Reconciled, ReferencedBlobs};
 
 /// Timeout for fetching a blob from one replica.
 pub(super) const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
-/// The size assumed for a blob of unknown size, so that it is streamed rather than buffered.
-pub(super) const UNKNOWN_SIZE: u64 = u64::MAX;
 
 /// Why a blob could not be fetched.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -100,17 +98,13 @@ impl StoredContent {
         group: GroupId,
         blob: BlobId,
     ) -> Result<(), StoreError> {
-        let mut chunks = holder.fetch(group, blob).await?;
-        let mut incoming = self.receive(group, UNKNOWN_SIZE);
-        while let Some(data) = chunks.next().await {
-            incoming = incoming.push(data?).await?;
-        }
-        // Wrong data is stored under its own hash, stays unreferenced and is garbage-collected.
-        if incoming.finish().await? == blob {
-            Ok(())
-        } else {
-            Err(StoreError::ContentUnavailable)
-        }
+        let request = ContentRequest {
+            group,
+            blob,
+            accepts_packed: true,
+        };
+        self.store_fetched(group, blob, holder.fetch(request).await?)
+            .await
     }
 
     /// Runs one compaction step: moves live blobs out of a mostly-garbage segment, or deletes such a segment. Returns

@@ -53,16 +53,9 @@ impl LocalUpload {
                 memory.extend_from_slice(&data);
                 Ok(Self::Memory(memory))
             }
-            Self::Streamed(mut upload) => {
-                let pool = content.inner.writers.clone();
-                let content = content.clone();
-                let written = pool.run(move || {
-                    let pushed = upload.push(&data);
-                    pushed
-                        .map(|()| upload)
-                        .map_err(|error| content.change_error(&error))
-                });
-                written.await?.map(Self::Streamed)
+            Self::Streamed(upload) => {
+                let written = content.write_to(upload, move |upload| upload.push(&data));
+                written.await.map(Self::Streamed)
             }
         }
     }
@@ -93,6 +86,20 @@ impl LocalUpload {
 }
 
 impl StoredContent {
+    /// Runs a write to an upload on the pool.
+    pub(super) async fn write_to(
+        &self,
+        mut upload: Box<Upload>,
+        write: impl FnOnce(&mut Upload) -> blobstore::Result<()> + Send + 'static,
+    ) -> Result<Box<Upload>, StoreError> {
+        let content = self.clone();
+        let write = move || {
+            write(&mut upload).map_err(|error| content.change_error(&error))?;
+            Ok(upload)
+        };
+        self.inner.writers.run(write).await?
+    }
+
     /// Awaits a local write until this node stops leading the group, as it does when its disk hangs. The caller then
     /// repeats the upload at the new leader.
     async fn while_leader<T>(

@@ -27,7 +27,7 @@ async fn with_empty_learner(sizes: &[usize]) -> Fixture {
 #[tokio::test(start_paused = true)]
 async fn small_bodies_share_an_fsync_and_survive_a_power_cut() {
     let mut sizes = vec![70_000; 100];
-    sizes.push(300_000);
+    sizes.extend([300_000, 800_000]);
     let mut fixture = with_empty_learner(&sizes).await;
     let disk = fixture.world.machine("node-4").disk.clone();
     let before = disk.sync_count();
