@@ -102,8 +102,7 @@ impl Comparison {
     /// Measures a group of rows, each of which may depend on the state left by the previous one.
     fn measure(&mut self, group: &[Row]) -> Vec<RowResult> {
         let mut variants = group.first().map(Row::variants).unwrap_or_default();
-        // The cluster's accounts have no Sieve script.
-        if self.options.cluster && !variants.contains(&ServerVariant::FacteurFiling) {
+        if self.options.cluster && group.iter().all(Row::suits_cluster) {
             variants.push(ServerVariant::Cluster);
         }
         let differences: Vec<_> = group

@@ -224,6 +224,12 @@ impl Row {
         dovecot.into_iter().chain(optimized).chain([facteur]).collect()
     }
 
+    /// Returns whether it applies to the cluster, which has default settings and no Sieve scripts.
+    #[must_use]
+    pub fn suits_cluster(&self) -> bool {
+        self.sides.1 == ServerVariant::Facteur
+    }
+
     /// Returns the Dovecot configuration of the first column, if any, and Facteur's.
     #[must_use]
     pub fn sides(&self) -> (Option<ServerVariant>, ServerVariant) {
@@ -292,6 +298,17 @@ mod tests {
         let chosen = chosen(&["fetch-list-first".to_owned()]);
         let names: Vec<String> = chosen.iter().copied().flatten().map(Row::name).collect();
         assert_eq!(names, ["fill:10000", "fetch-list-first:10000"]);
+    }
+
+    #[test]
+    fn rows_with_other_settings_skip_the_cluster() {
+        let skipped = GROUPS
+            .iter()
+            .copied()
+            .flatten()
+            .filter(|row| !row.suits_cluster());
+        let names: Vec<String> = skipped.map(Row::name).collect();
+        assert_eq!(names, ["login:32+no-cache", "lmtp-filed:32"]);
     }
 
     #[test]
