@@ -35,7 +35,7 @@ impl Controller {
     }
 
     /// Takes the next step toward the target voters, and returns whether the change is complete. The steps are: add the
-    /// learner, promote it, transfer leadership off a departing leader, remove the old replica.
+    /// learner, then swap it for the old replica. A departing leader first promotes the learner and transfers leadership.
     pub(super) async fn step(&self, topology: &Topology, id: GroupId) -> Result<bool, StoreError> {
         let group = topology
             .groups
@@ -54,20 +54,21 @@ impl Controller {
                 control.add_learner(id, replica.0, node.0).await?;
             }
         }
+        if wanted.contains(&view.replica) {
+            // One joint change, which two survivors of three can finish alone. Promoting first would make four voters,
+            // and with the old replica dead, their quorum would depend on the new one.
+            control.change_voters(id, wanted.into_iter().collect()).await?;
+            return Ok(false);
+        }
         let together: BTreeSet<u64> = voters.union(&wanted).copied().collect();
         if voters != together {
             control.change_voters(id, together.into_iter().collect()).await?;
             return Ok(false);
         }
-        if !wanted.contains(&view.replica) {
-            let preferred = topology.preferred_leaders().get(&id).copied();
-            let successor = successor(&view, &wanted, preferred);
-            let successor =
-                successor.ok_or(StoreError::unavailable("no replica can take over leadership"))?;
-            control.transfer_leader(id, successor).await?;
-            return Ok(false);
-        }
-        control.change_voters(id, wanted.into_iter().collect()).await?;
+        let preferred = topology.preferred_leaders().get(&id).copied();
+        let successor = successor(&view, &wanted, preferred);
+        let successor = successor.ok_or(StoreError::unavailable("no replica can take over leadership"))?;
+        control.transfer_leader(id, successor).await?;
         Ok(false)
     }
 

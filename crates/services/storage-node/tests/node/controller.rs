@@ -98,8 +98,26 @@ impl Cluster {
             found.map(|(name, _)| name.clone())
         });
         let leader = leader.await;
-        self.work.remove(&leader);
-        self.world.cut_power(&leader).await;
+        self.lose(&leader).await;
+    }
+
+    /// Cuts power to a node.
+    async fn lose(&mut self, name: &str) {
+        self.work.remove(name);
+        self.world.cut_power(name).await;
+    }
+
+    /// Returns the nodes that vote in a group according to its leader, or none without a leader.
+    async fn voters(&self, group: GroupId) -> Vec<u64> {
+        for (_, running) in self.running() {
+            if let Ok(view) = running.replicas.group_status(group).await
+                && view.leads
+            {
+                let voters = view.members.iter().filter(|member| member.votes);
+                return voters.map(|member| member.node).collect();
+            }
+        }
+        Vec::new()
     }
 }
 
@@ -213,6 +231,56 @@ async fn cancelled_move_leaves_account_in_place() {
     );
     let mut later = cluster.world.session(DEMO, PASSWORD).await.expect("a login");
     assert_eq!(write(&mut later, 1).await, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn group_survives_losing_a_dead_voters_replacement_during_its_promotion() {
+    for delay in [0, 2, 10] {
+        let group = GroupId(1);
+        let groups = [(TOPOLOGY, [1, 2, 4]), (group, [1, 2, 3]), (GroupId(2), [1, 2, 4])];
+        let mut cluster = Cluster::placed(delay, 4, groups).await;
+        let founded = until("the group is bootstrapped", async || {
+            cluster
+                .settled()
+                .await
+                .groups
+                .remove(&group)
+                .filter(|group| group.founder.is_none())
+        });
+        let begin = Command::BeginChange {
+            group,
+            add_on: Some(NodeId(4)),
+            remove: founded.await.on(NodeId(3)),
+            reason: ChangeReason::Repair,
+        };
+        cluster.lose("node-3").await;
+        cluster.submit(&begin).await.expect("started");
+        // No task of this fixture creates the replicas that the topology assigns.
+        let topology = cluster.settled().await;
+        for (_, RunningNode { replicas, .. }) in cluster.running() {
+            let placement = replicas::Placement::of(&topology, replicas.placement().this);
+            replicas.adopt(placement).await.expect("adopted");
+        }
+        // `until` would poll too rarely to see the steps of the change.
+        let promoted = async {
+            while !cluster.voters(group).await.contains(&4) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), promoted)
+            .await
+            .expect("promoted");
+        tokio::time::sleep(Duration::from_millis(delay)).await;
+        cluster.lose("node-4").await;
+        until("the two survivors finish the change", async || {
+            cluster.settled().await.groups[&group]
+                .change
+                .is_none()
+                .then_some(())
+        })
+        .await;
+        assert_eq!(cluster.voters(group).await, [1, 2, 4]);
+    }
 }
 
 /// One group cannot add a replica because it has lost quorum, which its leader does not know yet.
