@@ -53,8 +53,9 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    if rows::chosen(&arguments.rows).is_empty() {
-        say("no row matches; use --list to see the rows");
+    let is_unknown = |word: &&String| rows::chosen(std::slice::from_ref(word)).is_empty();
+    if let Some(word) = arguments.rows.iter().find(is_unknown) {
+        say(&format!("no row matches {word}; use --list to see the rows"));
         return ExitCode::from(2);
     }
     // Dropping it stops the servers and deletes their mail, after the table is printed.
