@@ -1,38 +1,15 @@
 //! Why a `node`, `group` or `layout` command refused or failed.
 
-use crate::error::Exit;
+use cluster_state::Refusal;
+
+use crate::error::{CliError, Exit};
 
 /// An error of a cluster command. Nodes and lists of groups are given as they are printed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// Too few up-to-date voters would remain.
-    #[error(
-        "{groups} would have no quorum of up-to-date voters: {causes}; nothing was changed. Retry once `facteur cluster \
-         status` no longer reports this, or use --force"
-    )]
-    QuorumAtRisk {
-        /// The affected groups.
-        groups: String,
-        /// The voters that do not count, each with the reason.
-        causes: String,
-    },
-    /// No replica would remain.
-    #[error(
-        "{node} has the last copy of {groups}; nothing was changed. Move it to another active node first (`facteur node \
-         add`), or use --force"
-    )]
-    LastCopy {
-        /// The node that would be removed.
-        node: String,
-        /// The affected groups.
-        groups: String,
-    },
-    /// A node's settings differ from the cluster's.
-    #[error("{mismatch}; compare `facteur config show` on both, then correct and restart the wrong one")]
-    Misconfigured {
-        /// The two nodes and the keys.
-        mismatch: String,
-    },
+    /// The change is unsafe.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
     /// A node cannot play its part in a change of a group.
     #[error("{node} {problem} group {group}; see `facteur group show {group}` and `facteur cluster members`")]
     Replica {
@@ -53,10 +30,19 @@ pub enum ClusterError {
 impl ClusterError {
     pub(crate) fn exit(&self) -> Exit {
         match self {
-            Self::QuorumAtRisk { .. } | Self::LastCopy { .. } => Exit::TemporaryFailure,
-            Self::Misconfigured { .. } => Exit::Configuration,
+            Self::Refused(Refusal::Misconfigured { .. }) => Exit::Configuration,
+            Self::Refused(_) => Exit::TemporaryFailure,
             Self::Replica { exit, .. } => *exit,
             Self::TopologyGroup => Exit::Data,
+        }
+    }
+}
+
+impl From<Refusal> for CliError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::LastNode => Self::InvalidState(Refusal::LAST_NODE),
+            refusal => ClusterError::Refused(refusal).into(),
         }
     }
 }

@@ -10,7 +10,7 @@ use mailstore::ports::backup::Backups;
 use mailstore::{GroupId, StoreError};
 use rpc::{
     ClusterAdmin, ClusterAdminClient, Dialer, DirectoryClient, NodeReport, ProcessChecks,
-    ProcessChecksClient, ProcessReport,
+    ProcessChecksClient, ProcessReport, Submission,
 };
 use topology::{Command, CommandApplied, Rejection, Topology, codec};
 
@@ -31,8 +31,21 @@ pub trait ClusterService: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Fails if the leader of the topology group does not respond.
-    async fn submit(&self, command: Command) -> Result<Result<CommandApplied, Rejection>, StoreError>;
+    /// Fails if the leader of the topology group does not respond, or refuses the change as unsafe.
+    async fn submit(&self, command: Command) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        self.submit_with(command, false).await
+    }
+
+    /// Like [`submit`](Self::submit); `force` skips the server's quorum check.
+    ///
+    /// # Errors
+    ///
+    /// As [`submit`](Self::submit).
+    async fn submit_with(
+        &self,
+        command: Command,
+        force: bool,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError>;
 
     /// Returns the status of every node and its replicas.
     ///
@@ -95,8 +108,13 @@ impl ClusterService for RemoteCluster {
         decoded.map_err(|error| StoreError::Internal(format!("failed to decode the topology: {error}")))
     }
 
-    async fn submit(&self, command: Command) -> Result<Result<CommandApplied, Rejection>, StoreError> {
-        let reply = self.topology.submit(codec::encode_command(&command)).await?;
+    async fn submit_with(
+        &self,
+        command: Command,
+        force: bool,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        let command = codec::encode_command(&command);
+        let reply = self.topology.submit(Submission { command, force }).await?;
         codec::decode_reply(reply)
             .map_err(|error| StoreError::Internal(format!("failed to decode the reply: {error}")))
     }

@@ -342,6 +342,6 @@ async fn begin_move(
         remove: Some(remove),
         reason: ChangeReason::Order,
     };
-    service.submit(command).await??;
+    service.submit_with(command, force.force).await??;
     Ok(())
 }

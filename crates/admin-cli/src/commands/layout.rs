@@ -185,7 +185,9 @@ async fn apply(
         "The replicas listed above will be moved.",
         Answer::Open("yes"),
     )?;
-    service.submit(Command::SetBalancing(true)).await??;
+    service
+        .submit_with(Command::SetBalancing(true), force.force)
+        .await??;
     if wait.no_wait {
         let sentence = "Rebalancing started; `facteur layout watch` shows its progress.";
         return confirm(format, console, sentence);
@@ -215,7 +217,9 @@ async fn apply(
         }
         if !now.topology.balancing {
             // The controller had finished when another node joined.
-            service.submit(Command::SetBalancing(true)).await??;
+            service
+                .submit_with(Command::SetBalancing(true), force.force)
+                .await??;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };

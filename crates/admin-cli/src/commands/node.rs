@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster_state::{Counting, Refusal};
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use mailstore::plural::counted;
@@ -9,10 +10,9 @@ use topology::{Command, FeatureLevel, Group, NodeState, Rejection, Topology};
 
 use super::confirm;
 use super::layout::check_moves;
-use super::quorum::{self, Counting, Disruption};
+use super::quorum::{self, Disruption};
 use crate::arguments::Format;
 use crate::cluster_arguments::{ForceArguments, NodeCommand, ReuseArguments, WaitArguments};
-use crate::cluster_error::ClusterError;
 use crate::cluster_service::ClusterService;
 use crate::consent::{Answer, ConsentArguments};
 use crate::console::Console;
@@ -75,7 +75,7 @@ pub(crate) async fn run(
             let id = named(&known(service).await?, &node.name)?;
             quorum::require(Disruption::Drain(id), *force, service, console).await?;
             service
-                .submit(Command::SetNodeState(id, NodeState::Drained))
+                .submit_with(Command::SetNodeState(id, NodeState::Drained), force.force)
                 .await??;
             drain((id, &node.name), *wait, format, (service, console)).await
         }
@@ -145,7 +145,7 @@ async fn await_node(
             && snapshot.is_reachable(id)
         {
             if let Some(mismatch) = snapshot.settings_mismatch(id) {
-                return Err(ClusterError::Misconfigured { mismatch }.into());
+                return Err(Refusal::Misconfigured { mismatch }.into());
             }
             return confirm(format, console, &format!("{name} has joined as node {id}."));
         }
@@ -209,8 +209,8 @@ async fn drain(
         progress.show(&remaining, console)?;
         if remaining.is_empty() {
             progress.end();
-            let risk = quorum::check(&snapshot, Disruption::Drain(id), Counting::UpToDate);
-            if let Err(ClusterError::QuorumAtRisk { groups, .. }) = risk {
+            let risk = snapshot.check_quorum(Disruption::Drain(id), Counting::UpToDate);
+            if let Err(Refusal::QuorumAtRisk { groups, .. }) = risk {
                 writeln!(
                     console.errors,
                     "facteur: do not stop {name} yet: too few other voters of {groups} are up to date (cluster status)"
@@ -253,14 +253,9 @@ async fn decommission(
 ) -> Result<(), CliError> {
     let snapshot = ClusterSnapshot::take(service).await?;
     let id = named(&snapshot.topology, name)?;
-    let nodes = snapshot.topology.nodes.keys();
-    let others = nodes
-        .filter(|node| **node != id && snapshot.is_usable(**node))
-        .count();
+    let others = snapshot.others_usable(id);
     if others == 0 {
-        return Err(CliError::InvalidState(
-            "no other node can take its replicas; `facteur node add` shows how to add one",
-        ));
+        return Err(Refusal::LastNode.into());
     }
     let wanted = usize::try_from(snapshot.topology.voters).unwrap_or(usize::MAX);
     if others < wanted {
@@ -279,7 +274,7 @@ async fn decommission(
         consent.obtain(console.prompt, &loss, Answer::Given(name))?;
     }
     service
-        .submit(Command::SetNodeState(id, NodeState::Leaving))
+        .submit_with(Command::SetNodeState(id, NodeState::Leaving), force.force)
         .await??;
     if wait.no_wait {
         let sentence =
@@ -377,7 +372,7 @@ async fn replace(
         quorum::require(Disruption::Replace(id), force, service, console).await?;
     }
     service
-        .submit(Command::SetNodeState(id, NodeState::Lost))
+        .submit_with(Command::SetNodeState(id, NodeState::Lost), force.force)
         .await??;
     // The usual next step is a new disk in the same machine.
     allow_rejoin(name, service).await?;

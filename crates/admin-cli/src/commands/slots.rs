@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use cluster_state::ClusterState;
 use mailstore::GroupId;
 use mailstore::plural::counted;
 use mailstore::ports::Administration;
 use serde_json::{Value, json};
-use topology::{Command, Epoch, MoveOutcome, SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
+use topology::{Command, Epoch, MoveOutcome, SlotBatch, SlotChoice, SlotMoveRequest, apply, plan_slots};
 
 use super::confirm;
 use super::node::POLL_INTERVAL;
@@ -69,6 +70,7 @@ pub(super) async fn move_slots(
     if planned.parts.is_empty() {
         return confirm(format, console, "Nothing to move.");
     }
+    planned.check_space()?;
     let consent = arguments.consent;
     if !consent.yes {
         planned.show(Format::Table, console)?;
@@ -133,6 +135,22 @@ pub(super) async fn cancel(
 }
 
 impl SlotMovePlan<'_> {
+    /// Fails unless all parts fit. The server checks each part too, but only once the earlier ones have begun.
+    fn check_space(&self) -> Result<(), CliError> {
+        let mut state = ClusterState {
+            topology: self.snapshot.topology.clone(),
+            reports: self.snapshot.reports.clone(),
+        };
+        for part in &self.parts {
+            let command = Command::from(part.clone());
+            state.check_command(&command, None)?;
+            let mut topology = Some(state.topology.clone());
+            apply(&mut topology, command)?;
+            state.topology = topology.unwrap_or(state.topology);
+        }
+        Ok(())
+    }
+
     /// Estimates the size of a part, assuming that mail is spread evenly over the source group's slots.
     fn bytes(&self, part: &SlotBatch) -> u64 {
         let held = self.snapshot.topology.slots.count(part.from).max(1) as u64;

@@ -2,7 +2,7 @@
 
 use mailstore::GroupId;
 
-use crate::{NodeId, ReplicaId};
+use crate::{LogPosition, NodeId, ReplicaId};
 
 /// The result of an operation on a group.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -105,6 +105,10 @@ pub enum Error {
     /// The replica lacks committed entries that precede its log, and must be replaced.
     #[error("{0}")]
     LogGap(LogGap),
+    /// The replica's history differs from its leader's. It must not run again, and may hold the only copy of some
+    /// entries.
+    #[error("the replica has diverged from its leader: {0}")]
+    Diverged(Divergence),
     /// An entry could not be applied.
     #[error("failed to apply an entry: {detail}")]
     Machine {
@@ -123,6 +127,29 @@ pub enum Error {
     /// A snapshot operation failed.
     #[error("snapshot error")]
     Snapshot(#[from] crate::snapshot::SnapshotError),
+}
+
+/// How a replica's history differs from its leader's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Divergence {
+    /// Both have followed different leaders in one term.
+    #[error("term {term} has had two leaders")]
+    TwoLeaders {
+        /// The term.
+        term: u64,
+    },
+    /// The leader lacks an entry that the replica has committed.
+    #[error("the leader lacks the committed entry {at}")]
+    Committed {
+        /// The entry.
+        at: LogPosition,
+    },
+    /// The replica lacks an entry that it has acknowledged to this leader.
+    #[error("it has lost the entry {index}, which it had acknowledged")]
+    Forgot {
+        /// The entry's index.
+        index: u64,
+    },
 }
 
 /// Committed entries that a replica has lost.
@@ -185,6 +212,7 @@ impl Error {
             Self::Malformed { .. }
             | Self::Failed { .. }
             | Self::LogGap(_)
+            | Self::Diverged(_)
             | Self::Machine { .. }
             | Self::DamagedTables { .. } => ErrorKind::Fault,
             Self::Tables(error) => match error.kind() {

@@ -1,12 +1,14 @@
 //! A running replica of one Raft group.
 
 mod committed;
+mod divergence;
 mod errors;
 mod heartbeat_pause;
 mod idle;
 mod leader_view;
 mod lease_read;
 mod log_trim;
+mod membership;
 mod observation;
 mod raft_handle;
 mod read_rows;
@@ -17,17 +19,15 @@ mod status;
 mod supervise;
 mod while_leader;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use disk::Disk;
 use kv::ShardId;
 use mailstore::GroupId;
+use openraft::LinearizerOption;
 use openraft::alias::WatchReceiverOf;
-use openraft::errors::{InitializeError, RaftError};
 use openraft::metrics::RaftMetrics;
-use openraft::{ChangeMembers, LinearizerOption};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -35,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::fence::Fence;
+use crate::history::History;
 use crate::machine::{Machine, Subject};
 use crate::network::SnapshotReceiver;
 use crate::options::{GroupOptions, ReadPolicy};
@@ -43,11 +44,12 @@ use crate::quiescence::Quiescence;
 use crate::state_machine::StateMachine;
 use crate::tables::SubjectRows;
 use crate::task_guard::TaskGuards;
-use crate::types::{Command, Host, Outcome, TypeConfig};
+use crate::types::{Command, Outcome, TypeConfig};
 use crate::wire;
-use crate::{CallCost, Error, LogPosition, NodeId, ReplicaId, Result, Uptime};
+use crate::{CallCost, Error, LogPosition, ReplicaId, Result, Uptime};
 
 pub use committed::MailEntries;
+pub(crate) use divergence::LeaderClaim;
 pub use leader_view::LeaderView;
 pub(crate) use observation::Observation;
 use raft_handle::RaftHandle;
@@ -86,6 +88,7 @@ pub struct Group<M: Machine> {
     stop: CancellationToken,
     task_guards: TaskGuards,
     pub(crate) fence: Fence,
+    history: Arc<History>,
 }
 
 /// An entry that was committed and applied.
@@ -129,8 +132,34 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// Nothing was proposed after [`Error::NotLeader`], [`Error::NoQuorum`], [`Error::EntryTooLarge`] or a full disk
     /// ([`Error::Log`]). After [`Error::OutcomeUnknown`] the entry may still be committed at any time.
-    #[tracing::instrument(name = "consensus.propose", skip_all, fields(group = self.id.0, bytes = entry.len()))]
     pub async fn propose(&self, entry: Bytes) -> Result<Committed<M::Reply>> {
+        self.propose_in(None, entry).await
+    }
+
+    /// Commits and applies an empty entry, and with it everything proposed before, even by a caller that has stopped
+    /// waiting. Returns its term. What is read next stays current for [`propose_in`](Self::propose_in) that term, until
+    /// something else is proposed on this replica.
+    ///
+    /// # Errors
+    /// As [`propose`](Self::propose).
+    pub async fn write_barrier(&self) -> Result<u64> {
+        self.wake().await?;
+        if self.is_isolated() {
+            return Err(Error::NoQuorum);
+        }
+        // Whether the empty entry is committed does not matter to the caller.
+        let written = self.while_leader(self.raft.write_blank()).await;
+        let written = written.map_err(|_| Error::NoQuorum)?;
+        let written = written.map_err(|error| self.write_error(error))?;
+        Ok(written.log_id.leader_id.term)
+    }
+
+    /// Like [`propose`](Self::propose), but only as the leader of `term`, if one is given.
+    ///
+    /// # Errors
+    /// As [`propose`](Self::propose).
+    #[tracing::instrument(name = "consensus.propose", skip_all, fields(group = self.id.0, bytes = entry.len()))]
+    pub async fn propose_in(&self, term: Option<u64>, entry: Bytes) -> Result<Committed<M::Reply>> {
         let bytes_max = self.options.entry_bytes_max;
         if entry.len() > bytes_max {
             return Err(Error::EntryTooLarge {
@@ -144,7 +173,7 @@ impl<M: Machine> Group<M> {
             return Err(Error::NoQuorum);
         }
         let written = self
-            .while_leader(self.raft.client_write(Command::proposed(entry)))
+            .while_leader(self.raft.client_write(Command::proposed(entry), term))
             .instrument(tracing::debug_span!("consensus.quorum"))
             .await?
             .map_err(|error| self.write_error(error))?;
@@ -171,8 +200,10 @@ impl<M: Machine> Group<M> {
             return Ok(());
         }
         let option = match self.options.read_policy {
-            ReadPolicy::Lease => LinearizerOption::new(None, true),
-            ReadPolicy::ReadIndex => LinearizerOption::from(openraft::ReadPolicy::ReadIndex),
+            ReadPolicy::Lease if !self.has_yielded_leadership() => LinearizerOption::new(None, true),
+            ReadPolicy::Lease | ReadPolicy::ReadIndex => {
+                LinearizerOption::from(openraft::ReadPolicy::ReadIndex)
+            }
         };
         self.ensure_linearizable(option)
             .instrument(tracing::debug_span!("consensus.quorum"))
@@ -222,86 +253,6 @@ impl<M: Machine> Group<M> {
             .blocking
             .run(move || tables.subjects_changed(after_index))
             .await??)
-    }
-
-    /// Initializes the group with these voters. Call it once, on one of them, when the group is created.
-    ///
-    /// # Errors
-    /// [`Error::Membership`] if the group is already initialized.
-    pub async fn initialize(&self, voters: BTreeMap<ReplicaId, NodeId>) -> Result<()> {
-        self.raft
-            .initialize(hosts(voters))
-            .await
-            .map_err(|error| self.membership_error(error))
-    }
-
-    /// Initializes the group with these voters unless it already is, and returns whether it did. Call it on the same
-    /// voter at every start: only the replica itself knows for certain what its log holds.
-    ///
-    /// # Errors
-    /// [`Error::Membership`] if this replica is not one of the voters.
-    pub async fn initialize_if_needed(&self, voters: BTreeMap<ReplicaId, NodeId>) -> Result<bool> {
-        match self.raft.initialize(hosts(voters)).await {
-            Ok(()) => Ok(true),
-            Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(false),
-            Err(error) => Err(self.membership_error(error)),
-        }
-    }
-
-    /// Adds a learner and returns once the change is committed. An existing member keeps its role.
-    ///
-    /// # Errors
-    /// [`Error::NotLeader`] and [`Error::Membership`].
-    pub async fn add_learner_no_wait(&self, replica: ReplicaId, node: NodeId) -> Result<()> {
-        let status = self.status();
-        if status.role == Role::Leader && status.members.get(&replica) == Some(&node) {
-            return Ok(());
-        }
-        self.wake().await?;
-        let added = self
-            .while_leader(self.raft.add_learner(replica, Host { node }))
-            .await?;
-        added.map(|_| ()).map_err(|error| self.write_error(error))
-    }
-
-    /// Adds a learner and waits until it has replicated the log up to the entry that added it.
-    ///
-    /// # Errors
-    /// [`Error::NotLeader`] if this replica is not the leader or loses leadership, and [`Error::Membership`].
-    pub async fn add_learner(&self, replica: ReplicaId, node: NodeId) -> Result<()> {
-        self.wake().await?;
-        let added = self
-            .while_leader(self.raft.add_learner(replica, Host { node }))
-            .await?;
-        let added = added.map_err(|error| self.write_error(error))?.log_id;
-        self.watch().replicated(replica, added).await
-    }
-
-    /// Removes a learner. Does nothing for a non-member.
-    ///
-    /// # Errors
-    /// [`Error::NotLeader`] and [`Error::Membership`].
-    pub async fn remove_learner(&self, learner: ReplicaId) -> Result<()> {
-        self.wake().await?;
-        let leaving = ChangeMembers::RemoveNodes([learner].into());
-        let changed = self.while_leader(self.raft.change_membership(leaving)).await?;
-        changed.map(|_| ()).map_err(|error| self.write_error(error))
-    }
-
-    /// Replaces the voters with these, which must already be members. Omitted voters leave the group.
-    ///
-    /// # Errors
-    /// [`Error::NotLeader`] and [`Error::Membership`].
-    pub async fn change_voters(&self, voters: impl IntoIterator<Item = ReplicaId>) -> Result<()> {
-        let voters: std::collections::BTreeSet<_> = voters.into_iter().collect();
-        self.wake().await?;
-        if !voters.iter().eq([&self.replica]) {
-            self.yield_sole_vote();
-        }
-        let changed = self
-            .while_leader(self.raft.change_membership(voters.into()))
-            .await?;
-        changed.map(|_| ()).map_err(|error| self.write_error(error))
     }
 
     /// Transfers leadership to `to`. Returns once the transfer is requested, not when it completes. This replica
@@ -406,9 +357,4 @@ impl<M: Machine> Drop for Group<M> {
         // openraft's tasks end with its handle, except for in-flight calls to other replicas.
         self.task_guards.end();
     }
-}
-
-fn hosts(voters: BTreeMap<ReplicaId, NodeId>) -> BTreeMap<ReplicaId, Host> {
-    let host = |(replica, node)| (replica, Host { node });
-    voters.into_iter().map(host).collect()
 }

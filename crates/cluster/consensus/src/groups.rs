@@ -74,6 +74,8 @@ pub enum RecoveryAction {
     RebuildShard(ShardId),
     /// [`Groups::rebuild`].
     RebuildTables(GroupId),
+    /// [`Groups::stop`], for ever. The replica's data must be kept.
+    Quarantine,
     /// No local recovery is possible: the disk or a replicated entry is at fault, and the process should stop.
     StopProcess,
 }
@@ -84,6 +86,7 @@ impl Failure {
         match (&self.error, self.error.lost_shard()) {
             (_, Some(shard)) => RecoveryAction::RebuildShard(shard),
             (Error::DamagedTables { .. }, None) => RecoveryAction::RebuildTables(self.group),
+            (Error::Diverged(_), None) => RecoveryAction::Quarantine,
             _ => RecoveryAction::StopProcess,
         }
     }
@@ -163,7 +166,9 @@ impl<M: Machine> Groups<M> {
                 self.parts.reset_tables(replica).await?;
                 self.start_locked(group, replica, machine).await
             }
-            RecoveryAction::RebuildShard(_) | RecoveryAction::StopProcess => Err(failure.error),
+            RecoveryAction::RebuildShard(_) | RecoveryAction::Quarantine | RecoveryAction::StopProcess => {
+                Err(failure.error)
+            }
         }
     }
 
@@ -194,12 +199,15 @@ impl<M: Machine> Groups<M> {
     /// Committed entries that this replica had not received are lost, and uncommitted entries may take effect. The other
     /// replicas must never run again with their old state: together they would still form a quorum.
     ///
+    /// The entry begins a term of at least `term_min`, which the lost replicas must not have reached. Otherwise a position
+    /// that a backup has recorded from them could come to name another entry.
+    ///
     /// Call [`recover`](Self::recover) first: an entry that the tables or the snapshot already cover has no effect.
     ///
     /// # Errors
     /// Returns the log's errors.
-    pub async fn force_single_voter(&self, replica: ReplicaId) -> Result<bool> {
-        force_single_voter(&self.parts.log, self.parts.node, replica).await
+    pub async fn force_single_voter(&self, replica: ReplicaId, term_min: u64) -> Result<bool> {
+        force_single_voter(&self.parts.log, self.parts.node, replica, term_min).await
     }
 
     /// Returns the number of log entries of a replica, which dominates its startup time.

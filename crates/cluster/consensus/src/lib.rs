@@ -20,6 +20,7 @@ mod force_single_voter;
 mod format_version;
 mod group;
 mod groups;
+mod history;
 mod ids;
 mod log_store;
 mod machine;
@@ -38,7 +39,7 @@ mod types;
 mod wire;
 
 pub use blocking::{Blocking, CallCost, InlineGate};
-pub use error::{Error, ErrorKind, LeaderHint, LogGap, Result};
+pub use error::{Divergence, Error, ErrorKind, LeaderHint, LogGap, Result};
 pub use format_version::{CurrentFormatVersion, FormatVersion, Formats};
 pub use group::{
     Committed, GapPolicy, Group, GroupStatus, GroupWatch, LeaderView, MailEntries, Role, StableRows,

@@ -17,10 +17,11 @@ use tokio::sync::oneshot;
 use tracing::Span;
 use wal::{GroupLog, LogIndex, Term};
 
+use crate::history::{History, SavedOrigins};
 use crate::task_guard::TaskGuard;
 use crate::types::{Entry, EntryPayload, LogId, TypeConfig, Vote};
 use crate::wire::{self, WireLogId, WireVote};
-use crate::{Blocking, LogPosition};
+use crate::{Blocking, Error, LogPosition, ReplicaId};
 
 /// Maximum bytes of entries per replication read. A message carries one read, and the transport rejects messages above
 /// 4 MiB.
@@ -35,6 +36,10 @@ pub(crate) struct LogStore {
     log: GroupLog,
     prepare_purge: PreparePurge,
     blocking: Blocking,
+    /// Saved with the vote.
+    pub(crate) history: Arc<History>,
+    /// The term of the first entry of the last append.
+    appended_term: u64,
     _task_guard: TaskGuard,
 }
 
@@ -44,21 +49,45 @@ impl LogStore {
         prepare_purge: PreparePurge,
         blocking: Blocking,
         task_guard: TaskGuard,
-    ) -> Self {
-        Self {
+    ) -> crate::Result<Self> {
+        let vote = log.state()?.vote.map(|vote| vote.bytes);
+        let origins = decode_saved(vote.unwrap_or_default(), "a vote")?;
+        Ok(Self {
             log,
             prepare_purge,
             blocking,
+            history: Arc::new(History::new(origins)),
+            appended_term: 0,
             _task_guard: task_guard,
-        }
+        })
     }
 
     /// Returns the last saved vote.
     pub(crate) fn vote(&self) -> io::Result<Option<Vote>> {
-        let vote = self.log.state().map_err(io::Error::other)?.vote;
-        vote.map(|vote| wire::decode::<WireVote>(vote.bytes, "a vote").map(Vote::from))
-            .transpose()
-            .map_err(io::Error::other)
+        let state = self.log.state().map_err(io::Error::other)?;
+        saved_vote(&state).map_err(io::Error::other)
+    }
+
+    /// Makes the origin of a term durable no later than its entries, which the caller appends next.
+    fn save_origin(&mut self, term: u64) -> crate::Result<()> {
+        let is_new = std::mem::replace(&mut self.appended_term, term) != term;
+        if !is_new && !self.history.is_unsaved() {
+            return Ok(());
+        }
+        let state = self.log.state()?;
+        let Some(vote) = saved_vote(&state)? else {
+            return Ok(());
+        };
+        let leads = *vote.leader_id() == *Vote::new(term, ReplicaId(self.log.group().0)).leader_id();
+        if let Some(last) = state.last.filter(|last| leads && last.term.0 < term) {
+            self.history.begin_term(term, WireLogId::from(&log_id(last)));
+        }
+        if self.history.is_unsaved() {
+            // A failure also fails the append.
+            let vote = encode_vote(&vote, &self.history.save());
+            self.log.save_vote(vote, Box::new(drop))?;
+        }
+        Ok(())
     }
 
     async fn entries(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
@@ -148,11 +177,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let wire = WireVote::from(vote);
-        let vote = wal::Vote {
-            term: Term(wire.term),
-            bytes: wire.encode_to_vec().into(),
-        };
+        let vote = encode_vote(vote, &self.history.save());
         self.durable(|log, done| log.save_vote(vote, done)).await
     }
 
@@ -165,12 +190,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        let encoded = self.log.state().map_err(io::Error::other)?.committed;
-        if encoded.is_empty() {
-            return Ok(None);
-        }
-        let id: WireLogId = wire::decode(encoded, "the committed log id").map_err(io::Error::other)?;
-        Ok(Some(id.into()))
+        let state = self.log.state().map_err(io::Error::other)?;
+        saved_committed(&state).map_err(io::Error::other)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -193,6 +214,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             callback.io_completed(outcome.map_err(io::Error::other));
         };
         self.log.ready().await;
+        if let Some(first) = records.first() {
+            self.save_origin(first.position.term.0)
+                .map_err(io::Error::other)?;
+        }
         let appended = match is_proposed {
             true => self.log.append(records, Box::new(flushed)),
             false => self.log.append_in_reserve(records, Box::new(flushed)),
@@ -219,6 +244,33 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let upto = log_position(&upto);
         self.durable(|log, done| log.purge_upto(upto, done)).await
     }
+}
+
+/// Returns the record of a vote. Concatenated protobuf messages decode as either one.
+pub(crate) fn encode_vote(vote: &Vote, origins: &SavedOrigins) -> wal::Vote {
+    let wire = WireVote::from(vote);
+    wal::Vote {
+        term: Term(wire.term),
+        bytes: [wire.encode_to_vec(), origins.encode_to_vec()].concat().into(),
+    }
+}
+
+pub(crate) fn saved_vote(state: &wal::LogState) -> crate::Result<Option<Vote>> {
+    let vote = state.vote.as_ref();
+    let vote = vote.map(|vote| decode_saved::<WireVote>(vote.bytes.clone(), "a vote"));
+    Ok(vote.transpose()?.map(Vote::from))
+}
+
+pub(crate) fn saved_committed(state: &wal::LogState) -> crate::Result<Option<LogId>> {
+    let encoded = Some(state.committed.clone()).filter(|encoded| !encoded.is_empty());
+    let id = encoded.map(|encoded| decode_saved::<WireLogId>(encoded, "the committed log id"));
+    Ok(id.transpose()?.map(LogId::from))
+}
+
+fn decode_saved<M: Message + Default>(bytes: Bytes, what: &'static str) -> crate::Result<M> {
+    wire::decode(bytes, what).map_err(|error| Error::Failed {
+        detail: error.to_string(),
+    })
 }
 
 /// Returns a span that lasts until the entry is durable, as a child of the span that proposed it locally.

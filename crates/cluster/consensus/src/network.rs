@@ -71,7 +71,7 @@ pub trait PeerTransport: Send + Sync + 'static {
 pub(crate) fn append_for_tests(
     request: &openraft::raft::AppendEntriesRequest<crate::types::TypeConfig>,
 ) -> Bytes {
-    messages::encode_append(request)
+    messages::encode_append(request, crate::history::Lineage::default())
 }
 
 /// Returns an encoded vote request.

@@ -37,7 +37,7 @@ pub fn seed_elections_of_this_thread(seed: u64) {
 }
 
 /// Returns a new seed on each call.
-fn seed() -> u64 {
+pub(crate) fn seed() -> u64 {
     match NEXT_SEED.get() {
         Some(seed) => {
             // Knuth's linear congruential generator. Each value only seeds a generator that mixes it.

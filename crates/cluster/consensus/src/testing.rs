@@ -109,7 +109,8 @@ impl TestStorage {
             Arc::new(|_| Ok(())),
             blocking.clone(),
             TaskGuards::default().task_guard(),
-        );
+        )
+        .expect("the vote is readable");
         let machine = StateMachine {
             applier: Arc::new(applier),
             snapshots: Arc::new(snapshots),

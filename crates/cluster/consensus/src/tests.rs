@@ -2,6 +2,7 @@
 
 mod cluster;
 mod crashes;
+mod divergence;
 mod failover;
 mod force_single_voter;
 mod hung_disk;
@@ -11,6 +12,7 @@ mod lease;
 mod log_bound;
 mod log_store;
 mod mail;
+mod membership;
 mod nemesis;
 mod purging;
 mod quiescence;

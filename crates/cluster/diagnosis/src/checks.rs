@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 mod certificates;
+mod consistency;
 mod disks;
 mod nodes;
 pub(crate) mod processes;
@@ -13,8 +14,10 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 11] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 13] = [
+        consistency::disagreements,
         nodes::leaderless_groups,
+        consistency::diverged_replicas,
         processes::proxies,
         disks::problems,
         nodes::absent,

@@ -11,17 +11,16 @@ mod checks;
 mod fix;
 mod page;
 mod problem;
-mod state;
 #[cfg(test)]
 mod tests;
 mod verdict;
 mod wording;
 
 pub use checks::backups::reported as backup_problems;
-pub use checks::redundancy::{Voter, voter, zone_summary};
+pub use checks::redundancy::zone_summary;
+pub use cluster_state::{ClusterState, format_groups};
 pub use fix::Fix;
 pub use page::status_page;
 pub use problem::{Check, Problem};
-pub use state::{ClusterState, name_of};
 pub use verdict::{CheckState, Diagnosis, HEARTBEAT_INTERVAL};
-pub use wording::{describe_expiry, format_groups};
+pub use wording::{describe_expiry, size_cell};

@@ -193,7 +193,7 @@ fn group_row(cluster: &Diagnosis, id: GroupId, group: &Group) -> [Html; 5] {
         leader,
         element("span", "voters", names),
         text(lag.max().map_or_else(|| UNKNOWN.to_owned(), entries)),
-        text(state.size_cell(id)),
+        text(crate::size_cell(state, id)),
     ]
 }
 

@@ -6,10 +6,10 @@ use mailstore::ids::NodeId;
 use mailstore::plural::counted;
 use rpc::ProcessReport;
 
+use crate::ClusterState;
 use crate::checks;
 use crate::fix::Process;
 use crate::problem::{Check, Problem};
-use crate::state::ClusterState;
 
 /// Interval at which a process that is not a storage node sends its report.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cluster_state::ClusterState;
+use host::size::human;
 use mailstore::GroupId;
 use rpc::CertificateView;
 
@@ -18,26 +20,10 @@ pub fn describe_expiry(end: &CertificateView) -> String {
     }
 }
 
-/// Formats a list of groups, collapsing consecutive numbers into ranges.
+/// Formats the size of a group for a table.
 #[must_use]
-pub fn format_groups(groups: &[GroupId]) -> Option<String> {
-    let mut runs: Vec<(u32, u32)> = Vec::new();
-    for group in groups {
-        match runs.last_mut() {
-            Some((_, last)) if *last + 1 == group.0 => *last = group.0,
-            _ => runs.push((group.0, group.0)),
-        }
-    }
-    let texts = runs.iter().map(|(first, last)| match first == last {
-        true => first.to_string(),
-        false => format!("{first}-{last}"),
-    });
-    let texts = texts.collect::<Vec<_>>().join(", ");
-    match groups.len() {
-        0 => None,
-        1 => Some(format!("group {texts}")),
-        _ => Some(format!("groups {texts}")),
-    }
+pub fn size_cell(state: &ClusterState, group: GroupId) -> String {
+    state.known_size(group).map_or_else(|| "-".to_owned(), human)
 }
 
 /// Formats a duration in whole seconds.

@@ -1,19 +1,23 @@
 //! The controller: executes the topology's replica changes step by step, and moves slots.
 //!
 //! It runs on every storage node but is only active on the leader of group 0. Each operation is recorded in the
-//! topology before it starts and each step is idempotent, so a new leader resumes where the last one stopped.
+//! topology before it starts and each step is idempotent, so a new leader resumes where the last one stopped. It also
+//! compares the other groups with the topology from time to time, and corrects their voters by the same steps.
 
+mod audit;
 mod change;
 mod nodes;
 mod slots;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use mailstore::{GroupId, NodeId, StoreError};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use topology::{Command, NodeLiveness, NodeState, PlanLimits, Topology, plan};
+use topology::{Command, CommandApplied, NodeLiveness, NodeState, PlanLimits, Rejection, Topology, plan};
 
 use crate::replicas::{Replicas, TOPOLOGY};
 use nodes::LivenessTracker;
@@ -51,6 +55,9 @@ pub struct Controller {
     fast_rounds_left: u32,
     /// Whether a lack of space has been logged and persists.
     lacks_space: bool,
+    /// When the groups were last compared with the topology, and those that have differed since.
+    last_audit: Option<Instant>,
+    disagreeing: BTreeSet<GroupId>,
 }
 
 impl Controller {
@@ -63,6 +70,8 @@ impl Controller {
             liveness: LivenessTracker::default(),
             fast_rounds_left: 0,
             lacks_space: false,
+            last_audit: None,
+            disagreeing: BTreeSet::new(),
         }
     }
 
@@ -92,7 +101,7 @@ impl Controller {
             self.fast_rounds_left = self.fast_rounds_left.saturating_sub(1);
             tokio::time::sleep(pause).await;
             if !self.replicas.leads_topology() {
-                self.liveness = LivenessTracker::default();
+                (self.liveness, self.last_audit) = (LivenessTracker::default(), None);
             } else if let Err(error) = self.round().await {
                 tracing::debug!(%error, "controller round failed; retrying");
             }
@@ -104,6 +113,7 @@ impl Controller {
         if let Some(known) = self.replicas.topology_cache().get() {
             let observed = self.liveness.probe(&self.replicas, &known).await;
             self.warn_of_full_disks(&known, &observed);
+            self.audit_if_due(&known).await?;
             if self.is_converged(&known, &observed) && !may_end_rebalance(&known, &observed) {
                 return Ok(());
             }
@@ -117,9 +127,17 @@ impl Controller {
         }
         self.mark_initialized(&topology).await;
         self.remove_lost_nodes(&topology).await?;
-        self.abandon(&topology, &observed).await?;
-        self.advance_changes(&topology).await;
-        for planned in plan(&topology, &observed, &self.limits()) {
+        self.advance_changes(&topology, &observed).await;
+        self.begin_changes(&observed).await
+    }
+
+    /// Starts the changes that are due.
+    async fn begin_changes(&mut self, observed: &NodeLiveness) -> Result<(), StoreError> {
+        // The steps before took time, in which an operator may have changed their mind.
+        let Some(topology) = self.replicas.read_topology().await? else {
+            return Ok(());
+        };
+        for planned in plan(&topology, observed, &self.limits()) {
             tracing::info!(
                 group = planned.group.0,
                 add_on = planned.add_on.map(|node| node.0),
@@ -127,7 +145,10 @@ impl Controller {
                 reason = planned.reason.as_str(),
                 "starting replica change"
             );
-            self.submit(&planned.into()).await?;
+            let is_current = |now: &Topology| {
+                unchanged(now.nodes == topology.nodes && now.balancing == topology.balancing)
+            };
+            self.submit_if(&planned.into(), &is_current).await?;
             self.fast_rounds_left = FAST_ROUNDS;
         }
         Ok(())
@@ -162,6 +183,7 @@ impl Controller {
         let is_stable = |group: &topology::Group| group.founder.is_none() && group.change.is_none();
         let is_lost = |node: &topology::Node| node.state == NodeState::Lost;
         groups.into_iter().all(is_stable)
+            && self.disagreeing.is_empty()
             && !topology.nodes.values().any(is_lost)
             && plan(topology, observed, &self.limits()).is_empty()
     }
@@ -175,9 +197,17 @@ impl Controller {
 
     /// Submits a topology command. A rejected one is either already done or will be planned again.
     async fn submit(&self, command: &Command) -> Result<(), StoreError> {
-        if let Err(rejection) = self.replicas.change_topology(command).await? {
-            tracing::info!(?command, %rejection, "topology command was rejected");
-        }
+        log_rejection(command, self.replicas.change_topology(command).await?);
+        Ok(())
+    }
+
+    /// Submits a command that was decided on an earlier topology, if the current one passes `check`.
+    async fn submit_if(
+        &self,
+        command: &Command,
+        check: &(dyn Fn(&Topology) -> Result<(), StoreError> + Sync),
+    ) -> Result<(), StoreError> {
+        log_rejection(command, self.replicas.change_topology_if(command, check).await?);
         Ok(())
     }
 
@@ -187,13 +217,16 @@ impl Controller {
             .groups
             .iter()
             .filter(|(_, group)| group.founder.is_some());
-        let beginning: Vec<GroupId> = beginning.map(|(id, _)| *id).collect();
-        let settled = stream::iter(beginning).for_each_concurrent(CONCURRENT_GROUPS_MAX, |id| async move {
-            let begun = self.leader_of(topology, id).await.is_some();
-            if begun && let Err(error) = self.submit(&Command::MarkGroupInitialized(id)).await {
-                tracing::debug!(%error, "failed to mark group as initialized; retrying");
-            }
-        });
+        let beginning: Vec<_> = beginning
+            .map(|(id, group)| (*id, group.replicas.clone()))
+            .collect();
+        let settled =
+            stream::iter(beginning).for_each_concurrent(CONCURRENT_GROUPS_MAX, |(id, placed)| async move {
+                let begun = self.replicas.find_leader(id, &placed).await.is_ok();
+                if begun && let Err(error) = self.submit(&Command::MarkGroupInitialized(id)).await {
+                    tracing::debug!(%error, "failed to mark group as initialized; retrying");
+                }
+            });
         settled.await;
     }
 
@@ -212,44 +245,43 @@ impl Controller {
         Ok(())
     }
 
-    /// Abandons changes whose new replica is on a node that is gone or leaving.
-    async fn abandon(&self, topology: &Topology, observed: &NodeLiveness) -> Result<(), StoreError> {
-        for (id, group) in &topology.groups {
-            let Some(change) = group.change.filter(|change| !change.abandoned) else {
-                continue;
-            };
-            let added_on = change.add.and_then(|replica| group.replicas.get(&replica));
-            let Some(node) = added_on else { continue };
-            let state = topology.nodes.get(node).map(|node| node.state);
-            let silent = observed.unreachable.get(node);
-            let gone = silent.is_some_and(|silent| *silent >= self.options.node_gone_after);
-            if gone || matches!(state, None | Some(NodeState::Lost | NodeState::Leaving)) {
-                self.submit(&Command::AbandonChange(*id)).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Advances every change in progress by one step.
-    async fn advance_changes(&self, topology: &Topology) {
+    /// Advances every change in progress, and every correction, as far as it can go now.
+    async fn advance_changes(&mut self, topology: &Topology, observed: &NodeLiveness) {
         let changing = topology.groups.iter().filter(|(_, group)| group.change.is_some());
+        let mut due: Vec<GroupId> = changing
+            .map(|(id, _)| *id)
+            .chain(self.disagreeing.clone())
+            .collect();
         // Group 0 comes last, since changing it may end this controller's leadership.
-        let mut changing: Vec<GroupId> = changing.map(|(id, _)| *id).collect();
-        changing.sort_by_key(|id| *id == TOPOLOGY);
-        let steps = stream::iter(changing).for_each_concurrent(CONCURRENT_GROUPS_MAX, |id| async move {
-            let step = tokio::time::timeout(STEP_TIMEOUT, self.step(topology, id)).await;
-            match step.unwrap_or(Err(StoreError::OutcomeUnknown)) {
-                Ok(true) => {
-                    if let Err(error) = self.submit(&Command::FinishChange(id)).await {
-                        tracing::debug!(%error, "failed to mark replica change as finished; retrying");
-                    }
-                }
-                Ok(false) => {}
-                Err(error) => tracing::debug!(group = id.0, %error, "replica change step failed; retrying"),
-            }
+        due.sort_by_key(|id| (*id == TOPOLOGY, *id));
+        due.dedup();
+        let this = &*self;
+        let steps = stream::iter(due).map(|id| async move {
+            let advanced = tokio::time::timeout(STEP_TIMEOUT, this.advance(topology, observed, id)).await;
+            let advanced = advanced.unwrap_or(Err(StoreError::OutcomeUnknown));
+            advanced
+                .map(|is_done| is_done.then_some(id))
+                .unwrap_or_else(|error| {
+                    tracing::debug!(group = id.0, %error, "replica change step failed; retrying");
+                    None
+                })
         });
-        steps.await;
+        let done: Vec<_> = steps.buffer_unordered(CONCURRENT_GROUPS_MAX).collect().await;
+        self.disagreeing.retain(|id| !done.contains(&Some(*id)));
     }
+}
+
+fn log_rejection(command: &Command, reply: Result<CommandApplied, Rejection>) {
+    if let Err(rejection) = reply {
+        tracing::info!(?command, %rejection, "topology command was rejected");
+    }
+}
+
+/// Fails unless what a command was decided on still holds.
+fn unchanged(holds: bool) -> Result<(), StoreError> {
+    holds
+        .then_some(())
+        .ok_or(StoreError::unavailable("the topology has changed meanwhile"))
 }
 
 /// Returns whether a rebalance is running and has seen all nodes: each has announced its zone and is reachable.

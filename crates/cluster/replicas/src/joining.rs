@@ -17,7 +17,7 @@ use mailstore::StoreError;
 use mailstore::ids::NodeId;
 use mailstore::ports::BoxStream;
 use router::{TopologyAccess, TopologyNodes};
-use rpc::{NodeDescription, Services, TopologyHandler};
+use rpc::{NodeDescription, Services, Submission, TopologyHandler};
 use tokio_util::sync::CancellationToken;
 use topology::{Announcement, Command, CommandApplied, Epoch, Rejection, Topology, codec};
 
@@ -258,8 +258,8 @@ impl TopologyHandler for JoiningHandler {
         }
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
-        match codec::decode_command(command) {
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
+        match codec::decode_command(submission.command) {
             Ok(Command::Begin) => {}
             Ok(_) | Err(_) => return Err(StoreError::NotLeader { hint: None }),
         }
@@ -274,7 +274,11 @@ impl TopologyHandler for JoiningHandler {
     }
 
     async fn announce(&self, _name: &str, command: Bytes) -> Result<Bytes, StoreError> {
-        self.submit(command).await
+        self.submit(Submission {
+            command,
+            force: false,
+        })
+        .await
     }
 
     fn watch(&self, _epoch: u64) -> BoxStream<Bytes> {
@@ -299,7 +303,7 @@ mod tests {
             Ok(self.0.clone())
         }
 
-        async fn submit(&self, _command: Bytes) -> Result<Bytes, StoreError> {
+        async fn submit(&self, _: Submission) -> Result<Bytes, StoreError> {
             Ok(codec::encode_reply(&Err(Rejection::OtherDisk)))
         }
 

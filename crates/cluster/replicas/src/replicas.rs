@@ -9,14 +9,19 @@ mod checksummed_file;
 mod content_handler;
 mod content_placement;
 mod control;
+mod departure;
 mod disk_reserve;
 mod errors;
 mod force_single_voter;
+mod generations;
+mod guard;
+mod inspection;
 mod leadership;
 mod membership;
 mod peers;
 mod placement;
 mod placement_file;
+mod quarantine;
 mod readiness;
 mod referenced_blobs;
 mod replication;
@@ -39,18 +44,24 @@ use futures::future::BoxFuture;
 use mailstore::{GroupId, StoreError};
 use parking_lot::{Mutex, RwLock};
 use router::TopologyCache;
-use rpc::CertificateView;
+use rpc::{CertificateView, NodeReport};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::rate_limit::ContentRateLimiter;
 use crate::slots::SlotMoveCache;
 use crate::stored_content::StoredContent;
 use backfill::Backfills;
+use generations::Generations;
 use leadership::StepDownReasons;
 use placement_file::PersistedPlacement;
+use quarantine::Quarantine;
 
 pub use content_handler::StoredContentHandler;
 pub use content_placement::ReplicaPlacement;
 pub use errors::StartError;
+pub(crate) use inspection::{GroupLeader, Members, voters_of};
 pub use membership::{check_membership, persisted_topology};
 pub use peers::{GrpcLinks, PeerLink, PeerLinks, Peers, RaftService};
 pub use placement::{FixedLayout, GroupReplicas, NodeAddress, Placement, PlacementEpoch};
@@ -95,7 +106,20 @@ struct Inner {
     fetch_limiter: ContentRateLimiter,
     disk: Arc<dyn Disk>,
     blocking: Blocking,
+    /// The last adopted placement, plus the departed replicas that are still kept.
     placement: RwLock<Arc<Placement>>,
+    /// The last adopted placement as it was given; `None` until then.
+    assigned: Mutex<Option<Arc<Placement>>>,
+    /// Notified when `assigned` changes.
+    departures: Notify,
+    quarantine: Quarantine,
+    generations: Arc<Generations>,
+    /// Runs [`Generations::run`], from the first start of replicas until shutdown.
+    reporting: Mutex<JoinSet<()>>,
+    /// The reports that the last topology change was checked against.
+    recent_reports: Mutex<Option<(Instant, Vec<NodeReport>)>>,
+    // Held exclusively from the check of a topology change until it is committed, and shared by unchecked ones.
+    proposing: tokio::sync::RwLock<()>,
     /// Departed replicas whose removal may be incomplete.
     leaving: Mutex<BTreeMap<ReplicaId, GroupId>>,
     starts_max: NonZeroUsize,
@@ -128,7 +152,7 @@ impl Replicas {
 
     /// Loads the placement. No replica runs before [`start_all`](Self::start_all).
     ///
-    /// A newer persisted placement takes precedence over `placement`.
+    /// A persisted placement takes precedence over `placement`.
     ///
     /// # Errors
     /// When a persisted file is corrupt; the error names it.
@@ -144,11 +168,14 @@ impl Replicas {
                     Ok::<_, StartError>((
                         PersistedPlacement::read(&*disk)?,
                         topology_group::read_persisted(&*disk)?,
+                        Quarantine::read(&*disk)?,
+                        generations::Saved::read(&*disk)?,
                     ))
                 })
             };
-            let (persisted, persisted_topology) = read.await.map_err(StartError::PersistInterrupted)??;
-            let target = newest(persisted, placement)?;
+            let (persisted, persisted_topology, quarantine, generations) =
+                read.await.map_err(StartError::PersistInterrupted)??;
+            let target = initial_placement(persisted, placement)?;
             let formats = parts.groups.formats.clone();
             if let Some(topology) = persisted_topology {
                 if topology.feature_level > formats.level_max() {
@@ -157,6 +184,7 @@ impl Replicas {
                 formats.raise(topology.feature_level);
                 parts.known.learn(topology);
             }
+            let generations = Generations::new(generations, &parts.groups, parts.peers.clone());
             let (groups, topology) = Groups::new_pair(parts.groups);
             let inner = Inner {
                 topology,
@@ -175,6 +203,13 @@ impl Replicas {
                 disk,
                 blocking,
                 placement: RwLock::new(Arc::new(target.placement.clone())),
+                assigned: Mutex::default(),
+                departures: Notify::new(),
+                quarantine,
+                generations: Arc::new(generations),
+                reporting: Mutex::default(),
+                recent_reports: Mutex::default(),
+                proposing: tokio::sync::RwLock::default(),
                 leaving: Mutex::new(target.leaving),
                 starts_max: parts.starts_max,
                 adopting: tokio::sync::Mutex::default(),
@@ -198,7 +233,7 @@ impl Replicas {
     /// Cancel-safe, and a no-op for running replicas.
     ///
     /// # Errors
-    /// When a log, table or snapshot is corrupt; the error names it.
+    /// When a log, table or snapshot is corrupt, which the error names, and [`StartError::Outdated`].
     pub fn start_all(&self) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async move {
             let _guard = self.inner.adopting.lock().await;
@@ -250,11 +285,13 @@ impl Replicas {
     /// Waits for a replica to fail, and rebuilds its tables if that repairs it.
     ///
     /// # Errors
-    /// When it cannot be repaired here. The process should stop, since its disk or a replicated entry is at fault.
+    /// When it cannot be repaired here. The process should stop, since its disk or a replicated entry is at fault,
+    /// or its data directory is [outdated](StartError::Outdated).
     pub fn repair_next_failure(&self) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async move {
-            // Cancel-safe: both read from a queue.
+            // Cancel-safe: nothing is taken from a queue unless its branch completes.
             let (failure, is_topology) = tokio::select! {
+                () = self.inner.generations.outdated.cancelled() => return Err(StartError::Outdated),
                 failure = self.inner.groups.next_failure() => (failure, false),
                 failure = self.inner.topology.next_failure() => (failure, true),
             };
@@ -263,6 +300,9 @@ impl Replicas {
                 return Ok(());
             }
             let (group, action) = (failure.group, failure.recovery_action());
+            if action == RecoveryAction::Quarantine {
+                return self.quarantine(&failure).await;
+            }
             tracing::warn!(group = group.0, error = %failure.error, remedy = ?action, "replica failed");
             let repaired = match is_topology {
                 true => self.repair_topology(action, failure.error).await,
@@ -280,7 +320,7 @@ impl Replicas {
         match action {
             RecoveryAction::RebuildShard(shard) => self.rebuild_shard(shard).await,
             RecoveryAction::RebuildTables(group) => self.inner.groups.rebuild(group).await,
-            RecoveryAction::StopProcess => Err(failure.error),
+            RecoveryAction::Quarantine | RecoveryAction::StopProcess => Err(failure.error),
         }
     }
 
@@ -296,8 +336,10 @@ impl Replicas {
     /// When one did not shut down cleanly.
     pub fn shutdown(&self) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
+            self.inner.reporting.lock().abort_all();
             let topology = self.inner.topology.shutdown().await;
             let mail = self.inner.groups.shutdown().await;
+            self.inner.generations.save().await;
             let stopped = mail.and(topology);
             stopped.map_err(|error| StoreError::Internal(error.to_string()))
         })
@@ -312,9 +354,12 @@ pub fn persisted_placement(disk: &dyn Disk) -> Result<Option<Placement>, StartEr
     Ok(PersistedPlacement::read(disk)?.map(|persisted| persisted.placement))
 }
 
-/// Returns the newer of the persisted and the given placement.
-fn newest(persisted: Option<PersistedPlacement>, given: Placement) -> Result<PersistedPlacement, StartError> {
-    let Some(mut persisted) = persisted else {
+/// Returns the persisted placement, or else the given one.
+fn initial_placement(
+    persisted: Option<PersistedPlacement>,
+    given: Placement,
+) -> Result<PersistedPlacement, StartError> {
+    let Some(persisted) = persisted else {
         return Ok(PersistedPlacement {
             placement: given,
             leaving: BTreeMap::new(),
@@ -326,12 +371,6 @@ fn newest(persisted: Option<PersistedPlacement>, given: Placement) -> Result<Per
             this: given.this,
             owner: persisted.placement.this,
         });
-    }
-    if given.epoch > persisted.placement.epoch {
-        persisted
-            .leaving
-            .extend(adopt::no_longer_here(&persisted.placement, &given));
-        persisted.placement = given;
     }
     Ok(persisted)
 }

@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use mailstore::StoreError;
 use mailstore::ports::BoxStream;
-use rpc::{Clocks, DirectoryClient, NodeDescription};
+use rpc::{Clocks, DirectoryClient, NodeDescription, Submission};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use topology::{Command, CommandApplied, Epoch, Rejection, Topology, codec};
@@ -37,7 +37,7 @@ pub trait TopologyNode: Send + Sync {
     async fn describe(&self) -> Result<NodeDescription, StoreError>;
 
     /// Applies a command to the topology, if this node leads group 0.
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError>;
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError>;
 
     /// Streams topologies newer than `epoch`.
     async fn watch(&self, epoch: u64) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError>;
@@ -49,8 +49,8 @@ impl TopologyNode for DirectoryClient {
         Self::describe(self).await
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
-        Self::submit(self, command).await
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
+        Self::submit(self, submission).await
     }
 
     async fn watch(&self, epoch: u64) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
@@ -127,8 +127,24 @@ impl TopologyAccess {
     /// # Errors
     /// [`StoreError::Unavailable`] when one round over all known nodes found no leader; nothing has changed.
     /// [`StoreError::OutcomeUnknown`] when the command may have been applied, or may still be.
+    /// [`StoreError::Limit`] when the leader refuses it as unsafe.
     pub async fn submit(&self, command: &Command) -> Result<Result<CommandApplied, Rejection>, StoreError> {
-        let encoded = codec::encode_command(command);
+        let command = codec::encode_command(command);
+        self.forward(&Submission {
+            command,
+            force: false,
+        })
+        .await
+    }
+
+    /// Like [`submit`](Self::submit), for a caller's request.
+    ///
+    /// # Errors
+    /// As [`submit`](Self::submit).
+    pub async fn forward(
+        &self,
+        submission: &Submission,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         let KnownNodes { hosts, others } = self.known_nodes();
         let mut candidates: VecDeque<_> = hosts.into_iter().chain(others).collect();
         let (mut hints_left, mut seeds_left) = (HINTS_MAX, true);
@@ -140,7 +156,7 @@ impl TopologyAccess {
             let Some(node) = candidates.pop_front() else {
                 return Err(refusal);
             };
-            let answer = tokio::time::timeout(REQUEST_TIMEOUT, node.submit(encoded.clone()));
+            let answer = tokio::time::timeout(REQUEST_TIMEOUT, node.submit(submission.clone()));
             match answer.await.unwrap_or(Err(StoreError::OutcomeUnknown)) {
                 Ok(reply) => {
                     let reply = codec::decode_reply(reply);
@@ -148,6 +164,13 @@ impl TopologyAccess {
                     // The rejection may be caused by an earlier attempt that succeeded.
                     let is_certain = reply.is_ok() || refusal != StoreError::OutcomeUnknown;
                     return if is_certain { Ok(reply) } else { Err(refusal) };
+                }
+                Err(unsafe_change @ StoreError::Limit(_)) => {
+                    return Err(if refusal == StoreError::OutcomeUnknown {
+                        refusal
+                    } else {
+                        unsafe_change
+                    });
                 }
                 Err(StoreError::NotLeader { hint: Some(name) }) if hints_left > 0 => {
                     hints_left -= 1;

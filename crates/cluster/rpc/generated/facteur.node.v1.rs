@@ -908,6 +908,17 @@ pub struct GroupStatusResponse {
     /// The backups of its node; absent from versions that do not report them.
     #[prost(message, optional, tag = "55")]
     pub backup: ::core::option::Option<BackupHealth>,
+    /// The entry that set the members; absent from versions that cannot make a change conditional on it.
+    #[prost(message, optional, tag = "21")]
+    pub membership: ::core::option::Option<MembershipId>,
+}
+/// The position of a membership entry in a group's log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MembershipId {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupHealth {
@@ -950,6 +961,12 @@ pub struct Member {
     /// Highest index known to match the leader's log; reported by leaders only.
     #[prost(uint64, optional, tag = "4")]
     pub matched_index: ::core::option::Option<u64>,
+    /// During a voter change: it is only among the new voters.
+    #[prost(bool, tag = "5")]
+    pub is_incoming: bool,
+    /// During a voter change: it is only among the old voters.
+    #[prost(bool, tag = "6")]
+    pub is_outgoing: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicaProgressRequest {
@@ -980,6 +997,9 @@ pub struct AddLearnerRequest {
     pub replica: u64,
     #[prost(uint64, tag = "3")]
     pub node: u64,
+    /// If set, the call fails unless this is still the group's membership.
+    #[prost(message, optional, tag = "4")]
+    pub expected: ::core::option::Option<MembershipId>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddLearnerResponse {}
@@ -989,6 +1009,10 @@ pub struct ChangeVotersRequest {
     pub group: u32,
     #[prost(uint64, repeated, tag = "2")]
     pub voters: ::prost::alloc::vec::Vec<u64>,
+    /// If set, the call fails unless this is still the group's membership, and commits a new one even if the voters stay the
+    /// same.
+    #[prost(message, optional, tag = "3")]
+    pub expected: ::core::option::Option<MembershipId>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeVotersResponse {}
@@ -1035,6 +1059,9 @@ pub struct DiskSpaceResponse {
     pub spare_bytes: u64,
     #[prost(message, repeated, tag = "2")]
     pub groups: ::prost::alloc::vec::Vec<GroupSize>,
+    /// The groups whose replica has stopped because its history differs from its leader's.
+    #[prost(uint32, repeated, tag = "3")]
+    pub diverged: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupSize {
@@ -1044,11 +1071,38 @@ pub struct GroupSize {
     #[prost(uint64, tag = "2")]
     pub content_bytes: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportGenerationRequest {
+    /// The calling node.
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(message, optional, tag = "2")]
+    pub generation: ::core::option::Option<Generation>,
+    /// The caller has not taken part in any group since it started, and stops if it is outdated.
+    #[prost(bool, tag = "3")]
+    pub is_starting: bool,
+}
+/// How far a data directory has advanced. Ordered by run, then by batch.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Generation {
+    /// Increases with every start after which the node has taken part in its groups.
+    #[prost(uint64, tag = "1")]
+    pub run: u64,
+    /// The number of durable writes to its log.
+    #[prost(uint64, tag = "2")]
+    pub batch: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportGenerationResponse {
+    /// The caller is starting, and this node has seen a later generation of it.
+    #[prost(bool, tag = "1")]
+    pub is_outdated: bool,
+}
 /// Replica control, called by the cluster's controller and by group leaders.
 ///
 /// A replica is moved in these idempotent steps: the placement adds the new replica, so that its node starts it; the
-/// leader adds it as a learner; it catches up and fetches content; the leader changes the voters; every new voter is
-/// checked again for missing data; the placement drops the old replica, so that its node removes it.
+/// leader adds it as a learner; it catches up and fetches content; the leader changes the voters; a quorum of them is
+/// checked again for missing data; the placement drops the old replica; its node makes the same checks and removes it.
 pub mod control {
     use crate::call::Method;
     /// Returns a group's status as seen by this node's replica.
@@ -1065,8 +1119,8 @@ pub mod control {
     pub const ADD_LEARNER: Method<super::AddLearnerRequest, super::AddLearnerResponse> = Method::new(
         "/facteur.node.v1.Control/AddLearner",
     );
-    /// Replaces the voters; omitted ones leave the group. Rejected while a new voter lacks log entries or content. Leader
-    /// only.
+    /// Replaces the voters; omitted ones leave the group. Rejected while a new voter, or a quorum of all, lacks log entries
+    /// or content. Leader only.
     pub const CHANGE_VOTERS: Method<
         super::ChangeVotersRequest,
         super::ChangeVotersResponse,
@@ -1090,6 +1144,11 @@ pub mod control {
     pub const DISK_SPACE: Method<super::DiskSpaceRequest, super::DiskSpaceResponse> = Method::new(
         "/facteur.node.v1.Control/DiskSpace",
     );
+    /// Records how far the caller's data directory has advanced, or finds that it is an older copy.
+    pub const REPORT_GENERATION: Method<
+        super::ReportGenerationRequest,
+        super::ReportGenerationResponse,
+    > = Method::new("/facteur.node.v1.Control/ReportGeneration");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckAllRequest {
@@ -1231,6 +1290,12 @@ pub struct NodeReport {
     /// Its backups; absent when it does not report them.
     #[prost(message, optional, tag = "55")]
     pub backup: ::core::option::Option<BackupHealth>,
+    /// The groups whose replica has stopped because its history differs from its leader's.
+    #[prost(uint32, repeated, tag = "23")]
+    pub diverged: ::prost::alloc::vec::Vec<u32>,
+    /// Its last start was refused, because its data directory is an older copy.
+    #[prost(bool, tag = "24")]
+    pub is_outdated: bool,
 }
 /// The settings that must match on all storage nodes, but differ on one.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1242,7 +1307,7 @@ pub struct SettingsMismatch {
     #[prost(string, repeated, tag = "2")]
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaReport {
     #[prost(uint32, tag = "1")]
     pub group: u32,
@@ -1270,6 +1335,9 @@ pub struct ReplicaReport {
     /// Bytes of message content that it stores; absent if not reported.
     #[prost(uint64, optional, tag = "11")]
     pub content_bytes: ::core::option::Option<u64>,
+    /// The voters and learners, according to its own log. Empty from versions that do not report them.
+    #[prost(message, repeated, tag = "12")]
+    pub members: ::prost::alloc::vec::Vec<Member>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferGroupLeaderRequest {
@@ -1348,6 +1416,9 @@ pub mod delivery {
 pub struct SubmitDirectoryRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub command: ::prost::bytes::Bytes,
+    /// Skips the quorum check.
+    #[prost(bool, tag = "2")]
+    pub force: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubmitDirectoryResponse {
@@ -1393,7 +1464,8 @@ pub mod directory {
     pub const DESCRIBE: Method<super::DescribeRequest, super::DescribeResponse> = Method::new(
         "/facteur.node.v1.Directory/Describe",
     );
-    /// Submits a topology change. The leader of group 0 responds once it is committed.
+    /// Submits a topology change. The leader of group 0 responds once it is committed. It refuses a change that would cost a
+    /// group its quorum or its last copy, or that does not fit on a disk.
     pub const SUBMIT: Method<
         super::SubmitDirectoryRequest,
         super::SubmitDirectoryResponse,

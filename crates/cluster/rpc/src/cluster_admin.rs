@@ -8,18 +8,18 @@ use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::{GroupId, StoreError};
 
 use crate::call::{Channel, calls};
-use crate::control::CertificateView;
+use crate::control::{CertificateView, MemberView};
 use crate::generated::node as proto;
 use crate::transport::{Dialer, Services};
 use crate::wire::{Seconds, messages, wrappers};
 
 /// Timeout for a response. Includes the wait for unresponsive nodes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum size of a report. One for 1,024 groups on 100 nodes is about 200 KiB.
+/// Maximum size of a report. One for 1,024 groups on 100 nodes is about 500 KiB.
 const REPORT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The state of a node.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NodeReport {
     /// The node's ID in the topology.
     pub node: NodeId,
@@ -41,6 +41,10 @@ pub struct NodeReport {
     pub certificate: Option<CertificateView>,
     /// The state of the node's backups; `None` when it does not report one.
     pub backup: Option<crate::BackupHealth>,
+    /// The groups whose replica has stopped because its history differs from its leader's.
+    pub diverged: Vec<GroupId>,
+    /// Whether its last start was refused, because its data directory is an older copy.
+    pub is_outdated: bool,
 }
 
 /// The state of a replica.
@@ -68,6 +72,8 @@ pub struct ReplicaReport {
     pub missing_blobs: Option<u64>,
     /// Bytes of message content that it stores; `None` if not reported.
     pub content_bytes: Option<u64>,
+    /// The voters and learners according to its own log; empty if not reported.
+    pub members: Vec<MemberView>,
 }
 
 /// Handles cluster administration calls on a storage node.
@@ -125,11 +131,11 @@ messages! {
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
-        settings_mismatch, spare_bytes,
+        settings_mismatch, spare_bytes, diverged, is_outdated,
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
-        content_bytes,
+        content_bytes, members,
     };
     () [()] => TransferGroupLeaderResponse {};
 }
@@ -161,6 +167,11 @@ mod tests {
             applied_index: Some(0),
             missing_blobs: Some(2),
             content_bytes: Some(1 << 33),
+            members: vec![MemberView {
+                replica: 5,
+                is_incoming: true,
+                ..MemberView::default()
+            }],
         };
         let unreported = ReplicaReport {
             leads: false,
@@ -182,6 +193,8 @@ mod tests {
             }),
             silent: Duration::from_secs(silent),
             disk_at_reserve: reachable,
+            diverged: vec![GroupId(2)],
+            is_outdated: !reachable,
             spare_bytes: reachable.then_some(1 << 40),
             disk_stall: Duration::from_secs(9),
             replicas,

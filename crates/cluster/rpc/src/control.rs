@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use mailstore::{GroupId, StoreError};
+use mailstore::{GroupId, NodeId, StoreError};
 
 use crate::call::{Channel, calls};
 use crate::generated::node as proto;
 use crate::shared_settings::SettingDigest;
 use crate::transport::{Dialer, Services};
-use crate::wire::{Seconds, messages};
+use crate::wire::{Required, Seconds, messages};
 
 /// Timeout for a response. A voter change waits for a quorum of both configurations, and for content.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,6 +28,8 @@ pub struct GroupView {
     pub leader: Option<u64>,
     /// Voters and learners.
     pub members: Vec<MemberView>,
+    /// The entry that set them; `None` from a version that cannot make a change conditional on it.
+    pub membership: Option<MembershipId>,
     /// Whether a voter change is in progress.
     pub changing: bool,
     /// Index of its last log entry.
@@ -50,6 +52,24 @@ pub struct GroupView {
     pub backup: Option<crate::BackupHealth>,
 }
 
+/// The position of a membership entry in a group's log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MembershipId {
+    /// Its term.
+    pub term: u64,
+    /// Its index.
+    pub index: u64,
+}
+
+/// How far a node's data directory has advanced. Only an older copy of it goes back.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Generation {
+    /// Increases with every start after which the node has taken part in its groups.
+    pub run: u64,
+    /// The number of durable writes to its log.
+    pub batch: u64,
+}
+
 /// A certificate's expiry, for monitoring renewal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertificateView {
@@ -62,7 +82,7 @@ pub struct CertificateView {
 }
 
 /// One member of a group.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MemberView {
     /// The replica's ID.
     pub replica: u64,
@@ -72,6 +92,10 @@ pub struct MemberView {
     pub votes: bool,
     /// Highest index known to match the leader's log; reported by leaders only.
     pub matched_index: Option<u64>,
+    /// Whether it is only among the new voters of a change in progress.
+    pub is_incoming: bool,
+    /// Whether it is only among the old ones.
+    pub is_outgoing: bool,
 }
 
 /// The disk space of a node.
@@ -81,6 +105,8 @@ pub struct DiskView {
     pub spare_bytes: u64,
     /// Bytes of message content that it stores for each group.
     pub groups: Vec<(GroupId, u64)>,
+    /// The groups whose replica has stopped because its history differs from its leader's.
+    pub diverged: Vec<GroupId>,
 }
 
 /// How far a replica has caught up.
@@ -122,20 +148,34 @@ pub trait GroupControl: Send + Sync + 'static {
     /// [`StoreError::NotLeader`] if the node has no replica of the group.
     async fn replica_progress(&self, group: GroupId, upto: u64) -> Result<ReplicaProgress, StoreError>;
 
-    /// Adds a learner.
+    /// Adds a learner, provided that the membership is the `expected` one, if given.
     ///
     /// # Errors
     ///
     /// [`StoreError::NotLeader`], or [`StoreError::Unavailable`] while another membership change is in progress.
-    async fn add_learner(&self, group: GroupId, replica: u64, node: u64) -> Result<(), StoreError>;
+    async fn add_learner(
+        &self,
+        group: GroupId,
+        replica: u64,
+        node: u64,
+        expected: Option<MembershipId>,
+    ) -> Result<(), StoreError>;
 
     /// Replaces the voters with `voters`, which must be members. Omitted voters leave the group.
+    ///
+    /// With `expected`, the call fails unless that is still the membership, and commits a new one even if the voters stay
+    /// the same. No delayed call that expects an earlier one can succeed after that.
     ///
     /// # Errors
     ///
     /// [`StoreError::NotLeader`], or [`StoreError::Unavailable`] while a new voter is not a member, has not caught
-    /// up or lacks content, or while another membership change is in progress.
-    async fn change_voters(&self, group: GroupId, voters: Vec<u64>) -> Result<(), StoreError>;
+    /// up or lacks content, while that holds for half of `voters`, or while another membership change is in progress.
+    async fn change_voters(
+        &self,
+        group: GroupId,
+        voters: Vec<u64>,
+        expected: Option<MembershipId>,
+    ) -> Result<(), StoreError>;
 
     /// Removes a learner.
     ///
@@ -164,6 +204,19 @@ pub trait GroupControl: Send + Sync + 'static {
     ///
     /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn disk_space(&self) -> Result<DiskView, StoreError>;
+
+    /// Records the generation of the calling node. Returns `true` instead if that node is starting, and has been seen
+    /// with a later one.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Internal`] if the node's version does not have this call.
+    async fn report_generation(
+        &self,
+        node: NodeId,
+        generation: Generation,
+        is_starting: bool,
+    ) -> Result<bool, StoreError>;
 }
 
 impl Services {
@@ -200,10 +253,13 @@ calls! {
         = control::SHARED_SETTINGS(SharedSettingsRequest {}) for Replication via channel;
     fn disk_space() -> DiskView
         = control::DISK_SPACE(DiskSpaceRequest {}) for Replication via channel;
-    fn add_learner(group: GroupId, replica: u64, node: u64) -> ()
-        = control::ADD_LEARNER(AddLearnerRequest { group, replica, node }) for Replication via channel;
-    fn change_voters(group: GroupId, voters: Vec<u64>) -> ()
-        = control::CHANGE_VOTERS(ChangeVotersRequest { group, voters }) for Replication via channel;
+    fn report_generation(node: NodeId, generation: Generation, is_starting: bool) -> bool
+        = control::REPORT_GENERATION(ReportGenerationRequest { node, generation as Required, is_starting })
+        for Replication via channel;
+    fn add_learner(group: GroupId, replica: u64, node: u64, expected: Option<MembershipId>) -> ()
+        = control::ADD_LEARNER(AddLearnerRequest { group, replica, node, expected }) for Replication via channel;
+    fn change_voters(group: GroupId, voters: Vec<u64>, expected: Option<MembershipId>) -> ()
+        = control::CHANGE_VOTERS(ChangeVotersRequest { group, voters, expected }) for Replication via channel;
     fn remove_learner(group: GroupId, replica: u64) -> ()
         = control::REMOVE_LEARNER(RemoveLearnerRequest { group, replica }) for Replication via channel;
     fn transfer_leader(group: GroupId, replica: u64) -> ()
@@ -213,13 +269,16 @@ calls! {
 messages! {
     GroupView => GroupStatusResponse {
         replica, leads, term, leader, members, changing, last_index, committed_index, applied_index, missing_blobs,
-        content_bytes, disk_at_reserve => lacks_room, certificate, backup,
+        content_bytes, disk_at_reserve => lacks_room, certificate, backup, membership,
         disk_stall => disk_stall_seconds as Seconds,
     };
     CertificateView => CertificateEnd { used_for, left => seconds_left as Seconds, is_overdue };
-    MemberView => Member { replica, node, votes, matched_index };
+    MemberView => Member { replica, node, votes, matched_index, is_incoming, is_outgoing };
+    MembershipId => MembershipId { term, index };
+    Generation => Generation { run, batch };
+    bool [is_outdated] => ReportGenerationResponse { is_outdated };
     ReplicaProgress => ReplicaProgressResponse { replica, applied_index, checked_index, missing_blobs };
-    DiskView => DiskSpaceResponse { spare_bytes, groups };
+    DiskView => DiskSpaceResponse { spare_bytes, groups, diverged };
     (GroupId, u64) [(group, content_bytes)] => GroupSize { group, content_bytes };
     () [()] => AddLearnerResponse {};
     () [()] => ChangeVotersResponse {};

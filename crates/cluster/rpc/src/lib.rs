@@ -42,7 +42,8 @@ pub use clocks::Clocks;
 pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport};
 pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, Replication};
 pub use control::{
-    CertificateView, ControlClient, DiskView, GroupControl, GroupView, MemberView, ReplicaProgress,
+    CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,
+    ReplicaProgress,
 };
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{LastBackup, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport};
@@ -53,7 +54,7 @@ pub use slots::{
 };
 pub use status::UNREACHABLE;
 pub use tls::{ClusterFiles, LogRate, LogThrottle};
-pub use topology::{DirectoryClient, NodeDescription, TopologyHandler};
+pub use topology::{DirectoryClient, NodeDescription, Submission, TopologyHandler};
 pub use transport::{
     AddressBook, Dialer, Listener, Members, ReplaceableServices, RpcError, Services, Transport,
 };

@@ -37,6 +37,15 @@ pub struct NodeDescription {
     pub excluded_at: Option<u64>,
 }
 
+/// A request to change the topology.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Submission {
+    /// The encoded command.
+    pub command: Bytes,
+    /// Whether the quorum check is skipped.
+    pub force: bool,
+}
+
 /// Handles topology calls on a storage node. Commands, replies and topologies are opaque bytes here.
 #[async_trait]
 pub trait TopologyHandler: Send + Sync + 'static {
@@ -47,17 +56,18 @@ pub trait TopologyHandler: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`StoreError::NotLeader`] if another node leads group 0.
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError>;
+    /// [`StoreError::NotLeader`] if another node leads group 0, and [`StoreError::Limit`] if the leader refuses the change
+    /// as unsafe.
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError>;
 
     /// Submits an administrator's change, and records it in the audit log.
     ///
     /// # Errors
     ///
     /// As [`TopologyHandler::submit`].
-    async fn submit_for(&self, actor: &Actor, command: Bytes) -> Result<Bytes, StoreError> {
+    async fn submit_for(&self, actor: &Actor, submission: Submission) -> Result<Bytes, StoreError> {
         let entry = Entry::new(actor, "cluster_change");
-        let reply = self.submit(command).await;
+        let reply = self.submit(submission).await;
         entry.finish_with(&reply);
         reply
     }
@@ -127,8 +137,8 @@ impl DirectoryClient {
     ///
     /// The node's errors, [`StoreError::Unavailable`] if it is unreachable, or [`StoreError::OutcomeUnknown`] if the
     /// connection was lost.
-    pub async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
-        let request = proto::SubmitDirectoryRequest { command };
+    pub async fn submit(&self, Submission { command, force }: Submission) -> Result<Bytes, StoreError> {
+        let request = proto::SubmitDirectoryRequest { command, force };
         let channel = self.channel.clone().reporting_unreachable();
         Ok(channel.call(directory::SUBMIT, request).await?.reply)
     }
@@ -176,10 +186,12 @@ async fn submit(
     context: Context,
     request: proto::SubmitDirectoryRequest,
 ) -> Result<proto::SubmitDirectoryResponse, CallError> {
+    let proto::SubmitDirectoryRequest { command, force } = request;
+    let submission = Submission { command, force };
     let reply = match context.peer.non_member() {
-        None if context.peer.storage_node().is_some() => handler.submit(request.command).await?,
-        None => handler.submit_for(&context.peer.actor(), request.command).await?,
-        Some(name) => handler.announce(name, request.command).await?,
+        None if context.peer.storage_node().is_some() => handler.submit(submission).await?,
+        None => handler.submit_for(&context.peer.actor(), submission).await?,
+        Some(name) => handler.announce(name, submission.command).await?,
     };
     Ok(proto::SubmitDirectoryResponse { reply })
 }

@@ -6,6 +6,7 @@ use mailstore::GroupId;
 use mailstore::ids::NodeId;
 
 use crate::model::Topology;
+use crate::moves::{MoveOutcome, SlotMove};
 
 /// A replica's tables, snapshots and log are estimated as the size of its bodies divided by this.
 const METADATA_SHARE: u64 = 8;
@@ -19,7 +20,7 @@ pub struct DiskSpace {
     pub groups: Vec<(GroupId, u64)>,
 }
 
-/// The space that each node has left once its replicas are complete.
+/// The space that each node has left once its replicas and the slot moves in progress are complete.
 #[derive(Debug)]
 pub struct SpaceBudget {
     group_bytes: BTreeMap<GroupId, u64>,
@@ -49,7 +50,32 @@ impl SpaceBudget {
                 budget.subtract(node, budget.size(*id) - stored);
             }
         }
+        let open = topology
+            .moves
+            .values()
+            .filter(|moved| moved.outcome == MoveOutcome::Open);
+        for moved in open {
+            let bytes = budget.size_of_move(topology, moved);
+            for node in target_nodes(topology, moved) {
+                budget.subtract(node, bytes);
+            }
+        }
         budget
+    }
+
+    /// Returns a node on which the mail of a slot move does not fit, if the topology does not have the move yet.
+    #[must_use]
+    pub fn overflowed_by(&self, topology: &Topology, moved: &SlotMove) -> Option<NodeId> {
+        let bytes = self.size_of_move(topology, moved);
+        let is_full = |node: &NodeId| self.spare_bytes.get(node).is_some_and(|spare| bytes >= *spare);
+        target_nodes(topology, moved).find(is_full)
+    }
+
+    /// Assumes that the source's mail is spread evenly over its slots. Its own copy is only freed by a later sweep.
+    fn size_of_move(&self, topology: &Topology, moved: &SlotMove) -> u64 {
+        let held = topology.slots.count(moved.from).max(1) as u128;
+        let bytes = u128::from(self.size(moved.from)) * moved.slots.len() as u128 / held;
+        u64::try_from(bytes).unwrap_or(u64::MAX)
     }
 
     /// Returns whether a new replica of the group fits on the node. It does if the node's version reports no space.
@@ -73,4 +99,9 @@ impl SpaceBudget {
             *spare = spare.saturating_sub(bytes);
         }
     }
+}
+
+fn target_nodes(topology: &Topology, moved: &SlotMove) -> impl Iterator<Item = NodeId> {
+    let target = topology.groups.get(&moved.to).map(crate::Group::voters);
+    target.unwrap_or_default().into_values()
 }

@@ -8,13 +8,14 @@ use data_dir::disk_identity;
 use futures::future::LocalBoxFuture;
 use host::exit::{Exit, Failure, OrExit};
 use mailstore::GroupId;
-use replicas::Placement;
+use replicas::{Environment, Placement};
 use router::TopologyCache;
 use settings::{Role, Settings};
 
 use super::ProcessContext;
 use super::static_topology::StaticTopology;
 use super::storage::{Storage, or_exit_on_start_error, with_remedy};
+use crate::machine::Machine;
 
 /// Returns settings for a storage-only node without peers.
 pub fn alone(mut settings: Settings) -> Settings {
@@ -57,7 +58,8 @@ pub fn start(
         // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
         context.formats.raise(topology::FeatureLevel(1));
         let storage = Storage::open(context, placement, &TopologyCache::default()).await?;
-        let gaps = or_exit_on_start_error(storage.replicas.drop_other_voters(policy).await, "cannot start");
+        let gaps = storage.replicas.drop_other_voters(policy, Machine.now()).await;
+        let gaps = or_exit_on_start_error(gaps, "cannot start");
         let gaps = gaps.map_err(|failure| with_remedy(failure, &storage.replicas))?;
         Storage::start_replicas(&storage.replicas).await?;
         Ok((storage, gaps))

@@ -14,7 +14,7 @@ use mailstore::StoreError;
 use mailstore::ports::BoxStream;
 use mailstore::time::Timestamp;
 use router::TopologyAccess;
-use rpc::{NodeDescription, TopologyHandler};
+use rpc::{NodeDescription, Submission, TopologyHandler};
 
 use crate::machine::Machine;
 
@@ -44,12 +44,12 @@ impl TopologyHandler for WithClocks {
         }
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
-        self.0.submit(command).await
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
+        self.0.submit(submission).await
     }
 
-    async fn submit_for(&self, actor: &Actor, command: Bytes) -> Result<Bytes, StoreError> {
-        admin_access::audit_cluster_change(actor, command.clone(), self.submit(command)).await
+    async fn submit_for(&self, actor: &Actor, submission: Submission) -> Result<Bytes, StoreError> {
+        admin_access::audit_cluster_change(actor, submission.command.clone(), self.submit(submission)).await
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {

@@ -9,9 +9,9 @@ use mailstore::StoreError;
 use mailstore::ports::BoxStream;
 use replicas::Replicas;
 use router::TopologyAccess;
-use rpc::{NodeDescription, TopologyHandler};
+use rpc::{NodeDescription, Submission, TopologyHandler};
 use tokio::time::Instant;
-use topology::{Command, CommandApplied, Rejection, codec};
+use topology::{CommandApplied, Rejection, codec};
 
 /// How long a response waits for the change to reach this node.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,10 +34,14 @@ impl TopologyService {
         Self { replicas, access }
     }
 
-    async fn change(&self, command: &Command) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+    async fn change(&self, submission: &Submission) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
-            let response = self.access.submit(command).await;
+            let response = self.access.forward(submission).await;
+            if let Err(StoreError::Limit(refusal)) = response {
+                // Clients of every version show this text, and report a temporary failure.
+                return Err(StoreError::Unavailable(refusal));
+            }
             let is_refused = matches!(response, Err(StoreError::Unavailable(_) | StoreError::NoSpace));
             if !is_refused || Instant::now() >= deadline {
                 return response;
@@ -53,13 +57,12 @@ impl TopologyHandler for TopologyService {
         self.replicas.describe()
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
-        let decoded = codec::decode_command(command);
-        let command = decoded.map_err(|error| {
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
+        codec::decode_command(submission.command.clone()).map_err(|error| {
             tracing::warn!(%error, "failed to decode a topology command; it may come from a newer version");
             StoreError::unavailable("this version does not support that change")
         })?;
-        let reply = self.change(&command).await?;
+        let reply = self.change(&submission).await?;
         if let Ok(done) = &reply {
             // Read-your-writes for the administrator. A partitioned node still shows the old topology.
             let heard = self.replicas.topology_cache().reached(done.epoch);
@@ -68,13 +71,19 @@ impl TopologyHandler for TopologyService {
         Ok(codec::encode_reply(&reply))
     }
 
-    async fn submit_for(&self, actor: &Actor, command: Bytes) -> Result<Bytes, StoreError> {
-        admin_access::audit_cluster_change(actor, command.clone(), self.submit(command)).await
+    async fn submit_for(&self, actor: &Actor, submission: Submission) -> Result<Bytes, StoreError> {
+        admin_access::audit_cluster_change(actor, submission.command.clone(), self.submit(submission)).await
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {
         match replicas::is_announcement_of(name, &command) {
-            true => self.submit(command).await,
+            true => {
+                self.submit(Submission {
+                    command,
+                    force: false,
+                })
+                .await
+            }
             false => Err(StoreError::Unauthorized),
         }
     }

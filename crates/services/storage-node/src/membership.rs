@@ -10,7 +10,7 @@ use mailstore::StoreError;
 use mailstore::ids::NodeId;
 use mailstore::ports::BoxStream;
 use router::{TopologyAccess, TopologyNode};
-use rpc::{Members, NodeDescription, TopologyHandler};
+use rpc::{Members, NodeDescription, Submission, TopologyHandler};
 use tokio_util::sync::CancellationToken;
 use topology::{Announcement, Command, CommandApplied, Epoch, FeatureLevel, NodeState, Rejection, Topology};
 
@@ -45,6 +45,7 @@ impl Membership {
             tokio::select! {
                 () = self.replicas.follow_topology(stop.clone()) => Ok(()),
                 ended = self.reconcile_replicas() => ended,
+                () = self.replicas.keep_erasing_departed() => Ok(()),
                 () = self.apply_urgent_changes() => Ok(()),
                 () = self.report_missing_scram() => Ok(()),
                 () = self.index_domains() => Ok(()),
@@ -291,8 +292,8 @@ impl TopologyNode for LocalTopology {
         Ok(self.0.describe())
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
-        self.0.submit(command).await
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
+        self.0.submit(submission).await
     }
 
     async fn watch(&self, epoch: u64) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {

@@ -29,6 +29,8 @@ pub(crate) struct Index {
     pub(crate) segments: BTreeMap<SegmentId, SegmentUse>,
     /// During recovery, the most entries that the files could hold. A checkpoint that claims more is rejected.
     pub(crate) entries_max: u64,
+    /// The number of the last durable batch.
+    pub(crate) last_batch: u64,
 }
 
 /// A segment file and how much of it is still needed.

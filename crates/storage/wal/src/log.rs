@@ -166,6 +166,7 @@ impl Wal {
             .and_then(|()| self.store.watermark.record(synced));
         self.poison_on_error(written)?;
         self.active.position = start + len;
+        self.store.index.write().last_batch = self.store.next_batch.0;
         self.store.next_batch = BatchNumber(self.store.next_batch.0 + 1);
         Ok(start)
     }

@@ -314,7 +314,10 @@ impl RecoveryScan {
         let watermark = Watermark::open(&*disk, &dir)?;
         let newest = self.replay.newest.max(self.synced.map(|synced| synced.batch));
         let next_batch = BatchNumber(newest.map_or(0, |newest| newest.0).saturating_add(1));
-        let index: Arc<RwLock<Index>> = Arc::new(RwLock::new(self.replay.index));
+        let index = Arc::new(RwLock::new(Index {
+            last_batch: next_batch.0 - 1,
+            ..self.replay.index
+        }));
         Ok(SegmentStore {
             disk,
             dir,

@@ -127,6 +127,13 @@ impl Log {
         self.shared.index.read().groups.keys().copied().collect()
     }
 
+    /// Returns how many batches have been written durably, by all processes together. Only an older copy of the
+    /// directory has a lower count.
+    #[must_use]
+    pub fn durable_batches(&self) -> u64 {
+        self.shared.index.read().last_batch
+    }
+
     /// Returns whether free space is below the reserve, so that appends are rejected.
     ///
     /// # Errors

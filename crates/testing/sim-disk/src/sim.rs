@@ -105,6 +105,19 @@ impl SimDisk {
         }
     }
 
+    /// Returns a separate disk with the same files, like a volume snapshot.
+    #[must_use]
+    pub fn snapshot(&self) -> Self {
+        let (source, copy) = (self.medium.lock(), Self::new(0));
+        let mut medium = copy.medium.lock();
+        medium.inodes.clone_from(&source.inodes);
+        medium.names.clone_from(&source.names);
+        medium.directories.clone_from(&source.directories);
+        medium.next_inode = source.next_inode;
+        drop(medium);
+        copy
+    }
+
     fn lock(&self, operation: Operation, path: &DiskPath) -> Result<MutexGuard<'_, Medium>> {
         let medium = self.medium.lock();
         medium.check_alive(operation, path)?;

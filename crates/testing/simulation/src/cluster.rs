@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
+use topology::FeatureLevel;
 
+use crate::agreement::Agreement;
 use crate::client::Client;
 use crate::fixture::Fixture;
 use crate::history::{AccountNumber, Check, History};
@@ -16,6 +18,8 @@ use crate::machine::RunningNode;
 use crate::moves::Moves;
 use crate::mutation::Mutation;
 use crate::nemesis::{Plan, plan, with_moves, with_stall};
+use crate::node_log::NodeLog;
+use crate::operator::Operator;
 use crate::pace::Pace;
 use crate::random::Random;
 use crate::run::{AbortReason, Outcome, with_simulated_time};
@@ -33,6 +37,10 @@ const WATCHER: u32 = 10;
 const READS_PER_OPERATION: u32 = 10;
 /// Idle time before a group is quiesced; shorter than in production, so that faults hit quiesced groups.
 const QUIESCE_AFTER: Duration = Duration::from_millis(800);
+/// Short enough for automatic repair to begin during a fault.
+const NODE_GONE_AFTER: Duration = Duration::from_secs(2);
+/// Interval at which a cluster with a topology is checked, and its operator looks after it.
+const WATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum time from the end of all faults until all clients are served again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum delay of an IDLE notification when there are no faults.
@@ -47,6 +55,8 @@ pub struct ClusterOptions {
     pub seed: u64,
     /// Number of machines.
     pub machines: usize,
+    /// Maximum number of them that bootstrap the cluster.
+    pub founders: usize,
     /// Number of proxies.
     pub proxies: usize,
     /// Number of sequential fault episodes on machines.
@@ -70,6 +80,7 @@ impl ClusterOptions {
         Self {
             seed,
             machines: [3, 3, 4, 5][usize::try_from(seed % 4).unwrap_or(0)],
+            founders: usize::MAX,
             proxies: 2,
             fault_episodes: 6,
             has_stall: seed % 5 == 1 || seed % 5 == 4,
@@ -83,8 +94,13 @@ impl ClusterOptions {
     /// Returns the options of a run that moves replicas or slots between four or five machines.
     #[must_use]
     pub fn of_moves(moves: Moves, seed: u64) -> Self {
+        let (machines, founders) = match moves {
+            Moves::Everything => (5, [3, 1, 4][usize::try_from(seed % 3).unwrap_or(0)]),
+            _ => ([4, 5][usize::try_from(seed % 2).unwrap_or(0)], usize::MAX),
+        };
         Self {
-            machines: [4, 5][usize::try_from(seed % 2).unwrap_or(0)],
+            machines,
+            founders,
             moves,
             ..Self::of_seed(seed)
         }
@@ -106,6 +122,7 @@ impl ClusterOptions {
 #[must_use]
 pub fn run_cluster(options: &ClusterOptions) -> Outcome {
     with_simulated_time(options.seed, |history| async move {
+        let _logging = tracing::subscriber::set_default(NodeLog(Arc::clone(&history)));
         let mut run = ClusterRun::new(options, Arc::clone(&history));
         if let Err(what) = run.play(options).await {
             history.lock().violation(Check::Node, what);
@@ -123,6 +140,9 @@ pub(crate) struct ClusterRun {
     /// Each task yields the machine's name and start time when its node fails fatally.
     supervisors: JoinSet<(String, Instant)>,
     started: BTreeMap<String, Instant>,
+    pub(crate) operator: Operator,
+    /// `None` without a topology, and after the first violation.
+    agreement: Option<Agreement>,
     pub(crate) pace: Pace,
     watchers: JoinSet<()>,
     watched: Vec<(String, Watched)>,
@@ -131,8 +151,10 @@ pub(crate) struct ClusterRun {
 impl ClusterRun {
     fn new(options: &ClusterOptions, history: Arc<Mutex<History>>) -> Self {
         let mut random = Random::new(options.seed);
+        let has_operator = options.moves == Moves::Everything;
         let mut world = World::new(&WorldOptions {
             machines: options.machines,
+            founders: options.founders,
             groups: 2,
             has_topology: options.moves != Moves::Nothing,
             ..WorldOptions::single(random.draw())
@@ -141,6 +163,12 @@ impl ClusterRun {
             let machine = world.machine_mut(&name);
             machine.mutation = options.mutation;
             machine.options.groups.quiesce_after = QUIESCE_AFTER;
+            if has_operator {
+                machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
+            }
+            if has_operator && options.seed % 4 == 3 {
+                machine.options.node_gone_after = NODE_GONE_AFTER;
+            }
         }
         Self {
             fixture: Fixture::new(world, history, random, ACCOUNTS + 1),
@@ -151,7 +179,10 @@ impl ClusterRun {
             jobs: JoinSet::new(),
             supervisors: JoinSet::new(),
             started: BTreeMap::new(),
-            pace: Pace::new(PAUSE_MAX),
+            operator: Operator::default(),
+            agreement: (options.moves != Moves::Nothing).then(Agreement::default),
+            // The clients should work for as long as the operator does.
+            pace: Pace::new(if has_operator { PAUSE_MAX * 2 } else { PAUSE_MAX }),
             watchers: JoinSet::new(),
             watched: Vec::new(),
         }
@@ -185,11 +216,13 @@ impl ClusterRun {
         }
         let plan = with_moves(&mut self.fixture.random, plan, options.moves);
         self.execute_plan(plan).await?;
-        let ended = timeout(CLIENT_FINISH_TIMEOUT, async {
-            while clients.join_next().await.is_some() {}
-        });
-        if ended.await.is_err() {
-            return Err("clients did not finish".to_owned());
+        let deadline = Instant::now() + CLIENT_FINISH_TIMEOUT;
+        while !clients.is_empty() {
+            if Instant::now() > deadline {
+                return Err("clients did not finish".to_owned());
+            }
+            self.advance_to(Instant::now() + WATCH_INTERVAL).await?;
+            while clients.try_join_next().is_some() {}
         }
         self.verify_after_recovery(&mail).await?;
         // Unanswered operations may still take effect until every process is gone.
@@ -213,8 +246,11 @@ impl ClusterRun {
         Ok(())
     }
 
-    /// Starts a machine's node. If the start hits a disk fault, the machine is power-cycled and started again.
+    /// Starts a machine's node, unless it is a spare. If the start hits a disk fault, the machine is power-cycled and started again.
     pub(crate) async fn boot(&mut self, name: &str) -> Result<(), AbortReason> {
+        if self.fixture.world.is_spare(name) {
+            return Ok(());
+        }
         // When most machines start at once, no peer can correct their clocks.
         if !self.fixture.world.has_clock_quorum() {
             self.fixture.world.machine(name).environment.set_clock_right();
@@ -314,11 +350,15 @@ impl ClusterRun {
     /// Advances time until `end`, restarting nodes that fail fatally.
     pub(crate) async fn advance_to(&mut self, end: Instant) -> Result<(), AbortReason> {
         loop {
-            // Both are cancel-safe: a deadline and a task set.
+            // All are cancel-safe: a task set and timers.
             let failed = tokio::select! {
                 biased;
                 Some(Ok(failed)) = self.supervisors.join_next() => failed,
                 () = tokio::time::sleep_until(end) => return Ok(()),
+                () = sleep(WATCH_INTERVAL), if self.fixture.world.topology().is_some() => {
+                    self.watch_topology().await?;
+                    continue;
+                }
             };
             let (name, since) = failed;
             let is_current =
@@ -329,6 +369,21 @@ impl ClusterRun {
                 self.boot(&name).await?;
             }
         }
+    }
+
+    async fn watch_topology(&mut self) -> Result<(), AbortReason> {
+        let world = &self.fixture.world;
+        let Some(topology) = world.topology() else {
+            return Ok(());
+        };
+        if let Some(agreement) = &mut self.agreement
+            && let Some(violation) = agreement.violation(world, &topology).await
+        {
+            self.fixture.history.lock().violation(Check::Agreement, violation);
+            self.agreement = None;
+        }
+        Mutation::of_controller(world, &topology).await;
+        self.tend_machines(&topology).await
     }
 
     /// Waits for recovery after the faults, then reads and verifies everything.

@@ -44,6 +44,10 @@ pub struct Counts {
     pub commands_unknown: u64,
     /// Accounts with too many unanswered commands to finish the linearizability check.
     pub undecided: u64,
+    /// Commands of the operator that were carried out.
+    pub changes: u64,
+    /// Commands of the operator that were refused as unsafe.
+    pub refusals: u64,
 }
 
 impl Counts {
@@ -59,6 +63,8 @@ impl Counts {
         self.commands += other.commands;
         self.commands_unknown += other.commands_unknown;
         self.undecided += other.undecided;
+        self.changes += other.changes;
+        self.refusals += other.refusals;
     }
 }
 
@@ -81,6 +87,8 @@ pub enum Check {
     Mail,
     /// Nodes start, stop and detect failures.
     Node,
+    /// Raft, the nodes and the topology agree on the voters.
+    Agreement,
     /// Waiting clients are served in time once the faults are over.
     Liveness,
 }
@@ -158,6 +166,17 @@ impl History {
     pub fn log(&mut self, what: impl AsRef<str>) {
         let line = format!("{:>8} {}", self.origin.elapsed().as_millis(), what.as_ref());
         self.trace.push(line);
+    }
+
+    /// Records the result of an operator's command.
+    pub(crate) fn command<T: Debug, R: Debug>(
+        &mut self,
+        command: &str,
+        result: &Result<Result<T, R>, StoreError>,
+    ) {
+        self.counts.changes += u64::from(matches!(result, Ok(Ok(_))));
+        self.counts.refusals += u64::from(matches!(result, Err(StoreError::Limit(_))));
+        self.log(format!("operator: {command}: {result:?}"));
     }
 
     /// Records a fault.

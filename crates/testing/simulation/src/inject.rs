@@ -45,7 +45,7 @@ impl ClusterRun {
             Event::RaceForLease(name) => self.race_for_lease(&name).await?,
             Event::Heal(name) => self.heal_machine(&name).await?,
             Event::Transfer => self.transfer(),
-            Event::Order(kind) => self.request_move(kind),
+            Event::Order(kind) => self.request_move(kind).await,
             Event::Rest(time) => self.pace.rest(time),
             Event::KillProxy(name) => world.proxies.kill(&name),
             Event::StartProxy(name) => world.start_proxy(&name),

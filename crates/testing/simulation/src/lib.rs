@@ -8,6 +8,7 @@
 //! Most clients call the ports of `mailstore`, as roles do; those in `imap/` speak IMAP to proxies. Start reading at
 //! `run.rs`, then `world.rs`.
 
+mod agreement;
 mod channel;
 pub mod checker;
 mod client;
@@ -24,6 +25,8 @@ mod moves;
 mod mutation;
 mod nemesis;
 mod network;
+mod node_log;
+mod operator;
 mod pace;
 mod peer_links;
 mod plug;
@@ -39,6 +42,7 @@ mod slow_disk;
 mod topology;
 mod world;
 
+pub use agreement::unfinished;
 pub use client::{Client, Identity, Views};
 pub use cluster::{ClusterOptions, run_cluster};
 pub use environment::SimEnvironment;

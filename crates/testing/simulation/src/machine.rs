@@ -27,7 +27,7 @@ use storage_node::{
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use topology::FeatureLevel;
+use topology::{Announcement, DiskId, FeatureLevel};
 use wal::{Wal, WalOptions};
 
 use crate::environment::SimEnvironment;
@@ -60,6 +60,8 @@ pub struct MachineOptions {
     pub space_reserve_bytes: u64,
     /// The feature level that all nodes are assumed to support.
     pub feature_level: FeatureLevel,
+    /// How long a node is unreachable before the controller recreates its replicas elsewhere.
+    pub node_gone_after: Duration,
 }
 
 impl MachineOptions {
@@ -88,6 +90,7 @@ impl MachineOptions {
             },
             space_reserve_bytes: 2 * MIB,
             feature_level: FeatureLevel::NEWEST,
+            node_gone_after: Duration::MAX,
         }
     }
 }
@@ -171,6 +174,8 @@ pub struct Machine {
     pub name: String,
     /// Its disk.
     pub disk: SimDisk,
+    /// How many disks it has had before.
+    pub(crate) disks_used: u32,
     /// Its clock and randomness.
     pub environment: Arc<SimEnvironment>,
     /// The options of its storage node.
@@ -292,6 +297,20 @@ impl Machine {
             plug,
             _log_writer: log_writer,
         })
+    }
+
+    /// Returns what its storage node tells the topology about itself.
+    pub(crate) fn announcement(&self) -> Announcement {
+        let hash = blake3::hash(format!("{} {}", self.name, self.disks_used).as_bytes());
+        Announcement {
+            name: self.name.clone(),
+            address: String::new(),
+            zone: String::new(),
+            disk: DiskId(std::array::from_fn(|index| hash.as_bytes()[index])),
+            feature_level_max: FeatureLevel::NEWEST,
+            version: "simulation".to_owned(),
+            returning: None,
+        }
     }
 
     /// Returns the engine of a new process, its in-memory tables and their fault script.

@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -59,6 +59,7 @@ fn arguments() -> Result<Arguments, String> {
             "--single" => parsed.single = true,
             "--replicas" => parsed.moves = Moves::Replicas,
             "--slots" => parsed.moves = Moves::ReplicasAndSlots,
+            "--operators" => parsed.moves = Moves::Everything,
             // This is the default.
             "--cluster" => {}
             other => return Err(format!("unknown argument {other}")),
@@ -95,6 +96,7 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
             Moves::Nothing => String::new(),
             Moves::Replicas => " --replicas".to_owned(),
             Moves::ReplicasAndSlots => " --slots".to_owned(),
+            Moves::Everything => " --operators".to_owned(),
         },
     };
     println!(
@@ -165,7 +167,7 @@ fn main() -> ExitCode {
     let Summary { mut failed, counts } = run_all(&arguments);
     failed.sort_unstable();
     println!(
-        "{} seeds, {} operations, {} IMAP commands, {} unanswered, {} undecided, {} faults: {} seeds \
+        "{} seeds, {} operations, {} IMAP commands, {} unanswered, {} undecided, {} faults, {} cluster changes, {} refused: {} seeds \
          failed {failed:?}",
         arguments.seeds,
         counts.operations,
@@ -173,6 +175,8 @@ fn main() -> ExitCode {
         counts.unknown + counts.commands_unknown,
         counts.undecided,
         counts.faults,
+        counts.changes,
+        counts.refusals,
         failed.len()
     );
     if failed.is_empty() {

@@ -8,15 +8,16 @@ use mailstore::{GroupId, Slot};
 use tokio::time::Instant;
 use topology::{ChangeReason, Command, Topology};
 
+use crate::agreement;
 use crate::cluster::ClusterRun;
 use crate::history::Check;
 use crate::random::Random;
 use crate::run::AbortReason;
 
 /// Maximum time from the end of all faults until all moves have finished.
-const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Polling interval for moves in progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What is moved during a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,6 +28,8 @@ pub enum Moves {
     Replicas,
     /// Slots, with their accounts, also move between groups.
     ReplicasAndSlots,
+    /// An operator also adds, drains, decommissions and replaces machines, and some lose their disks.
+    Everything,
 }
 
 /// A requested move.
@@ -36,11 +39,13 @@ pub(crate) enum MoveKind {
     Replica,
     /// The upper or lower slots of a random group move to another group, with their accounts.
     Slots,
+    /// Any command of an operator.
+    Any,
 }
 
 impl ClusterRun {
     /// Requests a move without waiting for it to finish.
-    pub(crate) fn request_move(&mut self, kind: MoveKind) {
+    pub(crate) async fn request_move(&mut self, kind: MoveKind) {
         let mut random = self.fixture.random.fork();
         let Some(topology) = self.fixture.world.topology() else {
             return;
@@ -48,47 +53,31 @@ impl ClusterRun {
         let command = match kind {
             MoveKind::Replica => replica_elsewhere(&mut random, &topology),
             MoveKind::Slots => slots_elsewhere(&mut random, &topology),
+            MoveKind::Any => return self.operate(&mut random, &topology).await,
         };
-        let Some(command) = command else { return };
-        let access = self.fixture.world.administrator();
-        let history = self.fixture.history.clone();
-        self.jobs.spawn(async move {
-            let result = access.submit(&command).await;
-            history.lock().log(format!("{kind:?} move requested: {result:?}"));
-        });
+        command
+            .into_iter()
+            .for_each(|command| self.submit(Duration::ZERO, command));
     }
 
-    /// Waits until all moves have finished.
+    /// Waits until all changes have ended, and Raft, the nodes and the topology agree.
     pub(crate) async fn wait_for_moves(&mut self) -> Result<(), AbortReason> {
         let end = Instant::now() + MOVE_TIMEOUT;
         while let Some(topology) = self.fixture.world.topology()
-            && is_moving(&topology)
+            && let Some(unfinished) = agreement::unfinished(&self.fixture.world, &topology).await
         {
             if Instant::now() > end {
-                let changes: Vec<_> = topology
-                    .groups
-                    .iter()
-                    .map(|(id, group)| (id, group.change))
-                    .collect();
-                let text = format!(
-                    "{} slot moves and {changes:?} did not finish",
-                    topology.moves.len()
-                );
-                self.fixture.history.lock().violation(Check::Liveness, text);
+                self.fixture.history.lock().violation(Check::Liveness, unfinished);
                 return Ok(());
             }
+            self.restore_redundancy(&topology);
             self.advance_to(Instant::now() + POLL_INTERVAL).await?;
         }
         Ok(())
     }
 }
 
-fn is_moving(topology: &Topology) -> bool {
-    let mut groups = topology.groups.values();
-    !topology.moves.is_empty() || groups.any(|group| group.change.is_some())
-}
-
-fn replica_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command> {
+pub(crate) fn replica_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command> {
     let groups: Vec<_> = topology.groups.iter().collect();
     let (id, group) = random.pick(&groups).copied()?;
     let free = topology.nodes.keys().filter(|node| group.on(**node).is_none());
@@ -102,7 +91,7 @@ fn replica_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command
     })
 }
 
-fn slots_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command> {
+pub(crate) fn slots_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command> {
     let groups = topology.groups.keys().copied().filter(|id| id.0 != 0);
     let groups: Vec<GroupId> = groups.collect();
     let from = random.pick(&groups).copied()?;

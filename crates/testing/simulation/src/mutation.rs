@@ -1,6 +1,7 @@
 //! Defects that are deliberately injected into nodes and proxies, to prove that the checkers find them.
 
 mod content;
+mod controller;
 mod disk;
 mod replication;
 
@@ -50,6 +51,10 @@ pub enum Mutation {
     MoveInTwoSteps,
     /// One of several expunged messages is not reported.
     SwallowExpunge,
+    /// A replica change is abandoned and ended in the topology, but carried out in Raft.
+    AbandonUnchecked,
+    /// A new replica is promoted before the old one is removed.
+    PromoteFirst,
 }
 
 /// The node state that mutations need.
@@ -63,7 +68,7 @@ pub(crate) struct MutatedNode {
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
         Self::LoseBlob,
@@ -79,6 +84,8 @@ impl Mutation {
         Self::LastWriteByClock,
         Self::MoveInTwoSteps,
         Self::SwallowExpunge,
+        Self::AbandonUnchecked,
+        Self::PromoteFirst,
     ];
 
     pub(crate) fn of_disk(mutation: Option<Self>, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {

@@ -129,10 +129,14 @@ pub(crate) fn with_moves(random: &mut Random, mut plan: Plan, moves: Moves) -> P
     while at < end {
         let order = match moves {
             Moves::ReplicasAndSlots if random.chance(40) => MoveKind::Slots,
+            Moves::Everything => MoveKind::Any,
             _ => MoveKind::Replica,
         };
         plan.push((at, Event::Order(order)));
-        at += millis(random, 300, 2500);
+        at += match order {
+            MoveKind::Any => millis(random, 0, 1200),
+            MoveKind::Replica | MoveKind::Slots => millis(random, 300, 2500),
+        };
     }
     plan.sort_by_key(|(at, _)| *at);
     plan

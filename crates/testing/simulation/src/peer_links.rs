@@ -10,11 +10,12 @@ use futures::StreamExt;
 use mailstore::command::Subject;
 use mailstore::ports::BoxStream;
 use mailstore::slots::{SlotCommand, SlotSet};
-use mailstore::{BlobId, GroupId, StoreError};
+use mailstore::{BlobId, GroupId, NodeId, StoreError};
 use replicas::{ContentPeer, ContentPush, NodeAddress, PeerLink, PeerLinks, StoredContentHandler};
 use rpc::{
-    ContentHandler, ContentPiece, ContentProgress, ContentRequest, CopyProgress, GroupControl, GroupView,
-    RaftCall, RaftHandler, RaftKind, ReplicaProgress, SlotControl, SlotMove, SlotSubject, SubjectRows,
+    ContentHandler, ContentPiece, ContentProgress, ContentRequest, CopyProgress, Generation, GroupControl,
+    GroupView, MembershipId, RaftCall, RaftHandler, RaftKind, ReplicaProgress, SlotControl, SlotMove,
+    SlotSubject, SubjectRows,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -91,6 +92,15 @@ impl SimPeerLink {
         services.map(|services| services.control).ok_or(unreachable)
     }
 
+    /// Carries a response back, which may be delayed or lost.
+    async fn answered<T>(&self, response: Result<T, StoreError>) -> Result<T, StoreError> {
+        let network = self.network().ok_or(StoreError::OutcomeUnknown)?;
+        match network.deliver(&self.to, &self.from).await {
+            true => response,
+            false => Err(StoreError::OutcomeUnknown),
+        }
+    }
+
     async fn raft(&self, call: PeerCall) -> consensus::Result<Bytes> {
         let node = call.node;
         let unreachable = |detail: &str| consensus::Error::Unreachable {
@@ -156,7 +166,8 @@ impl ContentPeer for SimPeerLink {
 #[async_trait]
 impl GroupControl for SimPeerLink {
     async fn group_status(&self, group: GroupId) -> Result<GroupView, StoreError> {
-        self.control().await?.group_status(group).await
+        self.answered(self.control().await?.group_status(group).await)
+            .await
     }
 
     async fn replica_progress(&self, group: GroupId, upto: u64) -> Result<ReplicaProgress, StoreError> {
@@ -171,12 +182,38 @@ impl GroupControl for SimPeerLink {
         self.control().await?.disk_space().await
     }
 
-    async fn add_learner(&self, group: GroupId, replica: u64, node: u64) -> Result<(), StoreError> {
-        self.control().await?.add_learner(group, replica, node).await
+    async fn report_generation(
+        &self,
+        node: NodeId,
+        generation: Generation,
+        is_starting: bool,
+    ) -> Result<bool, StoreError> {
+        let control = self.control().await?;
+        self.answered(control.report_generation(node, generation, is_starting).await)
+            .await
     }
 
-    async fn change_voters(&self, group: GroupId, voters: Vec<u64>) -> Result<(), StoreError> {
-        self.control().await?.change_voters(group, voters).await
+    async fn add_learner(
+        &self,
+        group: GroupId,
+        replica: u64,
+        node: u64,
+        expected: Option<MembershipId>,
+    ) -> Result<(), StoreError> {
+        let control = self.control().await?;
+        self.answered(control.add_learner(group, replica, node, expected).await)
+            .await
+    }
+
+    async fn change_voters(
+        &self,
+        group: GroupId,
+        voters: Vec<u64>,
+        expected: Option<MembershipId>,
+    ) -> Result<(), StoreError> {
+        let control = self.control().await?;
+        self.answered(control.change_voters(group, voters, expected).await)
+            .await
     }
 
     async fn remove_learner(&self, group: GroupId, replica: u64) -> Result<(), StoreError> {
@@ -207,11 +244,7 @@ impl ContentPush for RemotePush {
         let content = self.line.content().await?;
         let pieces = futures::stream::iter(self.pieces).boxed();
         let stored = content.store(self.group, self.size, pieces).await?;
-        let network = self.line.network();
-        let network = network.ok_or(StoreError::OutcomeUnknown)?;
-        if !network.deliver(&self.line.to, &self.line.from).await {
-            return Err(StoreError::OutcomeUnknown);
-        }
+        let stored = self.line.answered(Ok(stored)).await?;
         if stored == blob {
             Ok(())
         } else {

@@ -1,10 +1,8 @@
 //! A topology and the reports of its nodes, for tests of the code that interprets them.
 
-use std::time::Duration;
-
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
-use rpc::{NodeReport, ReplicaReport};
+use rpc::{MemberView, NodeReport, ReplicaReport};
 use topology::{ClusterId, Epoch, FeatureLevel, Group, Node, NodeState, SlotMap, Topology};
 
 /// Returns one mail group on three nodes, of which the last reports this count of missing bodies.
@@ -25,12 +23,15 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
             .collect(),
         ..Group::default()
     };
+    let member = |number: u64| MemberView {
+        replica: number,
+        node: number,
+        votes: true,
+        ..MemberView::default()
+    };
     let report = |number: u64| NodeReport {
-        backup: None,
         node: NodeId(number),
         reachable: true,
-        settings_mismatch: None,
-        silent: Duration::ZERO,
         replicas: vec![ReplicaReport {
             group: GroupId(1),
             replica: ReplicaId(number),
@@ -43,11 +44,9 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
             applied_index: None,
             missing_blobs: if number == 3 { missing_blobs } else { Some(0) },
             content_bytes: None,
+            members: (1..=3).map(member).collect(),
         }],
-        disk_at_reserve: false,
-        spare_bytes: None,
-        disk_stall: Duration::ZERO,
-        certificate: None,
+        ..NodeReport::default()
     };
     let topology = Topology {
         cluster: ClusterId([1; 16]),

@@ -10,20 +10,22 @@ use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::StoreError;
 use mailstore::ports::BoxStream;
-use replicas::{Controller, ControllerOptions, FixedLayout, NodeAddress, Placement, TOPOLOGY};
+use replicas::{
+    Controller, ControllerOptions, FixedLayout, NodeAddress, Placement, PlacementEpoch, TOPOLOGY,
+};
 use router::{Layout, Nodes, Router, TopologyAccess, TopologyCache, TopologyNode, TopologyNodes};
-use rpc::{Members, NodeDescription};
+use rpc::{Members, NodeDescription, Submission};
 use storage_node::Membership;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use topology::{Announcement, ClusterId, DiskId, FeatureLevel};
+use topology::{ClusterId, Topology};
 
 use crate::channel::SimChannel;
-use crate::machine::RunningNode;
+use crate::machine::{Machine, RunningNode};
 use crate::network::Network;
 
 /// Number of replicas per group, including the topology group.
-const VOTERS: u32 = 3;
+pub(crate) const VOTERS: u32 = 3;
 /// Interval between controller rounds. Each round reads the whole topology, which is the slowest part of a simulation.
 const CONTROLLER_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -46,44 +48,41 @@ pub(crate) fn first_placement(layout: &Layout, nodes: &[String], this: &str) -> 
 
 /// Runs a storage node's maintenance and topology tasks until they are dropped, which also cancels `process`.
 pub(crate) fn govern(
-    running: &RunningNode,
+    (machine, running): (&Machine, &RunningNode),
     layout: &Layout,
     (access, router): (TopologyAccess, Router),
     process: &CancellationToken,
 ) -> JoinSet<()> {
     let replicas = running.replicas.clone();
     let placement = replicas.placement();
-    let founding = placement.initial_topology(ClusterId([1; 16]), layout.slots().clone(), VOTERS);
-    let name = placement.name(placement.this).unwrap_or_default().to_owned();
-    let mut disk = [0; 16];
-    let hash = blake3::hash(name.as_bytes());
-    disk.iter_mut()
-        .zip(hash.as_bytes())
-        .for_each(|(target, byte)| *target = *byte);
+    let founding = Topology {
+        feature_level: machine.options.feature_level,
+        ..placement.initial_topology(ClusterId([1; 16]), layout.slots().clone(), VOTERS)
+    };
     let options = ControllerOptions {
         interval: CONTROLLER_INTERVAL,
-        node_gone_after: Duration::MAX,
+        node_gone_after: machine.options.node_gone_after,
         changes_per_node_max: 1,
         rebalances: false,
-        initial_topology: Some(Box::new(founding)),
+        initial_topology: (placement.epoch == PlacementEpoch::default()).then(|| Box::new(founding)),
     };
     let membership = Membership {
         replicas: replicas.clone(),
         node: running.node.clone(),
         access: access.clone(),
-        announcement: Announcement {
-            name,
-            address: String::new(),
-            zone: String::new(),
-            disk: DiskId(disk),
-            feature_level_max: FeatureLevel::NEWEST,
-            version: "simulation".to_owned(),
-            returning: None,
-        },
+        announcement: machine.announcement(),
         members: Members::default(),
     };
     let mut work = JoinSet::new();
-    work.spawn(Controller::new(replicas, options).run(process.clone()));
+    work.spawn(Controller::new(replicas.clone(), options).run(process.clone()));
+    let filling = process.clone();
+    work.spawn(async move {
+        let (learners, voters) = (
+            replicas.fill_learners(filling.clone()),
+            replicas.fill_voters(filling),
+        );
+        tokio::join!(learners, voters, replicas.watch_readiness());
+    });
     let (following, member) = (process.clone(), process.clone());
     work.spawn(async move { access.follow(following).await });
     // A node that the topology rejects is noticed when its replicas are needed.
@@ -121,21 +120,29 @@ pub(crate) async fn follow(router: Router, nodes: Nodes, access: TopologyAccess,
 
 /// Returns a process's client for the topology group. Updates are published to `known`.
 pub(crate) fn access(
-    (network, from): (&Network, &str),
+    from: (&Network, &str),
     nodes: &[String],
     known: TopologyCache,
     process: &CancellationToken,
 ) -> TopologyAccess {
-    let nodes = SimulatedNodes {
+    TopologyAccess::new(Arc::new(nodes_seen_from(from, nodes, process)), known)
+}
+
+/// Returns a process's clients for the topology services of these machines.
+pub(crate) fn nodes_seen_from(
+    (network, from): (&Network, &str),
+    nodes: &[String],
+    process: &CancellationToken,
+) -> SimulatedNodes {
+    SimulatedNodes {
         network: network.clone(),
         from: from.to_owned(),
         nodes: nodes.to_vec(),
         process: process.clone(),
-    };
-    TopologyAccess::new(Arc::new(nodes), known)
+    }
 }
 
-struct SimulatedNodes {
+pub(crate) struct SimulatedNodes {
     network: Network,
     from: String,
     nodes: Vec<String>,
@@ -167,10 +174,10 @@ impl TopologyNode for SimulatedNode {
         described.await.map(|(described, _)| described)
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
+    async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
         let reply = self
             .0
-            .ask(|services| async move { services.directory.submit(command).await });
+            .ask(|services| async move { services.directory.submit(submission).await });
         reply.await.map(|(reply, _)| reply)
     }
 

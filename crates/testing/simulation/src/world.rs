@@ -1,5 +1,7 @@
 //! A simulated cluster on one thread.
 
+mod spares;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +46,8 @@ pub struct WorldOptions {
     pub seed: u64,
     /// Number of machines.
     pub machines: usize,
+    /// Maximum number of machines that bootstrap the cluster. The others are spares, which must [join](World::join) it.
+    pub founders: usize,
     /// Number of groups.
     pub groups: u32,
     /// The retry policy of calls.
@@ -59,6 +63,7 @@ impl WorldOptions {
         Self {
             seed,
             machines: 1,
+            founders: usize::MAX,
             groups: 16,
             retry_policy: RetryPolicy::default(),
             has_topology: false,
@@ -109,7 +114,8 @@ impl World {
         let nodes: Vec<String> = (1..=options.machines.max(1))
             .map(|n| format!("node-{n}"))
             .collect();
-        let layout = Layout::initial(&nodes, options.groups, 3);
+        let founders = &nodes[..options.founders.min(nodes.len())];
+        let layout = Layout::initial(founders, options.groups, 3);
         let layout = layout.expect("invariant: machine names are unique");
         let mutated = MutatedNode::default();
         let machines = nodes.iter().map(|name| {
@@ -125,9 +131,9 @@ impl World {
                 external_verifiers: sasl::ExternalVerifiers::default(),
                 mutation: None,
                 mutated: mutated.clone(),
-                initial_placement: options
-                    .has_topology
-                    .then(|| first_placement(&layout, &nodes, name)),
+                initial_placement: (options.has_topology && founders.contains(name))
+                    .then(|| first_placement(&layout, founders, name)),
+                disks_used: 0,
                 slow_disk: SlowDisk::default(),
                 engine: None,
                 surviving_tables: None,
@@ -265,20 +271,27 @@ impl World {
             let process = CancellationToken::new();
             let access = access((&self.network, name), &self.nodes, known, &process);
             let router = self.router_of(name, &process);
-            let controller = govern(&running, &self.layout, (access, router), &process);
+            let controller = govern(
+                (self.machine(name), &running),
+                &self.layout,
+                (access, router),
+                &process,
+            );
             self.controllers.insert(name.to_owned(), controller);
         }
         self.running.insert(name.to_owned(), running);
         Ok(())
     }
 
-    /// Starts all machines.
+    /// Starts all machines but the spares.
     ///
     /// # Errors
     /// Fails if a storage node does not start.
     pub async fn boot_all(&mut self) -> Result<(), BootError> {
         for name in self.nodes.clone() {
-            self.boot(&name).await?;
+            if !self.is_spare(&name) {
+                self.boot(&name).await?;
+            }
         }
         Ok(())
     }
@@ -355,14 +368,16 @@ impl World {
     }
 
     /// Returns the newest topology that any running node knows, if any.
-    pub(crate) fn topology(&self) -> Option<Arc<Topology>> {
+    #[must_use]
+    pub fn topology(&self) -> Option<Arc<Topology>> {
         let known = self.running.values();
         let known = known.filter_map(|running| running.replicas.topology_cache().get());
         known.max_by_key(|topology| topology.epoch)
     }
 
     /// Returns an administrator's client for the topology group.
-    pub(crate) fn administrator(&self) -> TopologyAccess {
+    #[must_use]
+    pub fn administrator(&self) -> TopologyAccess {
         let from = (&self.network, "administrator");
         access(
             from,

@@ -51,6 +51,7 @@ pub const TABLE: &[Row] = &[
             "topology",
         ],
     ),
+    row(2, "cluster-state", &["rpc", "mailstore", "topology"]),
     row(2, "listener", &["mailstore", "tls"]),
     row(3, "logins", &["audit", "mailstore", "sasl", "listener"]),
     row(
@@ -76,6 +77,7 @@ pub const TABLE: &[Row] = &[
         3,
         "replicas",
         &[
+            "cluster-state",
             "router",
             "topology",
             "consensus",
@@ -254,12 +256,17 @@ pub const TABLE: &[Row] = &[
             "topology",
         ],
     ),
-    row(5, "diagnosis", &["host", "rpc", "mailstore", "topology"]),
+    row(
+        5,
+        "diagnosis",
+        &["cluster-state", "host", "rpc", "mailstore", "topology"],
+    ),
     row(
         6,
         "admin-cli",
         &[
             "admin-access",
+            "cluster-state",
             "diagnosis",
             "host",
             "sasl",

@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cluster_state::{ClusterState, Counting};
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::{GroupId, StoreError};
 use rpc::{CertificateView, NodeReport, ProcessReport, ReplicaReport, ServiceReport};
@@ -208,7 +209,15 @@ impl ClusterService for FakeCluster {
         Ok(known)
     }
 
-    async fn submit(&self, command: Command) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+    async fn submit_with(
+        &self,
+        command: Command,
+        force: bool,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        let topology = lock(&self.topology).clone().expect("founded");
+        let state = ClusterState::new(topology, self.report().await?);
+        let checked = state.check_command(&command, (!force).then_some(Counting::UpToDate));
+        checked.map_err(|refusal| StoreError::Unavailable(refusal.to_string().into()))?;
         Ok(apply(&mut lock(&self.topology), command))
     }
 
@@ -225,6 +234,7 @@ impl ClusterService for FakeCluster {
                     leads: leaders.get(&group) == Some(node),
                     votes: !added,
                     term: 7,
+                    members: Vec::new(),
                     leader: None,
                     last_index: Some(42),
                     committed_index: Some(41),
@@ -247,6 +257,8 @@ impl ClusterService for FakeCluster {
                 disk_stall: Duration::ZERO,
                 replicas: if silent { Vec::new() } else { replicas.collect() },
                 backup: None,
+                diverged: Vec::new(),
+                is_outdated: false,
                 certificate: (!silent).then(|| CertificateView {
                     used_for: "storage".to_owned(),
                     left: Duration::from_secs(86_400 * if *node == LATE { 12 } else { 300 }),

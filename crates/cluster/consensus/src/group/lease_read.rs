@@ -64,6 +64,11 @@ impl<M: Machine> Group<M> {
         self.yielded.leadership.store(self.term(), Ordering::SeqCst);
     }
 
+    /// Returns whether [`yield_leadership`](Self::yield_leadership) was called in this term.
+    pub(super) fn has_yielded_leadership(&self) -> bool {
+        self.yielded.leadership_in(self.term())
+    }
+
     /// Records that this replica may no longer be the only voter.
     pub(super) fn yield_sole_vote(&self) {
         self.yielded.sole_vote.store(self.term(), Ordering::SeqCst);

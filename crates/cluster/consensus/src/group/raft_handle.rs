@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use futures::future::BoxFuture;
-use openraft::alias::{JoinErrorOf, SnapshotOf};
+use openraft::alias::{CommittedLeaderIdOf, JoinErrorOf, SnapshotOf};
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError};
+use openraft::impls::ProgressResponder;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, ClientWriteResponse, SnapshotResponse,
+    AppendEntriesRequest, AppendEntriesResponse, ClientWriteResponse, Precondition, SnapshotResponse,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{ChangeMembers, LinearizerOption};
@@ -19,7 +20,7 @@ use openraft::{ChangeMembers, LinearizerOption};
 use crate::ReplicaId;
 use crate::snapshot::SnapshotHandle;
 use crate::state_machine::StateMachine;
-use crate::types::{Command, Host, TypeConfig as C, Vote};
+use crate::types::{Command, Host, LogId, TypeConfig as C, Vote};
 
 type Raft = openraft::Raft<C, StateMachine>;
 type Call<'a, T, E> = BoxFuture<'a, Result<T, E>>;
@@ -41,8 +42,22 @@ impl RaftHandle {
         Self(Box::new(raft))
     }
 
-    pub(super) fn client_write(&self, command: Command) -> Write<'_> {
-        Box::pin(Raft::client_write(self, command))
+    /// Appends nothing unless this replica leads `term`, if one is given.
+    pub(super) fn client_write(&self, command: Command, term: Option<u64>) -> Write<'_> {
+        let Some(term) = term else {
+            return Box::pin(Raft::client_write(self, command));
+        };
+        Box::pin(async move {
+            let (responder, response) = ProgressResponder::complete_only();
+            let write = self
+                .write(command)
+                .with_leader(CommittedLeaderIdOf::<C>::new(term));
+            write.responder(responder).await?;
+            response
+                .await
+                .map_err(|_| Fatal::Stopped)?
+                .map_err(RaftError::APIError)
+        })
     }
 
     pub(super) fn write_blank(&self) -> Write<'_> {
@@ -63,14 +78,16 @@ impl RaftHandle {
         Box::pin(Raft::initialize(self, voters))
     }
 
-    /// Returns without waiting for the learner to catch up.
-    pub(super) fn add_learner(&self, replica: ReplicaId, host: Host) -> Write<'_> {
-        Box::pin(Raft::add_learner(self, replica, host, false))
-    }
-
-    /// Removed voters do not remain as learners.
-    pub(super) fn change_membership(&self, change: ChangeMembers<ReplicaId, Host>) -> Write<'_> {
-        Box::pin(Raft::change_membership(self, change, false))
+    /// Removed voters do not remain as learners. Changes nothing unless the membership is the one at `expected`, if given.
+    pub(super) fn change_membership(
+        &self,
+        change: ChangeMembers<ReplicaId, Host>,
+        expected: Option<LogId>,
+    ) -> Write<'_> {
+        let expected = expected.map(|id| Precondition::LastMembershipLogId {
+            last_membership_log_id: Some(id),
+        });
+        Box::pin(Raft::change_membership_if(self, change, false, expected))
     }
 
     pub(super) fn elect(&self, pre_vote: bool) -> Call<'_, (), Fatal<C>> {

@@ -12,8 +12,8 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 
 use crate::log_store::LogStore;
 use crate::state_machine::StateMachine;
-use crate::types::LogId;
-use crate::{Error, LogGap, Result};
+use crate::types::{LogId, Vote};
+use crate::{Error, LogGap, ReplicaId, Result};
 
 /// What to do about entries that are in neither the log, the snapshot nor the tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +44,7 @@ pub(super) async fn recover(
         ?last,
         "recovering a replica"
     );
+    restore_term(log_store, last.max(snapshot).max(applied)).await?;
     let gap = LogGap::between(snapshot.max(applied).next_index(), purged.next_index());
     match (gap, policy) {
         (None, _) => restore_blobs(log_store, machine).await?,
@@ -64,6 +65,27 @@ pub(super) async fn recover(
         log_store.purge(snapshot).await.map_err(failed)?;
     }
     Ok(gap)
+}
+
+/// Raises the term to that of the last entry if the vote was lost, as by a repair of the log. openraft would otherwise
+/// elect this replica in an earlier term, and append entries that sort before the existing ones.
+async fn restore_term(log_store: &mut LogStore, last: Option<LogId>) -> Result<()> {
+    let term = last.map_or(0, |last| last.leader_id.term);
+    let voted = log_store
+        .vote()
+        .map_err(failed)?
+        .map_or(0, |vote| vote.leader_id.term);
+    if voted >= term {
+        return Ok(());
+    }
+    tracing::warn!(
+        voted,
+        term,
+        "the saved vote is older than the last entry; raising its term"
+    );
+    // No replica has this id, so none gets a second vote in the term.
+    let vote = Vote::new(term, ReplicaId::default());
+    log_store.save_vote(&vote).await.map_err(failed)
 }
 
 /// Loads the snapshot, and treats the entries up to `last` as applied.

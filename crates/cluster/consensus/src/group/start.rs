@@ -17,6 +17,7 @@ use super::recovery::{GapPolicy, recover};
 use super::{Group, GroupStatus, RaftHandle, Role};
 use crate::fence::Fence;
 use crate::format_version::Formats;
+use crate::history::History;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
 use crate::network::{PeerNetwork, PeerTransport, SnapshotThrottle};
@@ -62,6 +63,7 @@ struct OpenedReplica {
     machine: StateMachine,
     task_guards: TaskGuards,
     fence: Fence,
+    history: Arc<History>,
     withheld_until: Option<Instant>,
     is_sole_voter: bool,
 }
@@ -100,6 +102,7 @@ impl<M: Machine> Group<M> {
             stop: CancellationToken::new(),
             task_guards: opened.task_guards,
             fence: opened.fence,
+            history: opened.history,
         });
         uptime::call_with(Arc::clone(&group.uptime), || group.raft.run());
         if opened.is_sole_voter
@@ -142,8 +145,9 @@ impl SharedContext {
             let withholds = may_be_bound && self.options.remembers_leases;
             let withheld_until = withholds.then(|| Instant::now() + self.options.vote_withholding());
             let config = self.options.config(!withholds)?;
-            let fence = Fence::default();
-            let network = PeerNetwork::new((id, replica), self, fence.clone(), task_guards.task_guard());
+            let (fence, history) = (Fence::default(), Arc::clone(&log_store.history));
+            let shared = (fence.clone(), Arc::clone(&history));
+            let network = PeerNetwork::new((id, replica), self, shared, task_guards.task_guard());
             let held = machine.with_task_guard(task_guards.task_guard());
             let built = Raft::build(replica, config, network, log_store, held);
             let built = uptime::run_with(Arc::clone(&self.uptime), built).await;
@@ -158,6 +162,7 @@ impl SharedContext {
                 machine,
                 task_guards,
                 fence,
+                history,
                 withheld_until,
                 is_sole_voter: startup_state.is_sole_voter,
             })
@@ -240,7 +245,7 @@ impl SharedContext {
             Arc::new(move |upto| purged.prepare_purge(upto)),
             self.blocking.clone(),
             task_guard,
-        );
+        )?;
         Ok((machine, log_store))
     }
 }

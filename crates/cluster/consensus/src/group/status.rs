@@ -52,6 +52,8 @@ pub struct GroupStatus {
     pub voters: Vec<ReplicaId>,
     /// The voter sets that each need a majority: one, or two during joint consensus.
     pub quorums: Vec<BTreeSet<ReplicaId>>,
+    /// The entry that set the voters and learners. It may not be committed yet.
+    pub membership: Option<LogPosition>,
     /// The nodes that host the members.
     pub members: BTreeMap<ReplicaId, NodeId>,
     /// The members that do not vote.
@@ -172,7 +174,8 @@ impl<M: Machine> Group<M> {
             return true;
         }
         let metrics = self.metrics.borrow_watched();
-        let alone = metrics.membership_config.membership().voter_ids().count() <= 1;
+        let mut voters = metrics.membership_config.membership().voter_ids();
+        let alone = voters.all(|voter| voter == self.replica);
         let heard = metrics.last_quorum_acked;
         alone || heard.is_some_and(|heard| heard.elapsed_by(&self.uptime) <= silence_max)
     }
@@ -210,6 +213,7 @@ fn status(metrics: &RaftMetrics<TypeConfig>) -> GroupStatus {
         applied: metrics.last_applied.as_ref().map(wire::position),
         snapshot: metrics.snapshot.as_ref().map(wire::position),
         purged: metrics.purged.as_ref().map(wire::position),
+        membership: metrics.membership_config.log_id().as_ref().map(wire::position),
         voters: membership.voter_ids().collect(),
         learners: membership.learner_ids().collect(),
         quorums: membership.get_joint_config().clone(),

@@ -24,12 +24,13 @@ use super::messages::{self, WireChunk, WireChunkOutcome};
 use super::{CHUNK_BYTES_MAX, PeerCall, PeerCallKind, PeerTransport, SnapshotThrottle};
 use crate::fence::Fence;
 use crate::group::SharedContext;
+use crate::history::History;
 use crate::snapshot::{OutgoingSnapshot, SnapshotHandle};
 use crate::state_machine::Snapshot;
 use crate::task_guard::TaskGuard;
 use crate::types::{Host, TypeConfig, Vote};
 use crate::wire::{self, DecodeError, WireVote};
-use crate::{Blocking, Error, ReplicaId};
+use crate::{Blocking, Divergence, Error, ReplicaId};
 
 type RpcError = RPCError<TypeConfig>;
 /// The result of one request in an append stream.
@@ -55,6 +56,7 @@ pub(crate) struct PeerNetwork {
     throttle: Arc<SnapshotThrottle>,
     transfers: Arc<AtomicU64>,
     fence: Fence,
+    history: Arc<History>,
     task_guard: TaskGuard,
 }
 
@@ -70,7 +72,7 @@ impl PeerNetwork {
     pub(crate) fn new(
         (group, replica): (GroupId, ReplicaId),
         parts: &SharedContext,
-        fence: Fence,
+        (fence, history): (Fence, Arc<History>),
         task_guard: TaskGuard,
     ) -> Self {
         Self {
@@ -81,6 +83,7 @@ impl PeerNetwork {
             throttle: Arc::clone(&parts.snapshot_throttle),
             transfers: Arc::default(),
             fence,
+            history,
             task_guard,
         }
     }
@@ -205,7 +208,9 @@ impl SnapshotSender<'_> {
 
     async fn chunk(&mut self, content: WireChunk) -> Result<WireChunkOutcome, RpcError> {
         self.client.network.throttle.acquire(content.encoded_len()).await;
+        let (history, target) = (&self.client.network.history, self.client.target);
         let chunk = WireChunk {
+            lineage: (self.sequence == 0).then(|| history.lineage(self.vote.term, target)),
             vote: Some(self.vote),
             transfer: self.transfer,
             sender: self.client.network.replica.0,
@@ -233,13 +238,31 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        let payload = messages::encode_append(&request);
+        let (history, term) = (&self.network.history, request.vote.leader_id.term);
+        let lineage = history.lineage(term, self.target);
+        let (acknowledged, payload) = (lineage.acknowledged, messages::encode_append(&request, lineage));
         let deadline = match request.entries.is_empty() {
             true => option.soft_ttl(),
             false => option.soft_ttl() * APPEND_DEADLINE_FACTOR + transmission_time(payload.len()),
         };
-        let response = self.call(PeerCallKind::AppendEntries, payload, deadline).await?;
-        messages::decode_append_outcome(response).map_err(malformed)
+        let response = self.call(PeerCallKind::AppendEntries, payload, deadline).await;
+        let response =
+            response.and_then(|response| messages::decode_append_outcome(response).map_err(malformed));
+        let previous = request.prev_log_id.map(|id| id.index);
+        let matched = match &response {
+            Ok(AppendEntriesResponse::Success) => {
+                request.entries.last().map(|last| last.log_id.index).or(previous)
+            }
+            Ok(AppendEntriesResponse::PartialSuccess(last)) => last.map(|last| last.index),
+            // A follower of an earlier version does not notice that it has lost entries, and openraft must not see it.
+            Ok(AppendEntriesResponse::Conflict) if previous <= acknowledged => {
+                let index = acknowledged.unwrap_or_default();
+                return Err(rpc_error(Error::Diverged(Divergence::Forgot { index })));
+            }
+            Ok(AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_)) | Err(_) => None,
+        };
+        history.record_reply(term, self.target, response.is_ok(), matched);
+        response
     }
 
     fn stream_append<'s, S>(

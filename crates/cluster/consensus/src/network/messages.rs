@@ -7,6 +7,7 @@ use openraft::raft::{
 };
 use prost::{Message, Oneof};
 
+use crate::history::Lineage;
 use crate::types::{LogId, TypeConfig, Vote};
 use crate::wire::{self, DecodeError, WireLogId, WireVote};
 
@@ -20,6 +21,8 @@ struct WireAppend {
     committed: Option<WireLogId>,
     #[prost(message, repeated, tag = "4")]
     entries: Vec<WireEntry>,
+    #[prost(message, optional, tag = "5")]
+    lineage: Option<Lineage>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -145,6 +148,9 @@ pub(super) struct WireChunk {
     /// A batch, instead of `bytes`. Each item completes the manifest or a part.
     #[prost(bytes = "bytes", repeated, tag = "8")]
     pub(super) batch: Vec<Bytes>,
+    /// Sent with the first chunk.
+    #[prost(message, optional, tag = "9")]
+    pub(super) lineage: Option<Lineage>,
 }
 
 /// The response to a chunk. Only the last one carries a vote: the receiver's, after installation.
@@ -163,7 +169,7 @@ pub(super) struct VoteCall {
     pub(super) is_pre_vote: bool,
 }
 
-pub(super) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> Bytes {
+pub(super) fn encode_append(request: &AppendEntriesRequest<TypeConfig>, lineage: Lineage) -> Bytes {
     let entry = |entry: &crate::types::Entry| WireEntry {
         id: Some(WireLogId::from(&entry.log_id)),
         payload: wire::encode_payload(&entry.payload),
@@ -173,19 +179,23 @@ pub(super) fn encode_append(request: &AppendEntriesRequest<TypeConfig>) -> Bytes
         previous: to_wire(&request.prev_log_id),
         committed: to_wire(&request.leader_commit),
         entries: request.entries.iter().map(entry).collect(),
+        lineage: Some(lineage),
     };
     wire.encode_to_vec().into()
 }
 
-pub(super) fn decode_append(payload: Bytes) -> Result<AppendEntriesRequest<TypeConfig>, DecodeError> {
+pub(super) fn decode_append(
+    payload: Bytes,
+) -> Result<(AppendEntriesRequest<TypeConfig>, Lineage), DecodeError> {
     let wire: WireAppend = wire::decode(payload, "an append request")?;
     let entry = |entry: WireEntry| wire::decode_entry(entry.id.ok_or(MISSING)?, entry.payload);
-    Ok(AppendEntriesRequest {
+    let request = AppendEntriesRequest {
         vote: required_vote(wire.vote)?,
         prev_log_id: wire.previous.map(LogId::from),
         entries: wire.entries.into_iter().map(entry).collect::<Result<_, _>>()?,
         leader_commit: wire.committed.map(LogId::from),
-    })
+    };
+    Ok((request, wire.lineage.unwrap_or_default()))
 }
 
 pub(super) fn encode_append_outcome(response: &AppendEntriesResponse<TypeConfig>) -> Bytes {
@@ -343,7 +353,7 @@ mod tests {
             entries: entries.clone(),
             leader_commit: None,
         };
-        let decoded = decode_append(encode_append(&request)).expect("decodes");
+        let (decoded, _) = decode_append(encode_append(&request, Lineage::default())).expect("decodes");
         assert_eq!(
             (decoded.vote, decoded.prev_log_id, decoded.leader_commit),
             (vote(), Some(log_id(4, 7)), None)

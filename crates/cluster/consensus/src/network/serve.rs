@@ -11,11 +11,12 @@ use tokio::sync::OwnedMutexGuard;
 use super::messages::{self, VoteCall, WireChunk, WireChunkOutcome};
 use super::receive::{Received, SnapshotReceiver};
 use super::{PeerCall, PeerCallKind};
-use crate::group::Group;
+use crate::group::{Group, LeaderClaim};
+use crate::history::Lineage;
 use crate::machine::Machine;
 use crate::snapshot::SnapshotHandle;
 use crate::state_machine::with_meta;
-use crate::types::{TypeConfig, Vote};
+use crate::types::{LogId, TypeConfig, Vote};
 use crate::wire::{self, DecodeError, WireVote};
 use crate::{Error, Result};
 
@@ -38,7 +39,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn serve_append(&self, payload: Bytes) -> Result<Bytes> {
-        let mut request = messages::decode_append(payload).map_err(malformed)?;
+        let (mut request, lineage) = messages::decode_append(payload).map_err(malformed)?;
         // A deposed leader's replication task can pair its old vote and entries with a commit index that its node learned
         // from a later leader (databendlabs/openraft 2245, fixed in 0.10.2). That would commit entries which the later leader
         // has overwritten. A leader commits only by entries of its own term (Raft §5.4.2), so any other commit can wait.
@@ -46,6 +47,16 @@ impl<M: Machine> Group<M> {
         request
             .leader_commit
             .take_if(|commit| commit.leader_id.term != term);
+        let ids = request
+            .prev_log_id
+            .iter()
+            .chain(request.entries.iter().map(|entry| &entry.log_id));
+        self.check_leader_claim(&LeaderClaim {
+            vote: request.vote,
+            lineage: &lineage,
+            positions: &ids.map(wire::position).collect::<Vec<_>>(),
+            has_quorum: request.leader_commit.is_some(),
+        })?;
         if !request.entries.is_empty() {
             // A rejected append is fatal to openraft, so check for a full disk first.
             self.check_space()?;
@@ -93,6 +104,10 @@ impl<M: Machine> Group<M> {
 
     async fn serve_chunk(&self, payload: Bytes) -> Result<Bytes> {
         let chunk: WireChunk = wire::decode(payload, "a snapshot chunk").map_err(malformed)?;
+        if let Some(lineage) = &chunk.lineage {
+            let vote = messages::required_vote(chunk.vote).map_err(malformed)?;
+            self.check_snapshot_claim(vote, lineage, None)?;
+        }
         self.check_space()?;
         let mut receiving = Arc::clone(&self.receiving).lock_owned().await;
         let store = Arc::clone(&self.machine.snapshots);
@@ -123,9 +138,20 @@ impl<M: Machine> Group<M> {
         receiving: OwnedMutexGuard<SnapshotReceiver>,
     ) -> Result<Vote> {
         let snapshot = with_meta(snapshot.holding(receiving));
+        self.check_snapshot_claim(vote, &Lineage::default(), snapshot.meta.last_log_id)?;
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         self.on_leader_message();
         Ok(installed.map_err(|error| self.fatal(error))?.vote)
+    }
+
+    /// A snapshot has no commit index; the leader's heartbeats show whether it has a quorum.
+    fn check_snapshot_claim(&self, vote: Vote, lineage: &Lineage, last: Option<LogId>) -> Result<()> {
+        self.check_leader_claim(&LeaderClaim {
+            vote,
+            lineage,
+            positions: last.as_ref().map(wire::position).as_slice(),
+            has_quorum: false,
+        })
     }
 
     fn stopped(&self, error: RaftError<TypeConfig>) -> Error {

@@ -79,6 +79,11 @@ impl Applier {
         self.state.lock().clone()
     }
 
+    /// Returns the last applied entry.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.state.lock().last
+    }
+
     /// Replaces the tables with a snapshot.
     pub(crate) fn load(&self, store: &SnapshotStore, stored: &StoredSnapshot) -> Result<(), Error> {
         tracing::debug!(group = self.group.0, at = ?stored.state.last, "loading a snapshot");

@@ -205,6 +205,13 @@ impl Cluster {
         self.open(number, old.disk.clone(), Tables::new());
     }
 
+    /// Crashes a node, and restarts it from a copy of a disk.
+    pub(crate) async fn restore(&mut self, number: u64, disk: &SimDisk) {
+        let node = self.nodes.get_mut(&number).expect("a node of this number");
+        std::mem::replace(&mut node.disk, disk.snapshot()).crash();
+        self.crash(number).await;
+    }
+
     /// Kills a node and restarts it. Its tables survive, but the entries that wait for its log do not.
     pub(crate) async fn kill(&mut self, number: u64) {
         let old = self.nodes.remove(&number).expect("a node of this number");

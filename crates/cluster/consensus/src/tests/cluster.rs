@@ -146,12 +146,12 @@ async fn a_group_grows_from_one_voter_to_three_and_shrinks() {
             .expect("it has caught up");
     }
     group
-        .change_voters([1, 2, 3].map(ReplicaId))
+        .change_voters([1, 2, 3].map(ReplicaId), None)
         .await
         .expect("three voters");
     assert_eq!(group.status().voters.len(), 3);
     group
-        .change_voters([1, 2].map(ReplicaId))
+        .change_voters([1, 2].map(ReplicaId), None)
         .await
         .expect("two voters");
     assert_eq!(

@@ -19,7 +19,7 @@ async fn last_replica_continues_alone_with_its_data() {
     }
     cluster.crash(last).await;
     let node = cluster.node(last);
-    let forced = node.groups.force_single_voter(ReplicaId(last)).await;
+    let forced = node.groups.force_single_voter(ReplicaId(last), 100).await;
     assert!(forced.expect("durable"));
     let group = node.start().await.expect("started");
     assert_eq!(
@@ -35,7 +35,29 @@ async fn last_replica_continues_alone_with_its_data() {
 #[tokio::test(start_paused = true)]
 async fn uninitialized_replica_has_nothing_to_recover() {
     let cluster = Cluster::new(1, GroupOptions::default());
-    let forced = cluster.node(1).groups.force_single_voter(ReplicaId(1)).await;
+    let forced = cluster.node(1).groups.force_single_voter(ReplicaId(1), 100).await;
     assert!(!forced.expect("read"));
     assert!(cluster.node(1).groups.get(GROUP).is_err());
+}
+
+/// A backup may hold entries that the survivor lacks, and recognises a new timeline by the term.
+#[tokio::test(start_paused = true)]
+async fn recovery_never_reuses_the_position_of_a_lost_entry() {
+    for term_min in [0, 100] {
+        let mut cluster = Cluster::started(3, GroupOptions::default()).await;
+        let leader = cluster.leader().await;
+        let last = leader % 3 + 1;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        cluster.network.cut(last, true);
+        cluster.node(leader).set("a", "k", "1").await.expect("committed");
+        let lost = cluster.group(leader).status().applied.expect("applied");
+        cluster.crash(last).await;
+        let node = cluster.node(last);
+        let forced = node.groups.force_single_voter(ReplicaId(last), term_min).await;
+        assert!(forced.expect("durable"));
+        let membership = node.start().await.expect("started").status().membership;
+        let membership = membership.expect("the forced entry");
+        assert_eq!(membership.index, lost.index);
+        assert!(membership.term > lost.term && membership.term >= term_min);
+    }
 }

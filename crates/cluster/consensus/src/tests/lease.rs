@@ -188,7 +188,7 @@ async fn sole_voter_has_read_lease_until_voters_change() {
     // It has quiesced meanwhile, and a membership change would first wait for it to wake.
     group.read_barrier().await.expect("it leads");
     // The change is requested, but openraft has not seen it yet.
-    let sharing = group.change_voters([1, 2].map(crate::ReplicaId));
+    let sharing = group.change_voters([1, 2].map(crate::ReplicaId), None);
     assert!(futures::FutureExt::now_or_never(sharing).is_none());
     assert!(!group.has_read_lease());
 }

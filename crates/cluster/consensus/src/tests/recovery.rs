@@ -83,7 +83,7 @@ async fn last_replica_continues_alone_with_a_log_that_is_behind() {
             .recover((GROUP, replica), Arc::default(), GapPolicy::Refuse)
             .await;
         assert_eq!(skipped.expect("recovered"), None);
-        node.groups.force_single_voter(replica).await.expect("durable");
+        node.groups.force_single_voter(replica, 0).await.expect("durable");
         assert_eq!(node.start().await.expect("started").status().role, Role::Leader);
         assert_eq!(keys(&cluster, number).await, "123");
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use mailstore::ids::NodeId;
 
+use crate::ClusterState;
 use crate::fix::Fix;
 use crate::problem::{Check, Problem};
-use crate::state::ClusterState;
 use crate::verdict::Diagnosis;
 
 /// A problem that storage nodes report about their backups.

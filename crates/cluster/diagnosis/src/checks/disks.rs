@@ -4,9 +4,10 @@ use mailstore::GroupId;
 use mailstore::ids::NodeId;
 
 use crate::fix::{Fix, word};
+use crate::format_groups;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
-use crate::wording::{format_groups, span};
+use crate::wording::span;
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;

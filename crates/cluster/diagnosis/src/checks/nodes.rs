@@ -4,9 +4,10 @@ use mailstore::GroupId;
 use topology::NodeState;
 
 use crate::fix::{Fix, word};
+use crate::format_groups;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
-use crate::wording::{format_groups, span};
+use crate::wording::span;
 
 pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, groups) = (&cluster.state, &cluster.state.topology.groups);
@@ -49,6 +50,10 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
     };
     let unreachable = state.silent().into_iter().map(|(node, silent)| {
         let (name, silent) = (state.name(node), span(silent));
+        let is_lost = nodes.get(&node).is_some_and(|node| node.state == NodeState::Lost);
+        if !is_lost && state.reports.get(&node).is_some_and(|report| report.is_outdated) {
+            return outdated(&name, has_leaders);
+        }
         let mut advice = "Start it, or repair the network to it.".to_owned();
         if has_leaders {
             advice += &format!(
@@ -56,9 +61,9 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
                 word(&name)
             );
         }
-        let fix = match nodes.get(&node).map(|node| node.state) {
-            Some(NodeState::Lost) => replace_disk(node),
-            _ => cluster.node_process(node).restart(advice),
+        let fix = match is_lost {
+            true => replace_disk(node),
+            false => cluster.node_process(node).restart(advice),
         };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
@@ -73,6 +78,25 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
     found
         .map(|(text, fix)| Problem::new(Check::Nodes, &text, fix))
         .collect()
+}
+
+/// Describes a node that was refused because its data directory is an older copy.
+fn outdated(name: &str, has_leaders: bool) -> (String, Fix) {
+    let fix = match has_leaders {
+        true => Fix::new(
+            "Start it with its current data directory if that still exists. Otherwise replace it, and start it with an empty one.",
+            format!("facteur node replace {}", word(name)),
+        ),
+        false => Fix::new(
+            "Start the other nodes. If all were restored from copies, stop them, and run `facteur recover` on the one with the \
+             newest copy.",
+            "facteur cluster members",
+        ),
+    };
+    (
+        format!("{name} does not start: its data directory is an older copy"),
+        fix,
+    )
 }
 
 pub(super) fn differing_settings(cluster: &Diagnosis) -> Vec<Problem> {

@@ -1,14 +1,16 @@
 //! Reduced redundancy: voters that are missing, incomplete or in one zone.
 
+use cluster_state::Voter;
 use mailstore::GroupId;
-use mailstore::ids::{NodeId, ReplicaId};
-use topology::{FeatureLevel, NodeState, Topology};
+use mailstore::ids::NodeId;
+use topology::{NodeState, Topology};
 
+use crate::ClusterState;
 use crate::fix::Fix;
+use crate::format_groups;
 use crate::problem::{Check, Problem};
-use crate::state::ClusterState;
 use crate::verdict::Diagnosis;
-use crate::wording::{format_groups, printable};
+use crate::wording::printable;
 
 pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
@@ -53,31 +55,6 @@ pub(super) fn missing_voters(cluster: &Diagnosis) -> Vec<Problem> {
     vec![Problem::new(Check::Nodes, &text, fix)]
 }
 
-/// A voter's self-reported state.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Voter {
-    /// It has caught up, and has all message bodies.
-    Complete,
-    /// It lacks this many message bodies.
-    LacksBodies(u64),
-    /// It is unreachable, starting or behind its leader.
-    Behind,
-}
-
-/// Returns the state of a group's replica on a node.
-#[must_use]
-pub fn voter(state: &ClusterState, group: GroupId, (replica, node): (ReplicaId, NodeId)) -> Voter {
-    // Earlier versions count missing bodies only on new replicas, and group 0 has none.
-    let level = state.topology.nodes.get(&node).map(|node| node.feature_level_max);
-    let counts_bodies = level >= Some(FeatureLevel::SAFEGUARDS) && group != GroupId(0);
-    match state.replica(node, replica).map(|report| report.missing_blobs) {
-        Some(Some(0)) => Voter::Complete,
-        Some(Some(missing)) => Voter::LacksBodies(missing),
-        Some(None) if !counts_bodies => Voter::Complete,
-        Some(None) | None => Voter::Behind,
-    }
-}
-
 /// Describes the voters on a reachable node that lack bodies or are behind.
 fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
     let topology = &state.topology;
@@ -96,8 +73,10 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
         let Some(replica) = placed.on(id).filter(|replica| !is_moving(*replica)) else {
             continue;
         };
-        match voter(state, *group, (replica, id)) {
+        match state.voter(*group, (replica, id)) {
             Voter::Complete => {}
+            // This is a finding of its own.
+            Voter::Behind if state.has_diverged(*group, id) => {}
             Voter::LacksBodies(missing) => {
                 bodies += missing;
                 lacking.push(*group);

@@ -1,101 +1,199 @@
-//! Advances a group's replica change by one step.
+//! Brings a group's Raft membership to what the topology wants, and then ends the change.
+//!
+//! The two are separate Raft groups, and requests to either may be delayed without bound. Three rules keep them in
+//! agreement:
+//!
+//! - The topology is read after the group's status, and each request to the group expects the membership in that status.
+//! - Before a change ends, the group commits its membership again, which makes all such requests fail.
+//! - The change ends only if the topology still holds it as it was read.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use mailstore::ids::ReplicaId;
+use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::{GroupId, StoreError};
-use rpc::{GroupControl, GroupView};
-use topology::{Group, Topology};
+use rpc::GroupView;
+use topology::{Command, Group, MoveOutcome, NodeLiveness, NodeState, Topology};
 
-use super::Controller;
+use super::{Controller, unchanged};
+use crate::replicas::{GroupLeader, Members, voters_of};
 
-/// A group's leader and the status that it reported.
-pub(super) struct GroupLeader {
-    control: Arc<dyn GroupControl>,
-    view: GroupView,
+/// Maximum steps of one group in a round; an undisturbed change takes three.
+const STEPS_MAX: usize = 4;
+
+/// What a group needs next.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Step {
+    AddLearner(ReplicaId, NodeId),
+    RemoveLearner(ReplicaId),
+    TransferLeader(ReplicaId),
+    ChangeVoters(Members),
+    Abandon,
+    Finish,
+}
+
+/// What a node can do for a group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Prospect {
+    Stays,
+    /// It is being decommissioned.
+    Leaves,
+    /// It is lost, or has been unreachable for too long.
+    Gone,
 }
 
 impl Controller {
-    /// Returns a group's leader, or `None` if no reachable replica leads.
-    pub(super) async fn leader_of(&self, topology: &Topology, id: GroupId) -> Option<GroupLeader> {
-        let group = topology.groups.get(&id)?;
-        for node in group.replicas.values() {
-            let Some(control) = self.replicas.control_of(*node) else {
-                continue;
-            };
-            // A partitioned node may still believe that it leads; it cannot commit the change.
-            if let Ok(view) = control.group_status(id).await
-                && view.leads
-            {
-                return Some(GroupLeader { control, view });
-            }
-        }
-        None
-    }
-
-    /// Takes the next step toward the target voters, and returns whether the change is complete. The steps are: add the
-    /// learner, then swap it for the old replica. A departing leader first promotes the learner and transfers leadership.
-    pub(super) async fn step(&self, topology: &Topology, id: GroupId) -> Result<bool, StoreError> {
-        let group = topology
-            .groups
-            .get(&id)
-            .ok_or(StoreError::unavailable("no such group"))?;
-        let leader = self.leader_of(topology, id).await;
-        let GroupLeader { control, view } =
-            leader.ok_or(StoreError::unavailable("the group has no leader"))?;
-        let wanted: BTreeSet<u64> = group.voters().keys().map(|replica| replica.0).collect();
-        let voters = voters_of(&view);
-        if voters == wanted && !view.changing {
-            return self.remove_stale_learners(group, id, &*control, &view).await;
-        }
-        for (replica, node) in group.voters() {
-            if !view.members.iter().any(|member| member.replica == replica.0) {
-                control.add_learner(id, replica.0, node.0).await?;
-            }
-        }
-        if wanted.contains(&view.replica) {
-            // One joint change, which two survivors of three can finish alone. Promoting first would make four voters,
-            // and with the old replica dead, their quorum would depend on the new one.
-            control.change_voters(id, wanted.into_iter().collect()).await?;
-            return Ok(false);
-        }
-        let together: BTreeSet<u64> = voters.union(&wanted).copied().collect();
-        if voters != together {
-            control.change_voters(id, together.into_iter().collect()).await?;
-            return Ok(false);
-        }
-        let preferred = topology.preferred_leaders().get(&id).copied();
-        let successor = successor(&view, &wanted, preferred);
-        let successor = successor.ok_or(StoreError::unavailable("no replica can take over leadership"))?;
-        control.transfer_leader(id, successor).await?;
-        Ok(false)
-    }
-
-    /// An abandoned change may have left its replica behind as a learner.
-    async fn remove_stale_learners(
+    /// Takes the steps that a group is ready for, and returns whether it agrees with the topology. `earlier` was read
+    /// before this call.
+    pub(super) async fn advance(
         &self,
-        group: &Group,
+        earlier: &Topology,
+        observed: &NodeLiveness,
         id: GroupId,
-        control: &dyn GroupControl,
-        view: &GroupView,
     ) -> Result<bool, StoreError> {
-        let staying = group.voters();
-        let mut left = view
-            .members
-            .iter()
-            .filter(|member| !staying.contains_key(&ReplicaId(member.replica)));
-        let Some(left) = left.next() else {
+        let Some(placed) = earlier.groups.get(&id).map(|group| &group.replicas) else {
             return Ok(true);
         };
-        control.remove_learner(id, left.replica).await?;
+        for _ in 0..STEPS_MAX {
+            let leader = self.replicas.find_leader(id, placed).await?;
+            let topology = self.replicas.read_topology().await?;
+            let Some((topology, group)) = topology
+                .as_ref()
+                .and_then(|known| Some((known, known.groups.get(&id)?)))
+            else {
+                return Ok(true);
+            };
+            let GroupLeader { control, view } = &leader;
+            let preferred = topology.preferred_leaders().get(&id).copied();
+            let step = next_step(group, view, preferred, |node| {
+                self.prospect(topology, observed, node)
+            });
+            tracing::debug!(group = id.0, ?step, change = ?group.change, "next step of a replica change");
+            match step {
+                Step::AddLearner(replica, node) => {
+                    control
+                        .add_learner(id, replica.0, node.0, view.membership)
+                        .await?
+                }
+                Step::RemoveLearner(replica) => control.remove_learner(id, replica.0).await?,
+                Step::ChangeVoters(voters) => {
+                    control.change_voters(id, ids(&voters), view.membership).await?
+                }
+                Step::TransferLeader(to) => return control.transfer_leader(id, to.0).await.map(|()| false),
+                Step::Abandon => {
+                    tracing::info!(
+                        group = id.0,
+                        "abandoning a replica change, because a node that it needs is gone or leaving"
+                    );
+                    let is_current = |now: &Topology| unchanged(now.groups.get(&id) == Some(group));
+                    self.submit_if(&Command::AbandonChange(id), &is_current).await?;
+                }
+                Step::Finish if group.change.is_none() => return Ok(true),
+                Step::Finish => return self.finish(earlier, (id, group), &leader).await.map(|()| true),
+            }
+        }
         Ok(false)
+    }
+
+    fn prospect(&self, topology: &Topology, observed: &NodeLiveness, node: NodeId) -> Prospect {
+        let silent = observed.unreachable.get(&node);
+        match topology.nodes.get(&node).map(|node| node.state) {
+            _ if silent.is_some_and(|silent| *silent >= self.options.node_gone_after) => Prospect::Gone,
+            None | Some(NodeState::Lost) => Prospect::Gone,
+            Some(NodeState::Leaving) => Prospect::Leaves,
+            Some(NodeState::Active | NodeState::Cordoned | NodeState::Drained) => Prospect::Stays,
+        }
+    }
+
+    /// Drops the departing replica from the topology, once the voters can do without it.
+    async fn finish(
+        &self,
+        earlier: &Topology,
+        (id, group): (GroupId, &Group),
+        leader: &GroupLeader,
+    ) -> Result<(), StoreError> {
+        // Voters check the bodies of moved slots only once they own them, and the departing replica may be one of the
+        // quorum that has fetched them.
+        let has_no_new_slots = |topology: &Topology| {
+            let mut arriving = topology.moves.values().filter(|moved| moved.to == id);
+            topology.slots == earlier.slots
+                && !arriving.any(|moved| matches!(moved.outcome, MoveOutcome::Done(_)))
+        };
+        unchanged(has_no_new_slots(earlier))?;
+        let (voters, upto) = (
+            voters_of(&leader.view),
+            leader.view.last_index.unwrap_or_default(),
+        );
+        self.replicas.check_quorum_complete(id, &voters, upto).await?;
+        leader
+            .control
+            .change_voters(id, ids(&voters), leader.view.membership)
+            .await?;
+        let is_current =
+            |now: &Topology| unchanged(now.groups.get(&id) == Some(group) && has_no_new_slots(now));
+        self.submit_if(&Command::FinishChange(id), &is_current).await
     }
 }
 
-fn voters_of(view: &GroupView) -> BTreeSet<u64> {
-    let voting = view.members.iter().filter(|member| member.votes);
-    voting.map(|member| member.replica).collect()
+/// Returns the step that brings the membership in a leader's view closer to the group's voters in the topology.
+fn next_step(
+    group: &Group,
+    view: &GroupView,
+    preferred: Option<ReplicaId>,
+    prospect: impl Fn(NodeId) -> Prospect,
+) -> Step {
+    let (voters, mut wanted) = (voters_of(view), group.voters());
+    let is_member = |replica: &ReplicaId| view.members.iter().any(|member| member.replica == replica.0);
+    if let Some(change) = group.change.filter(|change| !change.abandoned) {
+        let added_on = change.add.and_then(|replica| group.replicas.get(&replica));
+        let gone = wanted.values().filter(|node| prospect(**node) == Prospect::Gone);
+        let is_doomed = added_on.is_some_and(|node| prospect(*node) != Prospect::Stays)
+            || gone.count() * 2 >= wanted.len();
+        // What Raft has begun is completed: the old replica may no longer be there to go back to.
+        let has_begun = match change.add {
+            Some(added) => voters.contains_key(&added),
+            None => view.changing || voters == wanted,
+        };
+        if is_doomed && !has_begun {
+            // Without the learner, a delayed promotion fails.
+            return change
+                .add
+                .filter(is_member)
+                .map_or(Step::Abandon, Step::RemoveLearner);
+        }
+    }
+    // A replica on a node that is gone cannot be promoted. The planner replaces it later.
+    let is_possible = |replica: &ReplicaId, node: &NodeId| {
+        voters.contains_key(replica) || prospect(*node) != Prospect::Gone
+    };
+    if wanted.iter().any(|(replica, node)| is_possible(replica, node)) {
+        wanted.retain(|replica, node| is_possible(replica, node));
+    }
+    if let Some((replica, node)) = wanted.iter().find(|(replica, _)| !is_member(replica)) {
+        return Step::AddLearner(*replica, *node);
+    }
+    if !wanted.contains_key(&ReplicaId(view.replica)) {
+        let staying = wanted.keys().filter(|replica| voters.contains_key(replica));
+        if let Some(successor) = successor(view, &staying.map(|replica| replica.0).collect(), preferred) {
+            return Step::TransferLeader(ReplicaId(successor));
+        }
+        // A leader of an earlier version would go on serving reads after it has removed itself.
+        if view.membership.is_none() {
+            wanted.extend(&voters);
+        }
+    }
+    if voters != wanted || view.changing {
+        // One joint change, which two survivors of three can finish alone. Promoting first would make four voters,
+        // and with the old replica dead, their quorum would depend on the new one.
+        return Step::ChangeVoters(wanted);
+    }
+    let learner = view.members.iter().find(|member| !member.votes);
+    learner.map_or(Step::Finish, |learner| {
+        Step::RemoveLearner(ReplicaId(learner.replica))
+    })
+}
+
+fn ids(members: &Members) -> Vec<u64> {
+    members.keys().map(|replica| replica.0).collect()
 }
 
 /// Picks the successor of a departing leader: the preferred replica if it has all committed entries, otherwise the one
@@ -114,37 +212,4 @@ fn successor(view: &GroupView, wanted: &BTreeSet<u64>, preferred: Option<Replica
 }
 
 #[cfg(test)]
-mod tests {
-    use rpc::MemberView;
-
-    use super::*;
-
-    /// Checks the successor of the first replica, given each replica's match index and a commit index of ten.
-    fn check(matched: &[Option<u64>], preferred: u64, expected: Option<u64>) {
-        let members = (1..).zip(matched).map(|(replica, matched)| MemberView {
-            replica,
-            node: replica,
-            votes: true,
-            matched_index: *matched,
-        });
-        let view = GroupView {
-            replica: 1,
-            leads: true,
-            members: members.collect(),
-            committed_index: Some(10),
-            ..GroupView::default()
-        };
-        let wanted = view.members.iter().map(|member| member.replica).skip(1).collect();
-        let found = successor(&view, &wanted, Some(ReplicaId(preferred)));
-        assert_eq!(found, expected, "{matched:?}, {preferred} is preferred");
-    }
-
-    #[test]
-    fn departing_leader_picks_caught_up_successor() {
-        check(&[Some(12), Some(10), Some(12)], 2, Some(2));
-        check(&[Some(12), Some(9), Some(12)], 2, Some(3));
-        check(&[Some(12), None, Some(10)], 2, Some(3));
-        check(&[Some(12), Some(12), Some(10)], 1, Some(2));
-        check(&[Some(12)], 1, None);
-    }
-}
+mod tests;

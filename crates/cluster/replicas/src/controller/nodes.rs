@@ -67,7 +67,9 @@ async fn probe(replicas: &Replicas, node: NodeId) -> Result<Option<DiskSpace>, S
     match control.disk_space().await {
         Err(StoreError::Internal(_)) => {}
         Err(error) => return Err(error),
-        Ok(DiskView { spare_bytes, groups }) => return Ok(Some(DiskSpace { spare_bytes, groups })),
+        Ok(DiskView {
+            spare_bytes, groups, ..
+        }) => return Ok(Some(DiskSpace { spare_bytes, groups })),
     }
     match control.group_status(TOPOLOGY).await {
         // `NotLeader` from a node without a replica of this group also proves that it is up.

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use mailstore::ids::ReplicaId;
 use mailstore::slots::MoveId;
 use mailstore::{Rejection, StoreError};
 use rpc::SlotMove;
-use topology::{Command, CommandApplied, MoveOutcome};
+use topology::{Command, CommandApplied, MoveOutcome, Topology};
 
 use crate::replicas::Replicas;
 use crate::slots::{RecordedMove, SlotLedger, SlotMover, SlotStage};
@@ -37,12 +38,16 @@ struct TopologyLedger(Replicas);
 
 impl TopologyLedger {
     async fn submit(&self, command: Command) -> Result<CommandApplied, StoreError> {
-        let result = self.0.change_topology(&command).await?;
-        result.map_err(|rejection| {
-            tracing::info!(?command, %rejection, "topology command was rejected");
-            StoreError::Rejected(Rejection::SlotStep)
-        })
+        applied(&command, self.0.change_topology(&command).await?)
     }
+}
+
+fn applied(
+    command: &Command,
+    reply: Result<CommandApplied, topology::Rejection>,
+) -> Result<CommandApplied, StoreError> {
+    super::log_rejection(command, reply);
+    reply.map_err(|_| StoreError::Rejected(Rejection::SlotStep))
 }
 
 #[async_trait]
@@ -66,8 +71,22 @@ impl SlotLedger for TopologyLedger {
         Ok(recorded.collect())
     }
 
-    async fn decide(&self, moving: MoveId) -> Result<u64, StoreError> {
-        Ok(self.submit(Command::FinishSlotMove(moving)).await?.epoch.0)
+    async fn decide(&self, moving: MoveId, holders: &[ReplicaId]) -> Result<u64, StoreError> {
+        let still_holds = |topology: &Topology| {
+            let target = topology
+                .moves
+                .get(&moving)
+                .and_then(|moved| topology.groups.get(&moved.to));
+            super::unchanged(
+                target.is_none_or(|target| holders.iter().all(|holder| target.replicas.contains_key(holder))),
+            )
+        };
+        let command = Command::FinishSlotMove(moving);
+        Ok(
+            applied(&command, self.0.change_topology_if(&command, &still_holds).await?)?
+                .epoch
+                .0,
+        )
     }
 
     async fn abort(&self, moving: MoveId) -> Result<(), StoreError> {

@@ -1,6 +1,6 @@
 //! Reconciles the running replicas with a placement.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -14,16 +14,11 @@ use super::placement_file::PersistedPlacement;
 use super::{Replicas, StartError, TOPOLOGY};
 
 impl Replicas {
-    /// Reconciles this node with a placement: opens and closes peer connections, stops and erases replicas that are no
-    /// longer placed here, and starts newly placed ones empty. A group's content is deleted with its last local
-    /// replica. Returns `false` if the placement is older than the current one.
+    /// Reconciles this node with a placement: opens and closes peer connections, and starts newly placed replicas empty.
+    /// Returns `false` if the placement is older than the current one. A replica that is no longer placed here keeps
+    /// running until [`erase_departed`](Self::erase_departed) removes it, and its successor on this node waits for that.
     ///
-    /// The placement is persisted before anything is removed. After a crash, the next start or adopting the same
-    /// placement again completes the work.
-    ///
-    /// A placement must list a replica as long as it is a member of its group and its disk exists, and a replica that
-    /// was dropped must never be listed again. Before a voter is dropped, its replacements must have been checked for
-    /// completeness.
+    /// A replica that was dropped must never be listed again.
     ///
     /// # Errors
     /// The first error, after everything has been attempted.
@@ -40,20 +35,43 @@ impl Replicas {
             if placement.epoch < current.epoch {
                 return Ok(false);
             }
-            let mut leaving = self.inner.leaving.lock().clone();
-            leaving.extend(no_longer_here(&current, &placement));
-            self.apply_placement(PersistedPlacement { placement, leaving })
-                .await?;
-            Ok(true)
+            let assigned = Arc::new(placement);
+            *self.inner.assigned.lock() = Some(Arc::clone(&assigned));
+            let reconciled = self.reconcile(&assigned, &BTreeSet::new()).await;
+            self.inner.departures.notify_one();
+            reconciled.map(|()| true)
         })
     }
 
-    /// Persists a placement and reconciles the running replicas with it.
+    /// Applies a placement, but keeps the replicas that it drops unless they are `released`. The caller holds the lock
+    /// for adopting.
+    pub(super) async fn reconcile(
+        &self,
+        assigned: &Placement,
+        released: &BTreeSet<ReplicaId>,
+    ) -> Result<(), StartError> {
+        let (mut placement, mut leaving) = (assigned.clone(), self.inner.leaving.lock().clone());
+        for (replica, group) in no_longer_here(&self.placement(), assigned) {
+            if released.contains(&replica) {
+                leaving.insert(replica, group);
+                continue;
+            }
+            let placed = placement.groups.entry(group).or_default();
+            placed.replicas.retain(|_, node| *node != assigned.this);
+            placed.replicas.insert(replica, assigned.this);
+            placed.founder = None;
+        }
+        self.apply_placement(PersistedPlacement { placement, leaving })
+            .await
+    }
+
+    /// Persists a placement and reconciles the running replicas with it. After a crash, the next start completes the work.
     pub(super) async fn apply_placement(&self, mut persisted: PersistedPlacement) -> Result<(), StartError> {
         self.persist(&persisted).await?;
         self.inner.leaving.lock().clone_from(&persisted.leaving);
         *self.inner.placement.write() = Arc::new(persisted.placement.clone());
         self.inner.peers.connect(&persisted.placement);
+        self.check_generation().await?;
         let mut outcome = Ok(());
         for (replica, group) in persisted.leaving.clone() {
             match self.remove(group, replica).await {
@@ -68,7 +86,21 @@ impl Replicas {
         let mut here: Vec<_> = persisted.placement.here().collect();
         // A replica that could not be removed blocks its replacement.
         here.retain(|(group, _)| !persisted.leaving.values().any(|left| left == group));
+        here.retain(|(_, replica)| !self.inner.quarantine.contains(*replica));
         outcome.and(self.start_replicas(here).await)
+    }
+
+    /// Asks the peers whether this node is outdated, before its first replica starts: a sole voter needs no peer to serve.
+    async fn check_generation(&self) -> Result<(), StartError> {
+        if self.inner.reporting.lock().is_empty() {
+            let generations = Arc::clone(&self.inner.generations);
+            generations.ask_peers().await?;
+            self.inner
+                .reporting
+                .lock()
+                .spawn(async move { generations.run().await });
+        }
+        Ok(())
     }
 
     async fn persist(&self, persisted: &PersistedPlacement) -> Result<(), StartError> {

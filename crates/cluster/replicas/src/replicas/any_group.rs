@@ -66,16 +66,25 @@ impl AnyGroup {
         of_either!(self, replicated_to(replica))
     }
 
-    pub(super) async fn admit(&self, replica: ReplicaId, node: NodeId) -> Result<(), Error> {
-        of_either!(self, async add_learner_no_wait(replica, node))
+    pub(super) async fn admit(
+        &self,
+        replica: ReplicaId,
+        node: NodeId,
+        expected: Option<LogPosition>,
+    ) -> Result<(), Error> {
+        of_either!(self, async add_learner_no_wait(replica, node, expected))
     }
 
     pub(super) async fn expel(&self, learner: ReplicaId) -> Result<(), Error> {
         of_either!(self, async remove_learner(learner))
     }
 
-    pub(super) async fn change_voters(&self, voters: BTreeSet<ReplicaId>) -> Result<(), Error> {
-        of_either!(self, async change_voters(voters))
+    pub(super) async fn change_voters(
+        &self,
+        voters: BTreeSet<ReplicaId>,
+        expected: Option<LogPosition>,
+    ) -> Result<(), Error> {
+        of_either!(self, async change_voters(voters, expected))
     }
 
     pub(super) async fn transfer_leader(&self, to: ReplicaId) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! Small checksummed files that are replaced atomically.
 
 use disk::{Disk, DiskPath};
+use prost::Message;
 
 use super::StartError;
 
@@ -46,6 +47,17 @@ impl ChecksummedFile {
             return Err(self.corrupt("checksum mismatch"));
         }
         Ok(Some(content.to_owned()))
+    }
+
+    /// As [`read`](Self::read), for a file that holds a protobuf message.
+    pub(super) fn read_message<M: Message + Default>(
+        &self,
+        disk: &dyn Disk,
+    ) -> Result<Option<M>, StartError> {
+        let message = self.read(disk)?.map(|content| M::decode(&content[..]));
+        message
+            .transpose()
+            .map_err(|error| self.corrupt(&error.to_string()))
     }
 
     /// Replaces the file atomically and durably. Blocks.

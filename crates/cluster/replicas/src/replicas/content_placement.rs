@@ -8,6 +8,7 @@ use mailstore::body_key::BodyKey;
 use mailstore::command::Subject;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
+use topology::NodeState;
 
 use super::{Inner, Peers, Replicas};
 use crate::replication::Replication;
@@ -76,6 +77,16 @@ impl ContentPlacement for ReplicaPlacement {
         // Each attempt at a node that is down may take its whole timeout.
         let dead = replicas.inner.groups.dead_nodes();
         nodes.sort_by_key(|node| dead.contains(node));
+        // A lost node never returns, so waiting for it would keep a repair from ending.
+        if let Some(topology) = replicas.inner.known.get() {
+            let is_lost = |node: &NodeId| {
+                topology
+                    .nodes
+                    .get(node)
+                    .is_some_and(|node| node.state == NodeState::Lost)
+            };
+            nodes.retain(|node| !(dead.contains(node) && is_lost(node)));
+        }
         let links = nodes.into_iter().filter_map(|node| self.peers.link(node));
         links.map(|link| link.content).collect()
     }

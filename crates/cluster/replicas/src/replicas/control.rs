@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use consensus::{Group, GroupStatus, NodeId, ReplicaId, Role, TopologyMachine};
+use consensus::{Group, GroupStatus, LogPosition, NodeId, ReplicaId, Role, TopologyMachine};
 use mailstore::{GroupId, StoreError};
-use rpc::{DiskView, GroupControl, GroupView, MemberView, ReplicaProgress};
+use rpc::{DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId, ReplicaProgress};
 
 use super::Replicas;
 use super::any_group::AnyGroup;
@@ -47,27 +47,27 @@ impl Replicas {
         u64::try_from(lacking).ok().filter(|_| is_known)
     }
 
-    /// Fails if a prospective voter lacks entries up to `upto`, or blobs that they reference.
-    async fn check_complete(
+    /// Fails unless every learner among these voters is complete, and a quorum of all. Once a change has begun, the group
+    /// commits nothing without that quorum.
+    async fn check_new_voters(
         &self,
         id: GroupId,
-        (replica, node): (ReplicaId, NodeId),
-        upto: u64,
+        status: &GroupStatus,
+        voters: &BTreeSet<ReplicaId>,
     ) -> Result<(), StoreError> {
-        let unreachable = StoreError::unavailable("the new voter's node is unreachable");
-        let link = self.inner.peers.link(node).ok_or(unreachable)?;
-        let progress = link.control.replica_progress(id, upto).await?;
-        if progress.replica == replica.0 && progress.is_complete(upto) {
-            return Ok(());
+        let mut members = status.members.clone();
+        members.retain(|replica, _| voters.contains(replica));
+        if members.len() < voters.len() {
+            return Err(StoreError::unavailable("the new voter is not a member yet"));
         }
-        tracing::info!(
-            group = id.0,
-            replica = replica.0,
-            upto,
-            ?progress,
-            "replica has not caught up; postponing its promotion"
-        );
-        Err(StoreError::unavailable("the new voter has not caught up yet"))
+        let upto = status.committed.map_or(0, |committed| committed.index);
+        for (replica, node) in members
+            .iter()
+            .filter(|(replica, _)| !status.voters.contains(replica))
+        {
+            self.check_complete(id, (*replica, *node), upto).await?;
+        }
+        self.check_quorum_complete(id, &members, upto).await
     }
 }
 
@@ -76,11 +76,16 @@ impl GroupControl for Replicas {
     async fn group_status(&self, id: GroupId) -> Result<GroupView, StoreError> {
         let group = self.any_group(id)?;
         let status = group.status();
+        let is_missing_from = |voters: Option<&BTreeSet<ReplicaId>>, replica: &ReplicaId| {
+            status.voters.contains(replica) && voters.is_some_and(|voters| !voters.contains(replica))
+        };
         let members = status.members.iter().map(|(replica, node)| MemberView {
             replica: replica.0,
             node: node.0,
             votes: status.voters.contains(replica),
             matched_index: group.replicated_to(*replica).map(|matched| matched.index),
+            is_incoming: is_missing_from(status.quorums.first(), replica),
+            is_outgoing: is_missing_from(status.quorums.last(), replica),
         });
         Ok(GroupView {
             replica: group.replica().0,
@@ -89,6 +94,9 @@ impl GroupControl for Replicas {
             term: status.term,
             leader: status.leader.map(|leader| leader.replica.0),
             members: members.collect(),
+            membership: status
+                .membership
+                .map(|LogPosition { term, index }| MembershipId { term, index }),
             changing: status.quorums.len() > 1,
             last_index: status.last_index,
             committed_index: status.committed.map(|committed| committed.index),
@@ -133,6 +141,7 @@ impl GroupControl for Replicas {
         let groups = self.inner.groups.all().into_iter().map(|group| group.id());
         Ok(DiskView {
             groups: groups.map(|id| (id, content.size_of_group(id))).collect(),
+            diverged: self.diverged_groups(),
             spare_bytes: if self.disk_at_reserve() {
                 0
             } else {
@@ -141,25 +150,45 @@ impl GroupControl for Replicas {
         })
     }
 
-    async fn add_learner(&self, id: GroupId, replica: u64, node: u64) -> Result<(), StoreError> {
+    async fn report_generation(
+        &self,
+        node: NodeId,
+        generation: Generation,
+        is_starting: bool,
+    ) -> Result<bool, StoreError> {
+        Ok(self.inner.generations.record(node, generation, is_starting))
+    }
+
+    async fn add_learner(
+        &self,
+        id: GroupId,
+        replica: u64,
+        node: u64,
+        expected: Option<MembershipId>,
+    ) -> Result<(), StoreError> {
         let (group, _) = self.require_leader(id)?;
-        let admitted = group.admit(ReplicaId(replica), NodeId(node)).await;
+        let admitted = group
+            .admit(ReplicaId(replica), NodeId(node), expected.map(position))
+            .await;
         admitted.map_err(|error| self.change_error(id, &error))
     }
 
-    async fn change_voters(&self, id: GroupId, voters: Vec<u64>) -> Result<(), StoreError> {
+    async fn change_voters(
+        &self,
+        id: GroupId,
+        voters: Vec<u64>,
+        expected: Option<MembershipId>,
+    ) -> Result<(), StoreError> {
         let (group, status) = self.require_leader(id)?;
         let voters: BTreeSet<_> = voters.into_iter().map(ReplicaId).collect();
-        if status.quorums == [voters.clone()] {
+        if status.quorums != [voters.clone()] {
+            self.check_new_voters(id, &status, &voters).await?;
+        } else if expected.is_none() {
             return Ok(());
         }
-        let upto = status.committed.map_or(0, |committed| committed.index);
-        for replica in voters.iter().filter(|voter| !status.voters.contains(voter)) {
-            let not_there = StoreError::unavailable("the new voter is not a member yet");
-            let node = status.members.get(replica).ok_or(not_there)?;
-            self.check_complete(id, (*replica, *node), upto).await?;
-        }
-        let changed = group.change_voters(voters).await;
+        // The checks take time, so even an unconditional change must not outlast what it was checked against.
+        let expected = expected.map(position).or(status.membership);
+        let changed = group.change_voters(voters, expected).await;
         changed.map_err(|error| self.change_error(id, &error))
     }
 
@@ -185,6 +214,10 @@ impl GroupControl for Replicas {
         let transferred = group.transfer_leader(to).await;
         transferred.map_err(|error| self.store_error(&error))
     }
+}
+
+fn position(MembershipId { term, index }: MembershipId) -> LogPosition {
+    LogPosition { term, index }
 }
 
 /// Topology rows reference no blobs.

@@ -30,6 +30,7 @@ pub(super) fn store_error(
         // task logs the cause.
         Error::Log(_)
         | Error::LogGap(_)
+        | Error::Diverged(_)
         | Error::Failed { .. }
         | Error::Tables(_)
         | Error::DamagedTables { .. }
@@ -97,6 +98,14 @@ pub enum StartError {
         /// The shared name.
         name: String,
     },
+    /// A peer has seen this node with later data.
+    #[error(
+        "this data directory is an older copy: another node has seen this one with later data. Start it with its current \
+         directory if that still exists. Otherwise, if the other nodes are healthy, run `facteur node replace` for it on \
+         one of them, and start it with an empty data directory. If all nodes were restored from copies, stop them, and \
+         run `facteur recover` on the one with the newest copy, or `facteur salvage --to DIR` on each"
+    )]
+    Outdated,
     /// The cluster's feature level is higher than this version supports.
     #[error("the cluster's feature level is higher than this version supports; start a newer version")]
     UnsupportedFeatureLevel,
@@ -133,6 +142,7 @@ impl StartError {
             Self::UnknownNode { .. }
             | Self::OtherNode { .. }
             | Self::TakenOut
+            | Self::Outdated
             | Self::Replaced { .. }
             | Self::UnsupportedFeatureLevel
             | Self::Refused(_) => mailstore::ErrorKind::Client,
@@ -162,6 +172,7 @@ impl StartError {
             | Self::Removal { .. }
             | Self::Content { .. }
             | Self::TakenOut
+            | Self::Outdated
             | Self::Replaced { .. }
             | Self::UnsupportedFeatureLevel
             | Self::NoNodeId

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, TopologyMachine};
 use mailstore::GroupId;
+use mailstore::time::Timestamp;
 use topology::{Command, NodeState, Rejection, Topology};
 
 use super::{Placement, Replicas, StartError, TOPOLOGY};
@@ -14,11 +15,14 @@ impl Replicas {
     /// [`consensus::Groups::force_single_voter`]. The replicas must be stopped. Idempotent. Call
     /// [`force_single_voter`](Self::force_single_voter) once they are running.
     ///
+    /// The terms and this node's generation continue from the seconds of `now`, which no lost node has counted up to.
+    ///
     /// # Errors
     /// Log errors. If a replica cannot be recovered, no group's voters are changed.
     pub async fn drop_other_voters(
         &self,
         policy: GapPolicy,
+        now: Timestamp,
     ) -> Result<BTreeMap<GroupId, LogGap>, StartError> {
         let (placement, mut gaps) = (self.placement(), BTreeMap::new());
         for (group, replica) in placement.here() {
@@ -30,9 +34,11 @@ impl Replicas {
             gaps.extend(recovered.map_err(failed)?.map(|gap| (group, gap)));
         }
         for (group, replica) in placement.here() {
-            let forced = self.inner.groups.force_single_voter(replica).await;
+            let forced = self.inner.groups.force_single_voter(replica, now.seconds()).await;
             forced.map_err(|source| StartError::Replica { group, source })?;
         }
+        self.lift_quarantine().await?;
+        self.inner.generations.supersede(now.seconds()).await?;
         Ok(gaps)
     }
 
@@ -95,19 +101,16 @@ impl Replicas {
         let initial = reinstated(lost, this, replica)?;
         let mut placement = Placement::of(&initial, this);
         placement.groups.entry(TOPOLOGY).or_default().founder = Some(replica);
-        self.adopt(placement).await?;
+        let adopting = self.inner.adopting.lock().await;
+        self.reconcile(&placement, &[current].into()).await?;
+        drop(adopting);
         let mut watch = self.inner.topology.get(TOPOLOGY).map_err(failed)?.watch();
         let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
         elected.await.map(drop).map_err(failed)?;
-        let (epoch, balancing) = (initial.epoch, initial.balancing);
-        let mut topology = self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
+        let epoch = initial.epoch;
+        self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
         // A bootstrap starts at epoch 1, but proxies and slot moves rely on epochs that only increase.
-        while topology.epoch <= epoch || topology.balancing != balancing {
-            topology = self
-                .commit_forced(&Command::SetBalancing(!topology.balancing))
-                .await?;
-        }
-        Ok(topology)
+        self.raise_epoch_above(epoch).await.map_err(failed)
     }
 
     /// Commits a command as the only voter, and returns the resulting topology.

@@ -14,10 +14,14 @@ use rpc::{
     ContentClient, ContentPiece, ContentRequest, ControlClient, Dialer, GroupControl, RaftCall, RaftClient,
     RaftFailure, RaftHandler, RaftKind, SlotControl, SlotsClient,
 };
+use tokio_util::sync::CancellationToken;
 
 use super::placement::{NodeAddress, Placement};
 use super::{Replicas, TOPOLOGY};
 use crate::stored_content::{ContentPeer, ContentPush};
+
+/// How long a received Raft message waits for this node to be admitted.
+const ADMISSION_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The clients for one other storage node.
 #[derive(Clone)]
@@ -43,6 +47,8 @@ pub trait PeerLinks: Send + Sync + 'static {
 pub struct Peers {
     links: Arc<dyn PeerLinks>,
     linked: Arc<RwLock<BTreeMap<NodeId, (NodeAddress, PeerLink)>>>,
+    /// Cancelled once this node may exchange Raft messages; see [`super::generations`].
+    admitted: CancellationToken,
 }
 
 impl Peers {
@@ -52,6 +58,7 @@ impl Peers {
         Self {
             links,
             linked: Arc::default(),
+            admitted: CancellationToken::new(),
         }
     }
 
@@ -74,11 +81,39 @@ impl Peers {
     pub(super) fn link(&self, node: NodeId) -> Option<PeerLink> {
         self.linked.read().get(&node).map(|(_, link)| link.clone())
     }
+
+    /// Returns the clients for all other nodes.
+    pub(super) fn links(&self) -> Vec<(NodeId, PeerLink)> {
+        let linked = self.linked.read();
+        linked
+            .iter()
+            .map(|(node, (_, link))| (*node, link.clone()))
+            .collect()
+    }
+
+    /// Lets Raft messages pass from now on.
+    pub(super) fn admit(&self) {
+        self.admitted.cancel();
+    }
+
+    pub(super) fn is_admitted(&self) -> bool {
+        self.admitted.is_cancelled()
+    }
+
+    /// Holds a Raft message back until this node is admitted.
+    async fn await_admission(&self, deadline: Duration) -> consensus::Result<()> {
+        if self.is_admitted() {
+            return Ok(());
+        }
+        let admitted = tokio::time::timeout(deadline, self.admitted.cancelled());
+        admitted.await.map_err(|_| consensus::Error::Timeout)
+    }
 }
 
 #[async_trait]
 impl PeerTransport for Peers {
     async fn call(&self, call: PeerCall, deadline: Duration) -> consensus::Result<Bytes> {
+        self.await_admission(deadline).await?;
         let node = call.node;
         match self.link(node) {
             Some(link) => link.raft.call(call, deadline).await,
@@ -171,6 +206,13 @@ impl RaftHandler for RaftService {
             RaftKind::Snapshot => PeerCallKind::Snapshot,
             RaftKind::Ping => PeerCallKind::Ping,
         };
+        let admitted = self
+            .replicas
+            .inner
+            .peers
+            .await_admission(ADMISSION_WAIT_MAX)
+            .await;
+        admitted.map_err(|_| "this node has not yet confirmed that its data is current")?;
         let groups = &self.replicas.inner.groups;
         let received = PeerCall {
             group: call.group,

@@ -29,11 +29,7 @@ pub(super) struct PersistedPlacement {
 impl PersistedPlacement {
     /// Reads the file; `None` if no placement was ever adopted. Blocks.
     pub(super) fn read(disk: &dyn Disk) -> Result<Option<Self>, StartError> {
-        let Some(content) = FILE.read(disk)? else {
-            return Ok(None);
-        };
-        let wire = WirePlacement::decode(&content[..]).map_err(|error| FILE.corrupt(&error.to_string()))?;
-        Ok(Some(wire.into()))
+        Ok(FILE.read_message::<WirePlacement>(disk)?.map(Self::from))
     }
 
     /// Replaces the file atomically and durably. Blocks.

@@ -115,15 +115,9 @@ impl Reporter {
     async fn node_report(&self, node: NodeId, replicas: Vec<(GroupId, ReplicaId)>) -> NodeReport {
         let silent = |silent| NodeReport {
             node,
-            reachable: false,
-            settings_mismatch: None,
             silent,
-            replicas: Vec::new(),
-            disk_at_reserve: false,
-            spare_bytes: None,
-            disk_stall: Duration::ZERO,
-            certificate: None,
-            backup: None,
+            is_outdated: self.replicas.inner.generations.has_refused(node),
+            ..NodeReport::default()
         };
         let Some(control) = self.replicas.control_of(node) else {
             return silent(self.record(node, false));
@@ -140,8 +134,8 @@ impl Reporter {
             .buffered(CONCURRENT_REQUESTS_MAX)
             .filter_map(futures::future::ready);
         let views: Vec<(GroupId, GroupView)> = answered.collect().await;
-        let disk = within(control.disk_space()).await;
-        let spare_bytes = disk.ok().map(|disk| disk.spare_bytes);
+        let disk = within(control.disk_space()).await.ok();
+        let spare_bytes = disk.as_ref().map(|disk| disk.spare_bytes);
         let replicas = views.iter().map(|(group, view)| replica_report(*group, view));
         NodeReport {
             node,
@@ -158,6 +152,8 @@ impl Reporter {
                 .unwrap_or_default(),
             certificate: views.iter().find_map(|(_, view)| view.certificate.clone()),
             backup: views.iter().find_map(|(_, view)| view.backup.clone()),
+            diverged: disk.map(|disk| disk.diverged).unwrap_or_default(),
+            is_outdated: false,
         }
     }
 }
@@ -201,6 +197,7 @@ fn replica_report(group: GroupId, view: &GroupView) -> ReplicaReport {
         applied_index: view.applied_index,
         missing_blobs: view.missing_blobs,
         content_bytes: view.content_bytes,
+        members: view.members.clone(),
     }
 }
 

@@ -12,10 +12,10 @@ use kv::ShardId;
 use mailstore::ports::BoxStream;
 use mailstore::{GroupId, StoreError};
 use router::TopologyCache;
-use rpc::{NodeDescription, TopologyHandler};
+use rpc::{NodeDescription, Submission, TopologyHandler};
 use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::CancellationToken;
-use topology::{Command, CommandApplied, FeatureLevel, Rejection, Topology, codec};
+use topology::{Command, CommandApplied, Epoch, FeatureLevel, Rejection, Topology, codec};
 
 use super::checksummed_file::ChecksummedFile;
 use super::{Replicas, StartError};
@@ -66,16 +66,67 @@ impl Replicas {
         command: &'a Command,
     ) -> BoxFuture<'a, Result<Result<CommandApplied, Rejection>, StoreError>> {
         Box::pin(async move {
-            let group = self.topology_group()?;
-            if command.feature_level() > self.inner.formats.level() {
-                return Err(StoreError::unavailable(
-                    "not every storage node supports this change yet",
-                ));
-            }
-            let committed = group.propose(codec::encode_command(command)).await;
-            let committed = committed.map_err(|error| self.store_error(&error))?;
-            Ok(committed.reply)
+            let _shared = self.inner.proposing.read().await;
+            self.propose_to_topology(&*self.topology_group()?, None, command)
+                .await
         })
+    }
+
+    /// Like [`change_topology`](Self::change_topology), if the topology passes `check`. No other command comes between
+    /// the check and this one.
+    ///
+    /// # Errors
+    /// Also that of `check`.
+    pub(crate) async fn change_topology_if(
+        &self,
+        command: &Command,
+        check: &(dyn Fn(&Topology) -> Result<(), StoreError> + Sync),
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        let _exclusive = self.inner.proposing.write().await;
+        let (group, failed) = (self.topology_group()?, |error| self.store_error(&error));
+        let term = group.write_barrier().await.map_err(failed)?;
+        if let Some(topology) = group.directory().await.map_err(failed)? {
+            check(&topology)?;
+        }
+        self.propose_to_topology(&group, Some(term), command).await
+    }
+
+    async fn propose_to_topology(
+        &self,
+        group: &Group<TopologyMachine>,
+        term: Option<u64>,
+        command: &Command,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        if command.feature_level() > self.inner.formats.level() {
+            return Err(StoreError::unavailable(
+                "not every storage node supports this change yet",
+            ));
+        }
+        let committed = group.propose_in(term, codec::encode_command(command)).await;
+        Ok(committed.map_err(|error| self.store_error(&error))?.reply)
+    }
+
+    /// Raises the epoch above `epoch` and changes nothing else, so that every process replaces the topology that it has
+    /// cached. Returns the result.
+    pub(crate) async fn raise_epoch_above(&self, epoch: Epoch) -> Result<Topology, StoreError> {
+        let mut balancing = None;
+        loop {
+            let topology = self.read_topology().await?;
+            let topology =
+                topology.ok_or(StoreError::unavailable("the cluster has not been bootstrapped"))?;
+            if *balancing.get_or_insert(topology.balancing) == topology.balancing && topology.epoch > epoch {
+                return Ok(topology);
+            }
+            // This command is never rejected, and every version applies it.
+            let _ = self
+                .change_topology(&Command::SetBalancing(!topology.balancing))
+                .await?;
+        }
+    }
+
+    /// Returns the topology in the local replica of group 0, which may be stale. Wakes no quiesced group.
+    pub(crate) async fn local_topology(&self) -> Option<Topology> {
+        self.topology_group().ok()?.directory().await.ok()?
     }
 
     fn topology_group(&self) -> Result<Arc<Group<TopologyMachine>>, StoreError> {
@@ -177,7 +228,7 @@ impl Replicas {
                 let _rebuild_guard = self.inner.rebuilding.lock().await;
                 self.inner.topology.rebuild(group).await
             }
-            RecoveryAction::StopProcess => Err(error),
+            RecoveryAction::Quarantine | RecoveryAction::StopProcess => Err(error),
         }
     }
 
@@ -239,19 +290,25 @@ impl TopologyHandler for Replicas {
         }
     }
 
-    async fn submit(&self, command: Bytes) -> Result<Bytes, StoreError> {
+    async fn submit(&self, Submission { command, force }: Submission) -> Result<Bytes, StoreError> {
         // A command that this version cannot apply must not enter the log.
         let command = codec::decode_command(command).map_err(|error| {
             tracing::warn!(%error, "failed to decode a topology command, probably from a newer version; rejecting it");
             StoreError::unavailable("this version does not support the change")
         })?;
-        let reply = self.change_topology(&command).await?;
+        let reply = self.change_topology_if_safe(&command, force).await?;
         Ok(codec::encode_reply(&reply))
     }
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {
         match is_announcement_of(name, &command) {
-            true => self.submit(command).await,
+            true => {
+                self.submit(Submission {
+                    command,
+                    force: false,
+                })
+                .await
+            }
             false => Err(StoreError::Unauthorized),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use consensus::NodeId;
+use consensus::ReplicaId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
@@ -16,7 +16,7 @@ use mailstore_engine::rows::{MemoryRows, Rows};
 use rpc::{GroupView, SlotMove};
 use tokio::time::Instant;
 
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, voters_of};
 
 /// The source is frozen after a pass that copied at most this many subjects.
 const LAST_PASS_SUBJECTS: u64 = 32;
@@ -62,11 +62,12 @@ pub trait SlotLedger: Send + Sync {
     /// When the ledger is unavailable.
     async fn moves(&self) -> Result<Vec<RecordedMove>, StoreError>;
 
-    /// Commits a move. Returns an epoch in which the target owns the slots.
+    /// Commits a move, unless the target has since lost one of the `holders`, which have fetched its blobs. Returns an
+    /// epoch in which the target owns the slots.
     ///
     /// # Errors
     /// When the commit is not confirmed, or the move was aborted.
-    async fn decide(&self, moving: MoveId) -> Result<u64, StoreError>;
+    async fn decide(&self, moving: MoveId, holders: &[ReplicaId]) -> Result<u64, StoreError>;
 
     /// Aborts a move.
     ///
@@ -190,7 +191,7 @@ impl<L: SlotLedger> SlotMover<L> {
         self.propose_step(slots, slots.to, SlotStep::Accept { from: slots.from })
             .await?;
         let copied = self.copy_once(slots, false).await?;
-        let complete = self.quorum_has_blobs(slots, copied.upto).await?;
+        let complete = self.quorum_with_blobs(slots, copied.upto).await?.is_some();
         Ok(copied.remaining == 0 && copied.copied <= LAST_PASS_SUBJECTS && complete)
     }
 
@@ -199,13 +200,16 @@ impl<L: SlotLedger> SlotMover<L> {
     async fn cut_over(&self, slots: &SlotMove) -> Result<u64, StoreError> {
         self.propose_step(slots, slots.from, SlotStep::Freeze { to: slots.to })
             .await?;
-        loop {
+        let upto = loop {
             let copied = self.copy_once(slots, true).await?;
             if copied.remaining == 0 {
-                while !self.quorum_has_blobs(slots, copied.upto).await? {
-                    tokio::time::sleep(FROZEN_PAUSE).await;
-                }
-                return self.ledger.decide(slots.moving).await;
+                break copied.upto;
+            }
+        };
+        loop {
+            match self.quorum_with_blobs(slots, upto).await? {
+                Some(holders) => return self.ledger.decide(slots.moving, &holders).await,
+                None => tokio::time::sleep(FROZEN_PAUSE).await,
             }
         }
     }
@@ -255,35 +259,36 @@ impl<L: SlotLedger> SlotMover<L> {
             .await
     }
 
-    /// Returns whether a majority of the target's voters have all blobs that the arrived rows reference, up to a log
-    /// index.
-    async fn quorum_has_blobs(&self, slots: &SlotMove, upto: u64) -> Result<bool, StoreError> {
+    /// Returns a majority of the target's voters that has all blobs that the arrived rows reference, up to a log index.
+    async fn quorum_with_blobs(
+        &self,
+        slots: &SlotMove,
+        upto: u64,
+    ) -> Result<Option<Vec<ReplicaId>>, StoreError> {
         let Some(view) = self.view_of(slots.to).await else {
             return Err(StoreError::unavailable("the target group has no leader"));
         };
         if view.changing {
-            return Ok(false);
+            return Ok(None);
         }
-        let voting = view.members.iter().filter(|member| member.votes);
-        let voters: Vec<NodeId> = voting.map(|member| NodeId(member.node)).collect();
-        let asked = voters.iter().map(|node| async move {
+        let voters = voters_of(&view);
+        let asked = voters.iter().map(|(replica, node)| async move {
             let control = self.replicas.slots_of(*node)?;
             let progress = control.fetch_slot_content(slots.clone(), upto).await;
             let complete = progress
                 .inspect_err(|error| tracing::debug!(node = node.0, %error, "failed to query a replica's blob progress"))
                 .is_ok_and(|progress| progress.is_complete());
-            complete.then_some(())
+            complete.then_some(*replica)
         });
         // There is no need to wait for slow or unreachable replicas.
-        let mut asked: FuturesUnordered<_> = asked.collect();
-        let mut complete = 0;
-        while let Some(result) = asked.next().await {
-            complete += usize::from(result.is_some());
-            if complete > voters.len() / 2 {
-                return Ok(true);
+        let (mut asked, mut holders): (FuturesUnordered<_>, _) = (asked.collect(), Vec::new());
+        while let Some(holder) = asked.next().await {
+            holders.extend(holder);
+            if holders.len() > voters.len() / 2 {
+                return Ok(Some(holders));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Returns a group's status as reported by its leader.

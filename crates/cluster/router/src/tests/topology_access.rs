@@ -66,7 +66,7 @@ impl TopologyNode for Source {
         Err(StoreError::Unauthorized)
     }
 
-    async fn submit(&self, _command: Bytes) -> Result<Bytes, StoreError> {
+    async fn submit(&self, _: rpc::Submission) -> Result<Bytes, StoreError> {
         Err(StoreError::Rejected(Rejection::SlotStep))
     }
 

@@ -1,6 +1,7 @@
 //! Moving replicas between nodes while the group accepts writes.
 
 mod batches;
+mod content;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -117,7 +118,7 @@ impl Fixture {
         let voters: Vec<u64> = members.values().map(|replica| replica.0).collect();
         until("the voters are changed", async || {
             let leader = self.leader().await;
-            leader.change_voters(self.group, voters.clone()).await.ok()
+            leader.change_voters(self.group, voters.clone(), None).await.ok()
         })
         .await;
     }
@@ -125,7 +126,7 @@ impl Fixture {
     async fn add_learner(&self, node: u64, replica: ReplicaId) {
         until("the learner is added", async || {
             let leader = self.leader().await;
-            leader.add_learner(self.group, replica.0, node).await.ok()
+            leader.add_learner(self.group, replica.0, node, None).await.ok()
         })
         .await;
     }
@@ -172,8 +173,23 @@ impl Fixture {
                     self.complete(*node).await;
                 }
             }
-            _ => self.set_placement(2, &moved).await,
+            _ => {
+                self.set_placement(2, &moved).await;
+                self.erase_departed(1).await;
+            }
         }
+    }
+
+    async fn erase_departed(&self, node: u64) {
+        until("the departed replica is erased", async || {
+            let kept = self
+                .replicas(node)
+                .erase_departed()
+                .await
+                .expect("the disk works");
+            (kept == 0).then_some(())
+        })
+        .await;
     }
 
     /// Checks that a node has the content of all messages, byte for byte.
@@ -340,7 +356,7 @@ async fn interrupted_move_is_repeated_after_node_restarts() {
 #[tokio::test(start_paused = true)]
 async fn group_survives_leader_crash_during_voter_change() {
     let mut interrupted = 0;
-    for delay in 1..16 {
+    for delay in (1..30).step_by(2) {
         let (mut fixture, mut session) = Fixture::new().await;
         fixture.write(&mut session, 3).await;
         fixture.step(0).await;
@@ -383,14 +399,19 @@ async fn interrupted_removal_is_completed_on_restart() {
         fixture.world.machine("node-1").disk.cut_power_after(steps);
         let published = fixture.placement(2, 1, &moved);
         let adopted = fixture.replicas(1).adopt(published.clone()).await;
+        let erased = until("the removal ends", async || {
+            Some(fixture.replicas(1).erase_departed().await).filter(|kept| !matches!(kept, Ok(1)))
+        });
+        let erased = erased.await;
         fixture.world.cut_power("node-1").await;
         fixture.world.boot("node-1").await.expect("the node restarts");
         fixture.replicas(1).adopt(published).await.expect("adopted again");
+        fixture.erase_departed(1).await;
         assert!(fixture.replicas(1).groups().is_empty());
         fixture.world.stop("node-1").await.expect("stops");
         let left = left_on(&fixture.world.machine("node-1").disk);
         assert_eq!(left, (Vec::new(), 0, 0), "interrupted after {steps} steps");
-        if adopted.is_ok() {
+        if adopted.is_ok() && erased.is_ok() {
             completed = true;
             break;
         }
@@ -399,18 +420,17 @@ async fn interrupted_removal_is_completed_on_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wiped_node_rejoins_as_new_replica() {
+async fn node_rejoins_as_new_replica() {
     let (mut fixture, mut session) = Fixture::new().await;
     fixture.write(&mut session, 10).await;
-    fixture.world.cut_power("node-2").await;
     let mut members = fixture.first_members();
     members.insert(2, ReplicaId(NEW));
-    let published = fixture.placement(1, 2, &members);
-    let machine = fixture.world.machine_mut("node-2");
-    machine.disk = SimDisk::new(99);
-    machine.initial_placement = Some(published);
-    fixture.world.boot("node-2").await.expect("the node boots");
     fixture.set_placement(1, &members).await;
+    // A node has one replica of a group at a time.
+    let mut others = members.clone();
+    others.remove(&2);
+    fixture.change_voters(&others).await;
+    fixture.erase_departed(2).await;
     fixture.add_learner(2, ReplicaId(NEW)).await;
     fixture.change_voters(&members).await;
     fixture.write(&mut session, 3).await;
@@ -426,173 +446,6 @@ async fn wiped_node_rejoins_as_new_replica() {
     // It counts towards the quorum: the group survives the loss of another voter.
     fixture.world.cut_power("node-3").await;
     fixture.write(&mut session, 1).await;
-}
-
-/// Otherwise the entry that references it could be committed while only one voter has it.
-#[tokio::test(start_paused = true)]
-async fn content_is_replicated_only_while_its_holders_are_voters() {
-    let (mut fixture, _) = Fixture::new().await;
-    let leader = fixture.leader().await.placement().this.0;
-    let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
-    let (late, replaced) = (others[0], others[1]);
-    fixture.world.cut_power(&name(late)).await;
-    let content = fixture
-        .world
-        .running(&name(leader))
-        .expect("the node is running")
-        .content
-        .clone();
-    let data = Bytes::from(mail("large", &"text ".repeat(20_000)));
-    let mut upload = content
-        .begin(fixture.group, data.len() as u64)
-        .await
-        .expect("started");
-    upload.push(data).await.expect("taken");
-    let blob = upload.finish().await.expect("two have it").blob;
-    assert!(content.is_replicated(fixture.group, blob));
-    fixture.world.boot(&name(late)).await.expect("the node restarts");
-    let mut members = fixture.first_members();
-    members.insert(4, ReplicaId(NEW));
-    fixture.set_placement(1, &members).await;
-    fixture.add_learner(4, ReplicaId(NEW)).await;
-    members.remove(&replaced);
-    fixture.change_voters(&members).await;
-    assert_eq!(fixture.leader().await.placement().this.0, leader);
-    assert!(!content.is_replicated(fixture.group, blob));
-}
-
-/// Writes three messages and loses their content on all nodes.
-async fn without_content() -> (Fixture, Session) {
-    let (mut fixture, mut session) = Fixture::new().await;
-    fixture.write(&mut session, 3).await;
-    for node in [1, 2, 3] {
-        let running = fixture.world.running(&name(node)).expect("the node is running");
-        let lost = running
-            .content
-            .reconcile(fixture.group, &ReferencedBlobs::default(), Timestamp(u64::MAX));
-        assert_eq!(lost.expect("the disk works").removed, 3);
-    }
-    (fixture, session)
-}
-
-/// Otherwise no voter could ever be added to the sole survivor of a disaster.
-#[tokio::test(start_paused = true)]
-async fn content_lost_everywhere_does_not_block_promotion() {
-    let (fixture, _) = without_content().await;
-    for step in 0..3 {
-        fixture.step(step).await;
-    }
-    let view = fixture.replicas(4).group_status(fixture.group).await;
-    assert_eq!(
-        view.expect("a replica").missing_blobs,
-        Some(3),
-        "the missing content is reported"
-    );
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_learner_that_lacks_content_may_not_vote() {
-    let (fixture, session) = without_content().await;
-    // The learner cannot rule out that this node has the content.
-    fixture.world.network.cut("node-4", "node-3");
-    fixture.step(0).await;
-    fixture.step(1).await;
-    let leader = fixture.leader().await;
-    let committed = leader
-        .group_status(fixture.group)
-        .await
-        .expect("a leader")
-        .committed_index;
-    let progress = fixture
-        .replicas(4)
-        .replica_progress(fixture.group, committed.unwrap_or(0))
-        .await;
-    assert_eq!(progress.expect("a replica").missing_blobs, 3);
-    let voters: Vec<u64> = leader
-        .group_status(fixture.group)
-        .await
-        .expect("a leader")
-        .members
-        .iter()
-        .filter(|member| member.node != 1)
-        .map(|member| member.replica)
-        .collect();
-    let refused = leader.change_voters(fixture.group, voters.clone()).await;
-    assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
-    // A client uploads the content again.
-    for data in fixture.written.values() {
-        session.upload(data).await.expect("stored");
-    }
-    fixture.step(2).await;
-    fixture.assert_content(4);
-}
-
-#[tokio::test(start_paused = true)]
-async fn replica_reports_progress_while_fetching_content() {
-    let (mut fixture, mut session) = Fixture::new().await;
-    fixture.write(&mut session, 3).await;
-    fixture.step(0).await;
-    fixture.step(1).await;
-    let learner = fixture.replicas(4);
-    until("the rows have arrived", async || {
-        let named = learner
-            .referenced_blobs(fixture.group, None, usize::MAX)
-            .await
-            .ok()?;
-        (named.iter().count() == 3).then_some(())
-    })
-    .await;
-    for node in 1..=3 {
-        fixture.world.network.hold(&name(node));
-    }
-    let filling = learner.fill_learners(CancellationToken::new());
-    let asking = async {
-        // Let the content fetch start first.
-        tokio::time::sleep(PAUSE).await;
-        let progress = learner.replica_progress(fixture.group, 0);
-        tokio::time::timeout(Duration::from_secs(10), progress).await
-    };
-    let progress = tokio::select! {
-        progress = asking => progress.expect("the progress query does not wait for the fetch"),
-        () = filling => unreachable!("it is never cancelled"),
-    };
-    let progress = progress.expect("a replica");
-    assert_eq!((progress.checked_index, progress.missing_blobs), (None, 3));
-}
-
-/// A voter is replaced during a long upload.
-#[tokio::test(start_paused = true)]
-async fn upload_needs_majority_of_current_voters() {
-    let (fixture, _) = Fixture::new().await;
-    let data = mail("long", "text");
-    let second = fixture.first_members()[&2];
-    until("the second node leads", async || {
-        let leader = fixture.leader().await;
-        leader.transfer_leader(fixture.group, second.0).await.ok();
-        (leader.placement().this == NodeId(2)).then_some(())
-    })
-    .await;
-    let running = fixture.world.running("node-2").expect("the node is running");
-    let begin = async || {
-        let size = data.len() as u64;
-        let mut upload = running
-            .content
-            .begin(fixture.group, size)
-            .await
-            .expect("it leads");
-        let pushed = upload.push(data.clone().into()).await;
-        pushed.expect("taken");
-        upload
-    };
-    let upload = begin().await;
-    for step in 0..3 {
-        fixture.step(step).await;
-    }
-    fixture.world.network.cut("node-2", "node-3");
-    // Apart from the leader, only the removed voter would have it.
-    let stored = upload.finish().await;
-    assert!(matches!(stored, Err(StoreError::Unavailable(_))), "{stored:?}");
-    begin().await.finish().await.expect("the new voter has it");
 }
 
 #[tokio::test(start_paused = true)]

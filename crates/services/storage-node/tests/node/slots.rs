@@ -10,7 +10,7 @@ use mailstore::time::Timestamp;
 use mailstore::{GroupId, ModSeq, Reply, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
-use replicas::{Placement, PlacementEpoch, Replication, SlotLedger, SlotMover, SlotStage};
+use replicas::{Placement, Replication, SlotLedger, SlotMover, SlotStage};
 
 use crate::slots_fixture::{ACCOUNT, NODES, PAUSE, SlotFixture, account, message, name, until};
 use crate::support::{address, inbox, mail};
@@ -187,9 +187,10 @@ async fn frozen_source_recovers_without_target() {
     for node in [2, 3] {
         let replicas = stage.replicas(node).expect("the node is running");
         let mut placement = Placement::clone(&replicas.placement());
-        placement.epoch = PlacementEpoch(1);
         placement.groups.remove(&to);
-        replicas.adopt(placement).await.expect("adopted");
+        stage.world.cut_power(&name(node)).await;
+        stage.world.machine_mut(&name(node)).initial_placement = Some(placement);
+        stage.world.boot(&name(node)).await.expect("the node boots");
     }
     let begun = stage.now();
     while stage.ledger.stage() == Some(SlotStage::Open) {

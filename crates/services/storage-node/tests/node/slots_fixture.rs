@@ -67,7 +67,7 @@ impl SlotLedger for Ledger {
         Ok(self.0.lock().iter().cloned().collect())
     }
 
-    async fn decide(&self, moving: MoveId) -> Result<u64, StoreError> {
+    async fn decide(&self, moving: MoveId, _: &[consensus::ReplicaId]) -> Result<u64, StoreError> {
         match self.decide_on(moving, SlotStage::Decided { epoch: moving.0 })? {
             SlotStage::Decided { epoch } => Ok(epoch),
             _ => Err(StoreError::Rejected(Rejection::SlotStep)),

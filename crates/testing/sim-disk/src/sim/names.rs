@@ -6,14 +6,14 @@ use disk::DiskPath;
 
 use super::random::Random;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Names {
     current: BTreeMap<DiskPath, u64>,
     durable: BTreeMap<DiskPath, u64>,
     unsynced: Vec<Change>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Change {
     Insert {
         path: DiskPath,

@@ -104,6 +104,31 @@ fn replicas_move_155_reaches_nodes_without_topology_replica() {
     check_replicas(155..156);
 }
 
+/// Checks seeds in which an operator changes the cluster at random moments.
+fn check_operators(seeds: impl IntoIterator<Item = u64>) -> Counts {
+    let mut all = Counts::default();
+    for seed in seeds {
+        let again = format!("--operators --seeds 1 --from {seed}");
+        all.add(&check_run(
+            &ClusterOptions::of_moves(Moves::Everything, seed),
+            &again,
+        ));
+    }
+    all
+}
+
+#[test]
+fn operators_0_to_5() {
+    let counts = check_operators(0..6);
+    assert!(counts.changes > 20 && counts.refusals > 0, "{counts:?}");
+}
+
+#[test]
+fn operators_6_to_11() {
+    let counts = check_operators(6..12);
+    assert!(counts.changes > 20 && counts.refusals > 0, "{counts:?}");
+}
+
 #[test]
 fn lost_answers() {
     check_script(Script::LostAnswers);

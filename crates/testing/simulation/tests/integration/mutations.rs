@@ -1,6 +1,8 @@
 //! A checker that cannot fail proves nothing: each of these defects must be found.
 
-use simulation::{Check, ClusterOptions, Mutation, Outcome, RunOptions, Script, Violation, run, run_cluster};
+use simulation::{
+    Check, ClusterOptions, Moves, Mutation, Outcome, RunOptions, Script, Violation, run, run_cluster,
+};
 
 /// Maximum number of seeds that a defect may survive.
 const SEEDS_MAX: u64 = 12;
@@ -26,6 +28,10 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
                 ..ClusterOptions::of_seed(seed)
             })
         }
+        Mutation::AbandonUnchecked | Mutation::PromoteFirst => run_cluster(&ClusterOptions {
+            mutation: Some(mutation),
+            ..ClusterOptions::of_moves(Moves::Everything, seed)
+        }),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
         Mutation::LastWriteByClock => play_script(Script::WrongClocks, mutation, seed),
@@ -77,6 +83,8 @@ found! {
     finds_follower_read: ServeFollowerReads;
     finds_non_atomic_move: MoveInTwoSteps;
     finds_unreported_expunge: SwallowExpunge;
+    finds_change_abandoned_after_promotion: AbandonUnchecked;
+    finds_fourth_voter: PromoteFirst;
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use host::size::human;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use rpc::{CertificateView, NodeReport, ReplicaReport};
@@ -76,12 +75,6 @@ impl ClusterState {
         self.leader(group).and_then(|(_, leader)| leader.content_bytes)
     }
 
-    /// Formats the size for a table.
-    #[must_use]
-    pub fn size_cell(&self, group: GroupId) -> String {
-        self.known_size(group).map_or_else(|| "-".to_owned(), human)
-    }
-
     /// Returns how many committed entries a replica has yet to apply; `None` if it or its leader does not report.
     #[must_use]
     pub fn lag(&self, group: GroupId, (replica, node): (ReplicaId, NodeId)) -> Option<u64> {
@@ -147,7 +140,7 @@ impl ClusterState {
     }
 
     /// Returns the active nodes that respond and could become voters of a group, or are becoming one.
-    pub(crate) fn destinations(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
+    pub fn destinations(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
         let voters = self
             .topology
             .groups

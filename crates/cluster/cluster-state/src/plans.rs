@@ -1,0 +1,145 @@
+//! Predicts the replica changes that the controller will make.
+
+use std::time::Duration;
+
+use mailstore::GroupId;
+use mailstore::ids::{NodeId, ReplicaId};
+use topology::{
+    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
+};
+
+use crate::state::ClusterState;
+
+/// Maximum number of planning rounds per group.
+const ROUNDS_PER_GROUP_MAX: usize = 16;
+/// Only the controller decides when an unreachable node is given up.
+const REBALANCE: PlanLimits = PlanLimits {
+    gone_after: Duration::MAX,
+    changes_per_node_max: 1,
+    balances: true,
+};
+
+/// All planned replica changes and the resulting topology.
+pub struct RebalancePlan {
+    /// The changes, starting with those in progress.
+    pub steps: Vec<ReplicaChange>,
+    /// The topology after them.
+    pub end: Topology,
+}
+
+/// One change of a group's replicas.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReplicaChange {
+    /// The group.
+    pub group: GroupId,
+    /// The node that loses its replica.
+    pub from: Option<NodeId>,
+    /// The node that gets one.
+    pub to: Option<NodeId>,
+    /// The reason, as it is printed.
+    pub reason: &'static str,
+    /// Whether the change is in progress.
+    pub begun: bool,
+}
+
+impl ClusterState {
+    fn begun(&self, id: GroupId) -> Option<ReplicaChange> {
+        let group = self.topology.groups.get(&id)?;
+        let change = group.change?;
+        let (add, remove) = match change.abandoned {
+            true => (None, change.add),
+            false => (change.add, change.remove),
+        };
+        let node = |replica: Option<ReplicaId>| group.replicas.get(&replica?).copied();
+        Some(ReplicaChange {
+            group: id,
+            from: node(remove),
+            to: node(add),
+            reason: change.reason.as_str(),
+            begun: true,
+        })
+    }
+
+    /// Runs the planner on a copy of the topology until replicas are balanced across zones and nodes.
+    #[must_use]
+    pub fn rebalance_plan(&self) -> RebalancePlan {
+        self.simulate(&self.observed(), REBALANCE)
+    }
+
+    /// As [`rebalance_plan`](Self::rebalance_plan), with the moves that have to wait for unreachable nodes or for space.
+    #[must_use]
+    pub fn full_rebalance_plan(&self) -> RebalancePlan {
+        self.simulate(&NodeLiveness::default(), REBALANCE)
+    }
+
+    /// Returns the changes that the controller makes without another command. Its settings are inferred from the changes
+    /// that it has started.
+    #[must_use]
+    pub fn pending_changes(&self, observed: &NodeLiveness) -> Vec<ReplicaChange> {
+        let begun = |reason: ChangeReason| {
+            let begun = self.topology.groups.keys().filter_map(|id| self.begun(*id));
+            begun.filter(move |step| step.reason == reason.as_str())
+        };
+        let mut observed = observed.clone();
+        let gone = begun(ChangeReason::Repair).filter_map(|step| step.to.and(step.from));
+        observed
+            .unreachable
+            .extend(gone.map(|node| (node, REBALANCE.gone_after)));
+        let balances = begun(ChangeReason::Balance).next().is_some();
+        self.simulate(
+            &observed,
+            PlanLimits {
+                balances,
+                ..REBALANCE
+            },
+        )
+        .steps
+    }
+
+    fn simulate(&self, observed: &NodeLiveness, limits: PlanLimits) -> RebalancePlan {
+        let mut copy = Some(self.topology.clone());
+        let begun = self.topology.groups.keys();
+        let mut steps: Vec<ReplicaChange> = begun.filter_map(|id| self.begun(*id)).collect();
+        for step in &steps {
+            // A rejected command changes nothing, so the plan does not rely on it.
+            let _ = apply(&mut copy, Command::FinishChange(step.group));
+        }
+        for _ in 0..=self.topology.groups.len() * ROUNDS_PER_GROUP_MAX {
+            let Some(current) = &copy else { break };
+            let planned = plan(current, observed, &limits);
+            if planned.is_empty() {
+                break;
+            }
+            let violations = current.zone_violations();
+            for change in planned {
+                let mut step = step(current_group(&copy, change.group), &change);
+                // The topology records both under one reason, which all versions support.
+                if change.reason == ChangeReason::Balance && violations.contains(&change.group) {
+                    step.reason = "zone";
+                }
+                steps.push(step);
+                let _ = apply(&mut copy, change.into());
+                let _ = apply(&mut copy, Command::FinishChange(change.group));
+            }
+        }
+        RebalancePlan {
+            steps,
+            end: copy.unwrap_or_else(|| self.topology.clone()),
+        }
+    }
+}
+
+fn current_group(topology: &Option<Topology>, id: GroupId) -> Option<&Group> {
+    topology.as_ref()?.groups.get(&id)
+}
+
+fn step(group: Option<&Group>, change: &PlannedChange) -> ReplicaChange {
+    let from = group.and_then(|group| group.replicas.get(&change.remove?).copied());
+    ReplicaChange {
+        group: change.group,
+        from,
+        to: change.add_on,
+        reason: change.reason.as_str(),
+        begun: false,
+    }
+}

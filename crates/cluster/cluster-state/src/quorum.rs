@@ -1,0 +1,263 @@
+//! The checks that precede a change of the cluster: above all, that every group keeps a quorum of up-to-date voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mailstore::GroupId;
+use mailstore::ids::{NodeId, ReplicaId};
+use topology::{Command, Group, MoveOutcome, NodeState, SlotMove};
+
+use crate::plans::ReplicaChange;
+use crate::refusal::{Refusal, format_groups};
+use crate::state::ClusterState;
+use crate::voters::Voter;
+
+/// What a command does to the voters.
+#[derive(Clone, Copy)]
+pub enum Disruption<'a> {
+    /// The node is about to be stopped, and returns with its data.
+    Drain(NodeId),
+    /// The node's data is abandoned. It remains a voter until a quorum of the others replaces it.
+    Replace(NodeId),
+    /// The node's replicas move to other nodes, or are dropped where no node can take them.
+    Decommission(NodeId),
+    /// These replicas move.
+    Moves(&'a [ReplicaChange]),
+}
+
+/// Which voters count towards a quorum.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Counting {
+    /// Those that respond.
+    Reachable,
+    /// Those that have also caught up, and lack no message bodies.
+    UpToDate,
+}
+
+/// Voters by node. A future one has no replica here: it is promoted only once it is up to date.
+type Voters = BTreeMap<NodeId, Option<ReplicaId>>;
+
+impl ClusterState {
+    /// Fails if a command of an administrator is unsafe in this state. `counting` is `None` if the command is forced.
+    ///
+    /// # Errors
+    /// The reason.
+    pub fn check_command(&self, command: &Command, counting: Option<Counting>) -> Result<(), Refusal> {
+        let check = |disruption: Disruption<'_>| {
+            counting.map_or(Ok(()), |counting| self.check_quorum(disruption, counting))
+        };
+        match *command {
+            Command::SetNodeState(node, NodeState::Drained) => check(Disruption::Drain(node)),
+            Command::SetNodeState(node, state) if self.state_of(node).is_none_or(|known| known == state) => {
+                Ok(())
+            }
+            Command::SetNodeState(node, NodeState::Lost) => check(Disruption::Replace(node)),
+            Command::SetNodeState(node, NodeState::Leaving) => match self.others_usable(node) {
+                0 => Err(Refusal::LastNode),
+                _ => check(Disruption::Decommission(node)),
+            },
+            Command::ForgetNode(node) => self.check_voteless(node),
+            Command::BeginChange {
+                group,
+                add_on,
+                remove,
+                reason,
+            } => {
+                if let Some(node) = add_on.filter(|node| !self.space().fits(group, *node)) {
+                    return Err(self.no_space(node, group));
+                }
+                let replicas = self.topology.groups.get(&group).map(|group| &group.replicas);
+                check(Disruption::Moves(&[ReplicaChange {
+                    group,
+                    from: remove.and_then(|replica| replicas?.get(&replica).copied()),
+                    to: add_on,
+                    reason: reason.as_str(),
+                    begun: false,
+                }]))
+            }
+            Command::SetBalancing(true) if !self.topology.balancing => {
+                check(Disruption::Moves(&self.rebalance_plan().steps))
+            }
+            Command::BeginSlotMove { ref slots, to } => {
+                let from = slots.iter().next().map(|slot| self.topology.slots.group_of(slot));
+                let moved = SlotMove {
+                    slots: slots.clone(),
+                    from: from.unwrap_or(to),
+                    to,
+                    outcome: MoveOutcome::Open,
+                };
+                let is_repeated = self.topology.moves.values().any(|known| *known == moved);
+                let full = self.space().overflowed_by(&self.topology, &moved);
+                full.filter(|_| !is_repeated)
+                    .map_or(Ok(()), |node| Err(self.no_space(node, to)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if the disruption is unsafe in this state.
+    ///
+    /// # Errors
+    /// The groups at risk, and the voters that do not count.
+    pub fn check_quorum(&self, disruption: Disruption<'_>, counting: Counting) -> Result<(), Refusal> {
+        let (mut at_risk, mut causes) = (BTreeSet::new(), BTreeSet::new());
+        let (mut last_copies, mut holder) = (BTreeSet::new(), None);
+        for (id, group) in &self.topology.groups {
+            let sets = self.possible_voters(*id, group);
+            for before in &sets {
+                let Some((after, stopped)) = self.outcome(disruption, *id, before) else {
+                    continue;
+                };
+                if after.keys().all(|node| Some(*node) == stopped) {
+                    last_copies.insert(*id);
+                    holder = before.keys().next().copied();
+                }
+                // A membership change needs a quorum of both the old and the new voters.
+                let needed = [(before, Counting::Reachable), (&after, counting)];
+                let missed = needed.into_iter().find_map(|(voters, counting)| {
+                    let obstacles = voters.iter().filter_map(|(node, replica)| {
+                        let is_stopped = Some(*node) == stopped;
+                        let reason = self.absence((*id, group), *node, *replica);
+                        let reason = reason.or(is_stopped.then_some("is running and needed"));
+                        let is_drained = self.state_of(*node) == Some(NodeState::Drained);
+                        // Draining announces that a node is about to be stopped.
+                        let is_next = is_drained && matches!(disruption, Disruption::Drain(_));
+                        let reason = reason.or(is_next.then_some("is drained"));
+                        let replica = replica.filter(|_| counting == Counting::UpToDate);
+                        let reason = reason.or_else(|| self.backlog(*id, (replica?, *node)))?;
+                        Some(format!("{} {reason}", self.name(*node)))
+                    });
+                    Some(obstacles.collect::<Vec<_>>())
+                        .filter(|obstacles| obstacles.len() * 2 >= voters.len())
+                });
+                if let Some(obstacles) = missed {
+                    at_risk.insert(*id);
+                    causes.extend(obstacles);
+                }
+            }
+        }
+        if let Some((node, groups)) = holder.zip(format_groups(&Vec::from_iter(last_copies))) {
+            let node = self.name(node);
+            return Err(Refusal::LastCopy { node, groups });
+        }
+        if let Some(groups) = format_groups(&Vec::from_iter(at_risk)) {
+            let causes = Vec::from_iter(causes).join(", ");
+            return Err(Refusal::QuorumAtRisk { groups, causes });
+        }
+        if let Disruption::Moves(moves) = disruption
+            && let Some(mismatch) = moves.iter().find_map(|step| self.settings_mismatch(step.to?))
+        {
+            return Err(Refusal::Misconfigured { mismatch });
+        }
+        Ok(())
+    }
+
+    /// Returns how many other nodes can keep hosting voters.
+    #[must_use]
+    pub fn others_usable(&self, node: NodeId) -> usize {
+        let nodes = self.topology.nodes.keys();
+        nodes
+            .filter(|other| **other != node && self.is_usable(**other))
+            .count()
+    }
+
+    /// Fails if Raft counts a replica on the node that the topology has dropped.
+    fn check_voteless(&self, node: NodeId) -> Result<(), Refusal> {
+        let groups = self.topology.groups.iter().filter(|(id, group)| {
+            let mut voters = self.voter_sets(**id, group).into_iter().flatten();
+            group.on(node).is_none() && voters.any(|(_, host)| host == node)
+        });
+        let groups = format_groups(&groups.map(|(id, _)| *id).collect::<Vec<_>>());
+        let node = self.name(node);
+        groups.map_or(Ok(()), |groups| Err(Refusal::StillVotes { node, groups }))
+    }
+
+    fn no_space(&self, node: NodeId, group: GroupId) -> Refusal {
+        let (node, group) = (self.name(node), group.0);
+        Refusal::NoSpace { node, group }
+    }
+
+    /// Returns the voters of a group now, and those that the controller may give it at any moment.
+    fn possible_voters(&self, id: GroupId, group: &Group) -> Vec<Voters> {
+        let sets = self.voter_sets(id, group);
+        let votes = |replica: &ReplicaId| sets.iter().any(|set| set.contains_key(replica));
+        let by_node = |(replica, node): (&ReplicaId, &NodeId)| (*node, Some(*replica).filter(votes));
+        let mut possible: Vec<Voters> = sets.iter().map(|set| set.iter().map(by_node).collect()).collect();
+        let target: Voters = group.voters().iter().map(by_node).collect();
+        // The leader makes a change only if its new voters, and a quorum of all, respond.
+        let mut silent = target.iter().filter(|(node, _)| !self.is_reachable(**node));
+        if silent.clone().count() * 2 < target.len() && silent.all(|(_, replica)| replica.is_some()) {
+            possible.push(target);
+        }
+        possible.dedup();
+        possible
+    }
+
+    /// Returns why a voter takes no part in its group.
+    fn absence(
+        &self,
+        (id, group): (GroupId, &Group),
+        node: NodeId,
+        replica: Option<ReplicaId>,
+    ) -> Option<&'static str> {
+        let report = self.reports.get(&node).filter(|report| report.reachable);
+        match report {
+            _ if self.state_of(node) == Some(NodeState::Lost) => Some("is lost"),
+            None => Some("does not respond"),
+            Some(report) if !report.disk_stall.is_zero() => Some("has a hung disk"),
+            Some(_) if self.has_diverged(id, node) => Some("has diverged"),
+            Some(_) => replica
+                .filter(|replica| !group.replicas.contains_key(replica))
+                .map(|_| "has no replica"),
+        }
+    }
+
+    /// Returns why a voter is not up to date.
+    fn backlog(&self, id: GroupId, replica: (ReplicaId, NodeId)) -> Option<&'static str> {
+        match self.voter(id, replica) {
+            Voter::Behind => Some("is catching up"),
+            Voter::LacksBodies(_) => Some("lacks message bodies"),
+            Voter::Complete => None,
+        }
+    }
+
+    /// Returns a group's voters after the disruption and the one among them that stops, or `None` if it is not affected.
+    fn outcome(
+        &self,
+        disruption: Disruption<'_>,
+        group: GroupId,
+        before: &Voters,
+    ) -> Option<(Voters, Option<NodeId>)> {
+        let mut after = before.clone();
+        match disruption {
+            // A group with one voter cannot be maintained without downtime, and loses nothing by it.
+            Disruption::Drain(_) if before.len() == 1 => return None,
+            Disruption::Drain(node) | Disruption::Replace(node) => {
+                return before.contains_key(&node).then_some((after, Some(node)));
+            }
+            Disruption::Decommission(node) => {
+                after.remove(&node)?;
+                let spare = self.topology.nodes.keys().find(|spare| {
+                    let is_active = self.state_of(**spare) == Some(NodeState::Active);
+                    is_active && self.is_reachable(**spare) && !before.contains_key(*spare)
+                });
+                after.extend(spare.map(|spare| (*spare, None)));
+            }
+            Disruption::Moves(moves) => {
+                for step in moves.iter().filter(|step| step.group == group) {
+                    after.retain(|node, _| Some(*node) != step.from);
+                    step.to
+                        .into_iter()
+                        .for_each(|to| _ = after.entry(to).or_default());
+                }
+            }
+        }
+        (after != *before).then_some((after, None))
+    }
+
+    fn state_of(&self, node: NodeId) -> Option<NodeState> {
+        self.topology.nodes.get(&node).map(|node| node.state)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,88 @@
+//! Why a change of the cluster is refused.
+
+use mailstore::GroupId;
+
+/// A change that is unsafe now. Nodes and lists of groups are given as they are printed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Refusal {
+    /// Too few up-to-date voters would remain.
+    #[error(
+        "{groups} would have no quorum of up-to-date voters: {causes}; nothing was changed. Retry once `facteur cluster \
+         status` no longer reports this, or use --force"
+    )]
+    QuorumAtRisk {
+        /// The affected groups.
+        groups: String,
+        /// The voters that do not count, each with the reason.
+        causes: String,
+    },
+    /// No replica would remain.
+    #[error(
+        "{node} has the last copy of {groups}; nothing was changed. Move it to another active node first (`facteur node \
+         add`), or use --force"
+    )]
+    LastCopy {
+        /// The node that would be removed.
+        node: String,
+        /// The affected groups.
+        groups: String,
+    },
+    /// A node's settings differ from the cluster's.
+    #[error("{mismatch}; compare `facteur config show` on both, then correct and restart the wrong one")]
+    Misconfigured {
+        /// The two nodes and the keys.
+        mismatch: String,
+    },
+    /// Every other node is leaving or lost.
+    #[error("{}", Self::LAST_NODE)]
+    LastNode,
+    /// A node would be removed while Raft counts its replicas.
+    #[error(
+        "{node} still votes in {groups}; nothing was changed. Keep it running, and follow `facteur doctor`"
+    )]
+    StillVotes {
+        /// The node.
+        node: String,
+        /// The groups.
+        groups: String,
+    },
+    /// Mail would be moved to a disk that cannot hold it.
+    #[error("{node} lacks the disk space (facteur status) for the mail that would move to group {group}")]
+    NoSpace {
+        /// The node.
+        node: String,
+        /// The group's number.
+        group: u32,
+    },
+    /// The command is a step that is only safe at a certain point of a procedure.
+    #[error("only the cluster itself takes this step; nothing was changed")]
+    Internal,
+}
+
+impl Refusal {
+    /// The text of [`LastNode`](Self::LastNode).
+    pub const LAST_NODE: &str =
+        "no other node can take its replicas; `facteur node add` shows how to add one";
+}
+
+/// Formats a list of groups, collapsing consecutive numbers into ranges.
+#[must_use]
+pub fn format_groups(groups: &[GroupId]) -> Option<String> {
+    let mut runs: Vec<(u32, u32)> = Vec::new();
+    for group in groups {
+        match runs.last_mut() {
+            Some((_, last)) if *last + 1 == group.0 => *last = group.0,
+            _ => runs.push((group.0, group.0)),
+        }
+    }
+    let texts = runs.iter().map(|(first, last)| match first == last {
+        true => first.to_string(),
+        false => format!("{first}-{last}"),
+    });
+    let texts = texts.collect::<Vec<_>>().join(", ");
+    match groups.len() {
+        0 => None,
+        1 => Some(format!("group {texts}")),
+        _ => Some(format!("groups {texts}")),
+    }
+}

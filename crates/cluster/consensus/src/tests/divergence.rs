@@ -1,0 +1,189 @@
+//! Histories that differ because a voter has run from an older copy of its disk.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::testing::Cluster;
+use crate::{Divergence, Error, GroupOptions};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// What the two histories look like when they meet.
+#[derive(Clone, Copy, Debug)]
+struct Fork {
+    /// Entries that the lone node has committed with the restored one, before the restore.
+    lost: usize,
+    /// Entries that the majority commits afterwards.
+    kept: usize,
+    /// Whether the lost entries have a term of their own, which the majority then uses again.
+    reuses_term: bool,
+    /// Whether all logs are purged.
+    is_purged: bool,
+}
+
+async fn write(cluster: &Cluster, value: &str, count: usize) {
+    for key in 0..count {
+        let leader = cluster.node(cluster.leader().await);
+        leader.set("a", &key.to_string(), value).await.expect("committed");
+    }
+}
+
+async fn purge(cluster: &Cluster, node: u64) {
+    let group = cluster.group(node);
+    let applied = group.status().applied;
+    group.trigger_snapshot().await.expect("asked");
+    let mut watch = group.watch();
+    let purged = watch.wait_for(|status| status.snapshot >= applied);
+    purged.await.expect("written");
+}
+
+async fn divergence(cluster: &Cluster, node: u64) -> Divergence {
+    let failed = timeout(MINUTE, cluster.node(node).groups.next_failure()).await;
+    let failure = failed.expect("the replica stops");
+    match failure.error {
+        Error::Diverged(divergence) => divergence,
+        other => panic!("{other}"),
+    }
+}
+
+/// Returns a cluster, and the node that alone has the lost entries. That node is cut off.
+async fn forked(fork: Fork) -> (Cluster, u64) {
+    let options = GroupOptions {
+        kept_entries: if fork.is_purged { 0 } else { 1000 },
+        ..GroupOptions::default()
+    };
+    let mut cluster = Cluster::started(3, options).await;
+    write(&cluster, "common", 1).await;
+    sleep(Duration::from_millis(200)).await;
+    let first = cluster.leader().await;
+    let (second, absent) = (first % 3 + 1, (first + 1) % 3 + 1);
+    let (lone, restored) = if fork.reuses_term {
+        (second, first)
+    } else {
+        (first, second)
+    };
+    let copy = cluster.node(restored).disk.snapshot();
+    cluster.network.cut(absent, true);
+    cluster.crash(absent).await;
+    if fork.reuses_term {
+        cluster.transfer_leader(first, lone).await;
+    }
+    write(&cluster, "lost", fork.lost).await;
+    cluster.network.cut(lone, true);
+    cluster.restore(restored, &copy).await;
+    cluster.network.cut(absent, false);
+    for node in [restored, absent] {
+        cluster.node(node).start().await.expect("started");
+    }
+    write(&cluster, "kept", fork.kept).await;
+    for node in (1..=3).filter(|_| fork.is_purged) {
+        purge(&cluster, node).await;
+    }
+    (cluster, lone)
+}
+
+fn forks() -> impl Iterator<Item = Fork> {
+    let sizes = [(5, 8), (8, 5), (5, 5)].into_iter();
+    sizes.flat_map(|(lost, kept)| {
+        (0..4).map(move |bits| Fork {
+            lost,
+            kept,
+            reuses_term: bits & 1 != 0,
+            is_purged: bits & 2 != 0,
+        })
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn replica_that_differs_stops_with_its_data_and_the_quorum_continues() {
+    let mut kinds = BTreeSet::new();
+    for (fork, restarts) in forks().flat_map(|fork| [(fork, false), (fork, true)]) {
+        let (mut cluster, lone) = forked(fork).await;
+        if restarts {
+            cluster.crash(lone).await;
+            cluster.node(lone).start().await.expect("started");
+        }
+        cluster.network.cut(lone, false);
+        kinds.insert(matches!(
+            divergence(&cluster, lone).await,
+            Divergence::TwoLeaders { .. }
+        ));
+        assert!(cluster.node(lone).get("a", "0").await.is_err(), "{fork:?}");
+        let leader = cluster.node(cluster.leader().await);
+        let old = leader.set("a", "0", "later").await.expect("committed");
+        assert_eq!(old.as_deref(), Some("kept"), "{fork:?}");
+
+        cluster.network.cut(lone, true);
+        cluster.crash(lone).await;
+        let node = cluster.node(lone);
+        node.groups
+            .force_single_voter(crate::ReplicaId(lone), 0)
+            .await
+            .expect("durable");
+        node.start().await.expect("started");
+        for key in 0..fork.lost {
+            let value = node.get("a", &key.to_string()).await.expect("read");
+            assert_eq!(value.as_deref(), Some("lost"), "{fork:?}");
+        }
+    }
+    assert_eq!(kinds.len(), 2, "both kinds of divergence occur");
+}
+
+/// With one of the majority down, the other history may win an election, but it must not be served beside the first.
+#[tokio::test(start_paused = true)]
+async fn histories_that_differ_never_form_a_quorum() {
+    for fork in forks() {
+        let (cluster, lone) = forked(fork).await;
+        let down = cluster.leader().await;
+        cluster.network.cut(down, true);
+        cluster.network.cut(lone, false);
+        sleep(MINUTE).await;
+        for node in (1..=3).filter(|node| *node != down) {
+            assert!(
+                cluster.node(node).set("a", "0", "mixed").await.is_err(),
+                "{fork:?}"
+            );
+        }
+        cluster.network.cut(down, false);
+        divergence(&cluster, lone).await;
+        let leader = cluster.node(cluster.leader().await);
+        let value = leader.get("a", "1").await.expect("read");
+        assert_eq!(value.as_deref(), Some("kept"), "{fork:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn follower_that_forgets_acknowledged_entries_stops() {
+    let mut cluster = Cluster::started(3, GroupOptions::default()).await;
+    write(&cluster, "common", 1).await;
+    let follower = cluster.leader().await % 3 + 1;
+    let copy = cluster.node(follower).disk.snapshot();
+    write(&cluster, "kept", 5).await;
+    cluster.restore(follower, &copy).await;
+    cluster.node(follower).start().await.expect("started");
+    write(&cluster, "later", 1).await;
+    assert!(matches!(
+        divergence(&cluster, follower).await,
+        Divergence::Forgot { .. }
+    ));
+    write(&cluster, "last", 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn uncommitted_entries_are_no_divergence() {
+    let cluster = Cluster::started(3, GroupOptions::default()).await;
+    let old = cluster.leader().await;
+    cluster.network.cut(old, true);
+    assert!(cluster.node(old).set("a", "0", "unknown").await.is_err());
+    write(&cluster, "kept", 3).await;
+    cluster.network.cut(old, false);
+    assert!(
+        timeout(MINUTE, cluster.node(old).groups.next_failure())
+            .await
+            .is_err()
+    );
+    let value = cluster.node(old).peek("a", "0").await.expect("read");
+    assert_eq!(value.as_deref(), Some("kept"));
+}

@@ -1,0 +1,252 @@
+//! Recognises a node that starts from an older copy of its data directory.
+//!
+//! Such a node has forgotten votes and entries that it acknowledged. Every node therefore tells the others how far its
+//! directory has advanced, and they remember it. A starting node exchanges no Raft message until it has asked all that
+//! it can reach, and at least one has answered.
+//!
+//! If none of those knew, the node may have helped to commit entries by the time that another does. It then keeps
+//! running, and `consensus` stops the replicas whose history differs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::{Blocking, GroupsContext, NodeId};
+use disk::Disk;
+use futures::future::join_all;
+use mailstore::StoreError;
+use parking_lot::Mutex;
+use prost::Message;
+use rpc::Generation;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::checksummed_file::ChecksummedFile;
+use super::report::within;
+use super::{Peers, StartError};
+
+const FILE: ChecksummedFile = ChecksummedFile::new("generations", b"fgener-1");
+/// Interval between reports while the log grows, and their timeout. An idle node sends none.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// Delay before a starting node asks again.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Minimum interval between writes of what the other nodes have reported.
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// This node's generation, and those of its peers.
+pub(super) struct Generations {
+    this: NodeId,
+    peers: Peers,
+    disk: Arc<dyn Disk>,
+    blocking: Blocking,
+    durable_batches: Box<dyn Fn() -> u64 + Send + Sync>,
+    /// The count before this process wrote anything.
+    batches_at_start: u64,
+    state: Mutex<State>,
+    /// The content of the file; locked during a write.
+    saved: tokio::sync::Mutex<Saved>,
+    peer_started: Notify,
+    /// Cancelled once this node is known to be outdated.
+    pub(super) outdated: CancellationToken,
+}
+
+struct State {
+    current: Saved,
+    /// What each peer has acknowledged of this node.
+    reported: BTreeMap<NodeId, Generation>,
+    /// The peers whose last start was refused.
+    refused: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Saved {
+    #[prost(uint64, tag = "1")]
+    run: u64,
+    /// Keeps this directory from starting while the peer that recognised it is down.
+    #[prost(bool, tag = "2")]
+    is_outdated: bool,
+    #[prost(btree_map = "uint64, message", tag = "3")]
+    seen: BTreeMap<u64, SavedGeneration>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct SavedGeneration {
+    #[prost(uint64, tag = "1")]
+    run: u64,
+    #[prost(uint64, tag = "2")]
+    batch: u64,
+}
+
+impl Saved {
+    /// Blocks.
+    pub(super) fn read(disk: &dyn Disk) -> Result<Self, StartError> {
+        Ok(FILE.read_message(disk)?.unwrap_or_default())
+    }
+}
+
+impl Generations {
+    pub(super) fn new(saved: Saved, context: &GroupsContext, peers: Peers) -> Self {
+        let log = Arc::downgrade(&context.log);
+        Self {
+            this: context.node,
+            peers,
+            disk: Arc::clone(&context.disk),
+            blocking: context.blocking.clone(),
+            durable_batches: Box::new(move || log.upgrade().map_or(0, |log| log.durable_batches())),
+            batches_at_start: context.log.durable_batches(),
+            state: Mutex::new(State {
+                current: saved.clone(),
+                reported: BTreeMap::new(),
+                refused: BTreeSet::new(),
+            }),
+            saved: tokio::sync::Mutex::new(saved),
+            peer_started: Notify::new(),
+            outdated: CancellationToken::new(),
+        }
+    }
+
+    /// Asks the peers once whether this node is outdated, and admits it to its groups if one answers and none objects.
+    ///
+    /// # Errors
+    /// [`StartError::Outdated`].
+    pub(super) async fn ask_peers(&self) -> Result<(), StartError> {
+        let Saved { run, is_outdated, .. } = self.state.lock().current;
+        if is_outdated {
+            return Err(StartError::Outdated);
+        }
+        let generation = Generation {
+            run,
+            batch: self.batches_at_start,
+        };
+        let asked = self.peers.links().into_iter().map(|(node, link)| async move {
+            match within(link.control.report_generation(self.this, generation, true)).await {
+                Ok(is_outdated) => Some((node, is_outdated)),
+                // An earlier version remembers nothing.
+                Err(StoreError::Internal(_)) => Some((node, false)),
+                Err(_) => None,
+            }
+        });
+        let answers: Vec<(NodeId, bool)> = join_all(asked).await.into_iter().flatten().collect();
+        if let Some((witness, _)) = answers.iter().find(|(_, is_outdated)| *is_outdated) {
+            tracing::error!(
+                witness = witness.0,
+                ?generation,
+                "a peer has seen this node with later data"
+            );
+            self.state.lock().current.is_outdated = true;
+            self.outdated.cancel();
+            self.save().await;
+            return Err(StartError::Outdated);
+        }
+        if answers.is_empty() {
+            return Ok(());
+        }
+        // The new run outranks what an absent peer remembers of the old one, if that was a different copy.
+        self.state.lock().current.run = run + 1;
+        if self.save().await {
+            tracing::debug!(
+                peers = answers.len(),
+                "no peer has seen this node with later data"
+            );
+            self.peers.admit();
+        } else {
+            self.state.lock().current.run = run;
+        }
+        Ok(())
+    }
+
+    /// Keeps asking until this node is admitted, and then reports its generation. Returns if the node is outdated.
+    pub(super) async fn run(&self) {
+        let mut last_save = Instant::now();
+        loop {
+            let is_waiting = !self.peers.is_admitted() && !self.peers.links().is_empty();
+            let pause = if is_waiting { RETRY_DELAY } else { REPORT_INTERVAL };
+            // Either is a reason to continue.
+            let _ = timeout(pause, self.peer_started.notified()).await;
+            if self.peers.is_admitted() {
+                self.report().await;
+            } else if self.ask_peers().await.is_err() {
+                return;
+            }
+            if last_save.elapsed() >= SAVE_INTERVAL {
+                self.save().await;
+                last_save = Instant::now();
+            }
+        }
+    }
+
+    async fn report(&self) {
+        let (run, batch) = (self.state.lock().current.run, (self.durable_batches)());
+        let (generation, mut links) = (Generation { run, batch }, self.peers.links());
+        links.retain(|(node, _)| self.state.lock().reported.get(node) < Some(&generation));
+        let reports = links.into_iter().map(|(node, link)| async move {
+            let report = link.control.report_generation(self.this, generation, false);
+            if let Ok(Ok(_) | Err(StoreError::Internal(_))) = timeout(REPORT_INTERVAL, report).await {
+                self.state.lock().reported.insert(node, generation);
+            }
+        });
+        join_all(reports).await;
+    }
+
+    /// See [`rpc::GroupControl::report_generation`].
+    pub(super) fn record(&self, node: NodeId, generation: Generation, is_starting: bool) -> bool {
+        let mut state = self.state.lock();
+        let seen = state.current.seen.get(&node.0);
+        let seen = seen.map(|&SavedGeneration { run, batch }| Generation { run, batch });
+        if is_starting && Some(generation) < seen {
+            if state.refused.insert(node) {
+                tracing::warn!(
+                    node = node.0,
+                    ?generation,
+                    ?seen,
+                    "refused a node whose data directory is an older copy"
+                );
+            }
+            return true;
+        }
+        let Generation { run, batch } = generation;
+        state.current.seen.insert(node.0, SavedGeneration { run, batch });
+        state.refused.remove(&node);
+        if is_starting {
+            // It may not have saved the last report.
+            state.reported.remove(&node);
+            self.peer_started.notify_one();
+        }
+        false
+    }
+
+    /// Returns whether this node has refused the last start of a peer.
+    pub(super) fn has_refused(&self, node: NodeId) -> bool {
+        self.state.lock().refused.contains(&node)
+    }
+
+    /// Declares this directory the current one, with a run of at least `run_min`.
+    pub(super) async fn supersede(&self, run_min: u64) -> Result<(), StartError> {
+        {
+            let current = &mut self.state.lock().current;
+            (current.run, current.is_outdated) = (run_min.max(current.run + 1), false);
+        }
+        self.try_save().await
+    }
+
+    /// Writes the file if it has changed, and returns whether it is current.
+    pub(super) async fn save(&self) -> bool {
+        let saved = self.try_save().await;
+        saved
+            .inspect_err(|error| tracing::warn!(%error, "failed to save the generations of the nodes"))
+            .is_ok()
+    }
+
+    async fn try_save(&self) -> Result<(), StartError> {
+        let mut saved = self.saved.lock().await;
+        let current = self.state.lock().current.clone();
+        if *saved != current {
+            let (disk, encoded) = (Arc::clone(&self.disk), current.encode_to_vec());
+            let written = self.blocking.run(move || FILE.write(&*disk, &encoded));
+            written.await.map_err(StartError::PersistInterrupted)??;
+            *saved = current;
+        }
+        Ok(())
+    }
+}

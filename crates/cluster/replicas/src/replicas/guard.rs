@@ -1,0 +1,96 @@
+//! Checks the topology changes that other processes submit, on the leader of group 0.
+
+use std::time::Duration;
+
+use cluster_state::{ClusterState, Counting, Refusal};
+use mailstore::StoreError;
+use rpc::{ClusterAdmin, NodeReport};
+use tokio::time::Instant;
+use topology::{Command, CommandApplied, NodeState, Rejection, Topology};
+
+use super::{Replicas, Reporter};
+
+/// How long a check is repeated for voters that are catching up. Under load, one often lacks a body for a moment.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(1500);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How long reports serve for further slot moves, which come in dozens.
+const REUSE_TIME_MAX: Duration = Duration::from_secs(2);
+
+impl Replicas {
+    /// Commits a command unless it is unsafe. Concurrent commands are checked one after another, each against the
+    /// result of the last.
+    ///
+    /// # Errors
+    /// [`StoreError::Limit`] with the refusal, and those of [`change_topology`](Self::change_topology).
+    pub(super) async fn change_topology_if_safe(
+        &self,
+        command: &Command,
+        force: bool,
+    ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
+        match command {
+            Command::SetNodeState(_, NodeState::Drained | NodeState::Leaving | NodeState::Lost)
+            | Command::ForgetNode(_)
+            | Command::BeginChange { .. }
+            | Command::SetBalancing(true)
+            | Command::BeginSlotMove { .. } => {}
+            Command::FinishChange(_)
+            | Command::AbandonChange(_)
+            | Command::MarkGroupInitialized(_)
+            | Command::FinishSlotMove(_)
+            | Command::CloseSlotMove(_)
+            | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
+            Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
+            | Command::SetBalancing(false)
+            | Command::Bootstrap(_)
+            | Command::Begin
+            | Command::Announce(_)
+            | Command::CreateGroup { .. }
+            | Command::SetVoters(_)
+            | Command::AbandonSlotMove(_)
+            | Command::RaiseFeatureLevel(_)
+            | Command::AdmitNode(_)
+            | Command::SetLacksScram(_)
+            | Command::MarkDomainsIndexed
+            | Command::AddApiToken(_)
+            | Command::RevokeApiToken(_) => return self.change_topology(command).await,
+        }
+        let deadline = Instant::now() + CATCH_UP_TIME_MAX;
+        loop {
+            // Only the leader collects reports.
+            let Some(topology) = self.read_topology().await? else {
+                return Ok(Err(Rejection::NotFounded));
+            };
+            let reports = self.reports_for(command).await?;
+            let check = |topology: &Topology, counting| {
+                let state = ClusterState::new(topology.clone(), reports.clone());
+                state.check_command(command, Some(counting).filter(|_| !force))
+            };
+            let may_pass_soon = check(&topology, Counting::UpToDate).is_err()
+                && check(&topology, Counting::Reachable).is_ok();
+            if !may_pass_soon || Instant::now() >= deadline {
+                let is_safe = |topology: &Topology| {
+                    check(topology, Counting::UpToDate).map_err(|refusal| refused(&refusal))
+                };
+                return self.change_topology_if(command, &is_safe).await;
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn reports_for(&self, command: &Command) -> Result<Vec<NodeReport>, StoreError> {
+        let recent = self.inner.recent_reports.lock().clone();
+        if let (Command::BeginSlotMove { .. }, Some((at, reports))) = (command, recent)
+            && at.elapsed() < REUSE_TIME_MAX
+        {
+            return Ok(reports);
+        }
+        let reports = Reporter::new(self.clone()).report().await?;
+        *self.inner.recent_reports.lock() = Some((Instant::now(), reports.clone()));
+        Ok(reports)
+    }
+}
+
+fn refused(refusal: &Refusal) -> StoreError {
+    tracing::info!(%refusal, "refused a topology change");
+    StoreError::Limit(refusal.to_string().into())
+}
