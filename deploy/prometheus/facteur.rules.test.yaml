@@ -696,6 +696,22 @@ tests:
       - expr: ALERTS{alertname="VotersShareZone"}
         eval_time: 70m
 
+  - name: ReplicaDiverged fires at once, and resolves when the node has been replaced
+    interval: 1m
+    input_series:
+      - series: facteur_groups_diverged{job="facteur", instance="s1"}
+        values: 0x9 2x19 0x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="ReplicaDiverged"}
+        eval_time: 9m
+      - expr: ALERTS{alertname="ReplicaDiverged", alertstate="firing"}
+        eval_time: 11m
+        exp_samples:
+          - labels: ALERTS{alertname="ReplicaDiverged", alertstate="firing", severity="critical", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="ReplicaDiverged"}
+        eval_time: 40m
+
   - name: ElectionStorm fires on continuous leader changes, and resolves
     interval: 1m
     input_series:

@@ -22,6 +22,7 @@ ALERTS = (
     "QuorumAtRisk",
     "UnderReplicated",
     "VotersShareZone",
+    "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
     "DiskFillsIn4h",

@@ -47,13 +47,15 @@ SAFETY = Row(
         Panel(
             "Degraded groups",
             "`at risk`: one more voter failure loses quorum. `too few voters`: replicas have yet to be created. "
-            "`share a zone`: `facteur layout apply` would improve the placement.",
+            "`share a zone`: `facteur layout apply` would improve the placement. "
+            "`diverged`: stopped replicas whose history differs from their leader's.",
             (
                 Query("sum(facteur_groups_quorum_at_risk{$where})", "at risk"),
                 Query("sum(facteur_groups_missing_voters{$where})", "too few voters"),
                 Query("max(facteur_groups_zone_violations{$where})", "share a zone"),
+                Query("sum(facteur_groups_diverged{$where})", "diverged"),
             ),
-            runbooks=("QuorumAtRisk", "UnderReplicated", "VotersShareZone"),
+            runbooks=("QuorumAtRisk", "UnderReplicated", "VotersShareZone", "ReplicaDiverged"),
         ),
         Panel(
             "Peer silence",

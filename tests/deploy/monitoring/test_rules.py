@@ -17,6 +17,7 @@ ALERTS = {
     "QuorumAtRisk",
     "UnderReplicated",
     "VotersShareZone",
+    "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
     "DiskFillsIn4h",

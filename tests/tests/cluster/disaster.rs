@@ -8,7 +8,7 @@ use cluster_tests::cluster::Cluster;
 use cluster_tests::imap::Status;
 use cluster_tests::{Imap, Scratch, Server, ServerOptions, damage, mail, wait};
 
-fn small(options: ServerOptions) -> ServerOptions {
+pub(super) fn small(options: ServerOptions) -> ServerOptions {
     options
         .set("storage", "groups", "2")
         .set("storage", "wal_segment_bytes", "\"1MiB\"")

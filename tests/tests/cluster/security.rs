@@ -1,4 +1,4 @@
-//! Who may call a storage node, and what a session token grants (docs/internals/invariants.md, "Who may do what").
+//! Who may call a storage node, and what a session token grants (docs/internals/invariants.md, "Authorisation").
 
 mod access_control;
 mod renewal;

@@ -41,7 +41,7 @@ fn replace(process: &mut Server, program: &Path) {
     process.restart();
 }
 
-/// Replaces the binary on every storage node, as `docs/install/cluster.md` describes.
+/// Replaces the binary on every storage node, as `docs/install/upgrade.md` describes.
 fn replace_nodes(cluster: &mut Cluster, load: &SteadyLoad, program: &Path) {
     for index in 0..cluster.nodes.len() {
         let name = format!("node-{}", index + 1);

@@ -273,7 +273,7 @@ async fn decommission(
         );
         consent.obtain(console.prompt, &loss, Answer::Given(name))?;
     }
-    service
+    let begun = service
         .submit_with(Command::SetNodeState(id, NodeState::Leaving), force.force)
         .await??;
     if wait.no_wait {
@@ -286,7 +286,7 @@ async fn decommission(
         "Ctrl-C only stops the progress display; rerun the command to resume it and complete the removal \
          of {name}"
     )?;
-    await_empty(id, (service, console)).await?;
+    await_empty(id, &begun, (service, console)).await?;
     match service.submit(Command::ForgetNode(id)).await? {
         // A concurrent invocation may already have removed it.
         Ok(_) | Err(Rejection::NoSuchNode) => {}
@@ -316,10 +316,17 @@ async fn allow_rejoin(name: &str, service: &dyn ClusterService) -> Result<(), Cl
     Ok(())
 }
 
-async fn await_empty(id: NodeId, (service, console): CommandContext<'_, '_, '_>) -> Result<(), CliError> {
+async fn await_empty(
+    id: NodeId,
+    begun: &topology::CommandApplied,
+    (service, console): CommandContext<'_, '_, '_>,
+) -> Result<(), CliError> {
     let mut progress = Progress::begin("replicas moved", console);
     loop {
         let snapshot = ClusterSnapshot::take(service).await?;
+        if snapshot.topology.epoch >= begun.epoch {
+            snapshot.check_leaving(id)?;
+        }
         let remaining = replicas_left(&snapshot, id);
         progress.show(&remaining, console)?;
         if remaining.is_empty() {

@@ -55,7 +55,7 @@ impl ClusterState {
                 0 => Err(Refusal::LastNode),
                 _ => check(Disruption::Decommission(node)),
             },
-            Command::ForgetNode(node) => self.check_voteless(node),
+            Command::ForgetNode(node) => self.check_voteless(node).and(self.check_leaving(node)),
             Command::BeginChange {
                 group,
                 add_on,
@@ -99,6 +99,15 @@ impl ClusterState {
     /// # Errors
     /// The groups at risk, and the voters that do not count.
     pub fn check_quorum(&self, disruption: Disruption<'_>, counting: Counting) -> Result<(), Refusal> {
+        if let Disruption::Decommission(node) = disruption
+            && let Some(groups) = self
+                .reports
+                .get(&node)
+                .and_then(|report| format_groups(&report.diverged))
+        {
+            let node = self.name(node);
+            return Err(Refusal::Diverged { node, groups });
+        }
         let (mut at_risk, mut causes) = (BTreeSet::new(), BTreeSet::new());
         let (mut last_copies, mut holder) = (BTreeSet::new(), None);
         for (id, group) in &self.topology.groups {
@@ -158,6 +167,19 @@ impl ClusterState {
         nodes
             .filter(|other| **other != node && self.is_usable(**other))
             .count()
+    }
+
+    /// Fails if the node is listed, and neither leaving nor lost.
+    ///
+    /// # Errors
+    /// [`Refusal::NotLeaving`].
+    pub fn check_leaving(&self, node: NodeId) -> Result<(), Refusal> {
+        match self.is_usable(node) {
+            true => Err(Refusal::NotLeaving {
+                node: self.name(node),
+            }),
+            false => Ok(()),
+        }
     }
 
     /// Fails if Raft counts a replica on the node that the topology has dropped.

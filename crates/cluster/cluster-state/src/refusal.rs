@@ -27,6 +27,17 @@ pub enum Refusal {
         /// The affected groups.
         groups: String,
     },
+    /// A node would leave with mail that the cluster may lack.
+    #[error(
+        "{node} has diverged in {groups}, and may have the only copy of some mail; nothing was changed. Follow `facteur \
+         doctor`, or use --force"
+    )]
+    Diverged {
+        /// The node that would be removed.
+        node: String,
+        /// The affected groups.
+        groups: String,
+    },
     /// A node's settings differ from the cluster's.
     #[error("{mismatch}; compare `facteur config show` on both, then correct and restart the wrong one")]
     Misconfigured {
@@ -36,6 +47,12 @@ pub enum Refusal {
     /// Every other node is leaving or lost.
     #[error("{}", Self::LAST_NODE)]
     LastNode,
+    /// A node would be removed that is not leaving.
+    #[error("the decommission of {node} was cancelled; it remains part of the cluster")]
+    NotLeaving {
+        /// The node.
+        node: String,
+    },
     /// A node would be removed while Raft counts its replicas.
     #[error(
         "{node} still votes in {groups}; nothing was changed. Keep it running, and follow `facteur doctor`"

@@ -227,3 +227,27 @@ fn page_escapes_text_and_withholds_causes() {
         "{page}"
     );
 }
+
+#[test]
+fn diverged_replica_is_salvaged_before_its_node_is_replaced() {
+    let diagnosis = after(|state, _| third(state).diverged = vec![mailstore::GroupId(1)]);
+    let mut problems = diagnosis.problems.iter();
+    let found = problems.find(|problem| problem.text.starts_with("node-3 has stopped in group 1"));
+    let fix = &found.expect("a finding").fix;
+    assert!(fix.advice.contains("facteur salvage"), "{}", fix.advice);
+    assert_eq!(fix.command, "facteur node replace node-3");
+}
+
+#[test]
+fn voter_that_the_topology_lacks_is_a_problem() {
+    let diagnosis = after(|state, _| {
+        let group = state.topology.groups.get_mut(&mailstore::GroupId(1));
+        group
+            .expect("a group")
+            .replicas
+            .retain(|_, node| *node != NodeId(3));
+    });
+    let text = "group 1: Raft and the topology disagree (voters without a replica: node-3)";
+    let texts = Vec::from_iter(diagnosis.problems.iter().map(|problem| &*problem.text));
+    assert!(texts.contains(&text), "{texts:?}");
+}

@@ -154,6 +154,8 @@ pub struct ReferencedBlobs {
     last: Option<BlobId>,
     /// The group's count of slot arrivals before the rows were read.
     pub(crate) arrivals: Option<u64>,
+    /// Whether some rows were of a moving slot, whose blobs may be in another group.
+    pub(crate) has_foreign_rows: bool,
 }
 
 impl ReferencedBlobs {

@@ -315,6 +315,11 @@ pub const METRICS: &[Metric] = &[
          on other nodes.",
     ),
     gauge(
+        "facteur_groups_diverged",
+        &[],
+        "Replicas on this node that have stopped because their history differs from their leader's.",
+    ),
+    gauge(
         "facteur_groups_quorum_at_risk",
         &[],
         "Groups led by this node that would lose quorum if one more voter failed, because others are \

@@ -53,6 +53,7 @@ pub use machine::{BootError, Machine, MachineOptions, RunningNode};
 pub use moves::Moves;
 pub use mutation::Mutation;
 pub use network::{Cut, Network};
+pub use node_log::NodeLog;
 pub use pace::Pace;
 pub use plug::Plug;
 pub use proxies::Proxies;

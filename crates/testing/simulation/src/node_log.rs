@@ -12,7 +12,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use crate::history::{Check, History};
 
 /// Records the events of the `replicas` crate. No simulated fault loses a blob, so a report of that is a violation.
-pub(crate) struct NodeLog(pub(crate) Arc<Mutex<History>>);
+pub struct NodeLog(pub Arc<Mutex<History>>);
 
 impl Subscriber for NodeLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {

@@ -384,6 +384,16 @@ groups:
             {{ $value }} groups of {{ $labels.job }} have several voters in one zone although another zone could take
             one. An outage of that zone can cost them their quorum.
           runbook_url: docs/runbooks/VotersShareZone.md
+      - alert: ReplicaDiverged
+        expr: facteur_groups_diverged > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Replicas have stopped because their history differs"
+          description: >-
+            {{ $value }} replicas on {{ $labels.instance }} differ from their leaders, as after a node has run from an
+            older copy of its data. They may hold acknowledged mail that the other nodes lack.
+          runbook_url: docs/runbooks/ReplicaDiverged.md
       - alert: ElectionStorm
         expr: sum by (namespace, job) (increase(facteur_leader_changes_total[5m])) > 5
         for: 15m

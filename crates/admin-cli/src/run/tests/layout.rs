@@ -87,3 +87,16 @@ async fn layout_watch_shows_no_progress_while_a_change_is_blocked() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn decommission_ends_when_it_is_cancelled() {
+    let cluster = FakeCluster::default();
+    let (text, _) = tokio::join!(biased;
+        run_on(&cluster, "node decommission node-3 --yes"),
+        run_on(&cluster, "node uncordon node-3")
+    );
+    assert!(
+        text.contains("was cancelled") && text.ends_with("[75]\n"),
+        "{text}"
+    );
+}

@@ -132,6 +132,7 @@ fn diverged_replica_is_no_part_of_a_quorum() {
     let mut cluster = snapshot(FeatureLevel::NEWEST, Some(0));
     cluster.reports.get_mut(&NodeId(3)).expect("a node").diverged = vec![GroupId(1)];
     assert!(refusal(&cluster, Disruption::Replace(NodeId(2))).contains("node-3 has diverged"));
+    assert!(refusal(&cluster, Disruption::Decommission(NodeId(3))).contains("only copy of some mail"));
     assert_eq!(refusal(&cluster, Disruption::Replace(NodeId(3))), "");
 }
 
@@ -149,6 +150,9 @@ fn node_is_not_forgotten_while_it_votes_even_by_force() {
     ));
     assert!(refusal(&cluster, Disruption::Replace(NodeId(2))).contains("node-3 has no replica"));
     leader(&mut cluster).members.truncate(2);
+    let refused = cluster.check_command(&forget, None);
+    assert!(matches!(refused, Err(Refusal::NotLeaving { .. })));
+    cluster.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Leaving;
     assert_eq!(cluster.check_command(&forget, None), Ok(()));
 }
 

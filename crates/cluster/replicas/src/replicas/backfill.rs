@@ -68,6 +68,9 @@ pub(super) struct Backfill {
     missing: BTreeSet<BlobId>,
     /// Referenced blobs that no replica has.
     lost: BTreeSet<BlobId>,
+    /// Blobs that an account of the group still referenced after no replica had them. Any other may have been
+    /// expunged meanwhile, or belong to a moving slot.
+    still_needed: BTreeSet<BlobId>,
     /// The accounts that reference missing or lost blobs.
     owners: BTreeSet<AccountId>,
     /// Missing or lost blobs that were reported, and whose accounts are not known yet.

@@ -46,7 +46,7 @@ pub(super) struct Generations {
     state: Mutex<State>,
     /// The content of the file; locked during a write.
     saved: tokio::sync::Mutex<Saved>,
-    peer_started: Notify,
+    report_due: Notify,
     /// Cancelled once this node is known to be outdated.
     pub(super) outdated: CancellationToken,
 }
@@ -101,7 +101,7 @@ impl Generations {
                 refused: BTreeSet::new(),
             }),
             saved: tokio::sync::Mutex::new(saved),
-            peer_started: Notify::new(),
+            report_due: Notify::new(),
             outdated: CancellationToken::new(),
         }
     }
@@ -150,6 +150,7 @@ impl Generations {
                 "no peer has seen this node with later data"
             );
             self.peers.admit();
+            self.report_due.notify_one();
         } else {
             self.state.lock().current.run = run;
         }
@@ -163,7 +164,7 @@ impl Generations {
             let is_waiting = !self.peers.is_admitted() && !self.peers.links().is_empty();
             let pause = if is_waiting { RETRY_DELAY } else { REPORT_INTERVAL };
             // Either is a reason to continue.
-            let _ = timeout(pause, self.peer_started.notified()).await;
+            let _ = timeout(pause, self.report_due.notified()).await;
             if self.peers.is_admitted() {
                 self.report().await;
             } else if self.ask_peers().await.is_err() {
@@ -211,7 +212,7 @@ impl Generations {
         if is_starting {
             // It may not have saved the last report.
             state.reported.remove(&node);
-            self.peer_started.notify_one();
+            self.report_due.notify_one();
         }
         false
     }

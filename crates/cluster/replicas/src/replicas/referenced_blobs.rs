@@ -1,5 +1,6 @@
 //! Collects the blobs that a replica's rows reference.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus::{Group, MailMachine, Role};
@@ -26,16 +27,20 @@ impl Replicas {
         let mut referenced = ReferencedBlobs::starting(after, self.inner.content.arrivals(id));
         catch_up(&group).await?;
         let mut stable = self.stable_rows(&group).await?;
+        let (mut foreign, mut slots) = (self.foreign_slots(&group).await?, BTreeSet::new());
         // The second round reads the accounts that changed during the first. They may have received a reference from
         // an account that was read later, and had dropped it by then.
         for changed_after in [None, Some(stable.applied.index)] {
             for account in self.changed_accounts(&group, changed_after, &mut stable).await? {
+                slots.insert(account.slot());
                 referenced.add(self.stable_blobs(&group, account, &mut stable).await?);
                 if referenced.len() > count_max {
                     referenced = self.narrow(referenced, count_max - count_max / 4).await?;
                 }
             }
         }
+        foreign.extend(self.foreign_slots(&group).await?);
+        referenced.has_foreign_rows = !foreign.is_disjoint(&slots);
         self.narrow(referenced, count_max).await
     }
 

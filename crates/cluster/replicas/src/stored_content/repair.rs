@@ -221,7 +221,9 @@ impl StoredContent {
                 break;
             }
         }
-        let missing = self.lacking(group, named.iter().copied())?;
+        // Rows move before their blobs. The backfill checks a slot when the group takes it over.
+        let expected = named.iter().copied().filter(|_| !named.has_foreign_rows);
+        let missing = self.lacking(group, expected)?;
         Ok(Reconciled { removed, missing })
     }
 }

@@ -73,6 +73,9 @@ pub fn observe_replicas(meter: &Meter, replicas: &Replicas) {
         replicas.leader_stats().quorum_at_risk
     });
     gauge("facteur_groups_zone_violations", Replicas::zone_violations);
+    gauge("facteur_groups_diverged", |replicas| {
+        replicas.diverged_groups().len() as u64
+    });
     gauge("facteur_disk_at_reserve", |replicas| {
         replicas.disk_at_reserve().into()
     });

@@ -42,7 +42,9 @@ impl Replicas {
                 match fetched {
                     Ok(()) => bodies += 1,
                     Err(FetchFailure::Lost) => {
-                        tracing::error!(group = group.0, %blob, "blob is lost: no replica has it");
+                        if fill.still_needed.remove(&blob) {
+                            tracing::error!(group = group.0, %blob, "blob is lost: no replica has it");
+                        }
                         fill.lost.insert(blob);
                     }
                     Err(FetchFailure::Unreachable) => continue,

@@ -58,15 +58,21 @@ impl Replicas {
             accounts.extend(&fill.owners);
         }
         let suspected = accounts.len();
-        if group.votes() && !accounts.is_empty() {
-            let foreign = self.foreign_slots(group).await?;
+        let foreign = match accounts.is_empty() {
+            true => BTreeSet::new(),
+            false => self.foreign_slots(group).await?,
+        };
+        if group.votes() {
             accounts.retain(|account| !foreign.contains(&account.slot()));
         }
         let has_skipped = accounts.len() < suspected;
-        let (mut missing, mut owners) = (BTreeSet::new(), Vec::new());
+        let (mut missing, mut owners, mut needed) = (BTreeSet::new(), Vec::new(), BTreeSet::new());
         for account in accounts {
             let referenced = self.stable_blobs(group, account, &mut stable).await?;
             let absent = self.missing_among(group.id(), referenced).await?;
+            if !foreign.contains(&account.slot()) {
+                needed.extend(absent.intersection(&fill.lost));
+            }
             if !absent.is_empty() {
                 missing.extend(absent);
                 owners.push(account);
@@ -74,6 +80,7 @@ impl Replicas {
         }
         if is_full_scan || is_recheck {
             fill.forget_missing();
+            fill.still_needed = needed;
         }
         fill.missing.extend(missing.difference(&fill.lost));
         fill.owners.extend(owners);
@@ -144,7 +151,10 @@ impl Replicas {
 
     /// Returns the slots whose bodies are in another group: during a move, rows arrive before their bodies, and the
     /// source keeps its rows for a while afterwards.
-    async fn foreign_slots(&self, group: &Group<MailMachine>) -> Result<BTreeSet<Slot>, StoreError> {
+    pub(crate) async fn foreign_slots(
+        &self,
+        group: &Group<MailMachine>,
+    ) -> Result<BTreeSet<Slot>, StoreError> {
         let states = group.read(mail_subject(&Subject::Header), |header| read::slot_states(header));
         let states = states.await.map_err(|error| self.store_error(&error))??;
         let foreign = states.into_iter().filter(|(_, state)| match state {

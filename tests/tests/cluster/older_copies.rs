@@ -1,0 +1,150 @@
+//! Storage nodes that start from older copies of their data directories (fault 17).
+
+use std::collections::BTreeSet;
+
+use cluster_tests::cluster::Cluster;
+use cluster_tests::{Imap, Program, Scratch, Server, mail, wait};
+
+use super::disaster::small;
+
+/// Stops a node, copies its data directory, and starts it again.
+fn take_snapshot(node: &mut Server) -> Scratch {
+    let snapshot = Scratch::new();
+    node.stop();
+    let copy = Program::new("cp").arguments(["-a"]);
+    copy.arguments([node.data(), snapshot.join("data")]).succeed();
+    node.restart();
+    snapshot
+}
+
+fn restore(node: &mut Server, snapshot: &Scratch) {
+    node.kill();
+    std::fs::remove_dir_all(node.data()).expect("removed");
+    let copy = Program::new("cp").arguments(["-a"]);
+    copy.arguments([snapshot.join("data"), node.data()]).succeed();
+}
+
+fn login(cluster: &Cluster) -> Imap {
+    let access = cluster.access();
+    wait::until("a login", || Imap::try_login(access, &access.user).ok())
+}
+
+fn append(cluster: &Cluster, subject: &str, count: usize) -> Vec<Vec<u8>> {
+    let message = |number| mail::message(&format!("{subject}-{number}"), "text");
+    let messages: Vec<_> = (0..count).map(message).collect();
+    login(cluster).append_all("INBOX", &messages);
+    messages
+}
+
+fn stored(cluster: &Cluster) -> Vec<Vec<u8>> {
+    let stored = login(cluster).dump("INBOX").into_iter();
+    stored.map(|stored| stored.body).collect()
+}
+
+fn await_problem(node: &Server, text: &str) {
+    wait::until(text, || {
+        let doctor = node.administer(&["doctor"], "");
+        let words = doctor.text().split_whitespace().collect::<Vec<_>>().join(" ");
+        (doctor.status.code() == Some(75) && words.contains(text)).then_some(())
+    });
+}
+
+fn start_empty(node: &mut Server) {
+    node.kill();
+    std::fs::remove_dir_all(node.data()).expect("removed");
+    node.restart();
+}
+
+#[test]
+fn older_copy_is_refused_and_its_node_replaced() {
+    let mut cluster = Cluster::start_with(3, small);
+    let snapshot = take_snapshot(&mut cluster.nodes[2]);
+    let messages = append(&cluster, "later", 3);
+    cluster.settle();
+    restore(&mut cluster.nodes[2], &snapshot);
+    let refusal = cluster.nodes[2].try_restart().expect_err("refused");
+    assert!(
+        refusal.contains("this data directory is an older copy"),
+        "{refusal}"
+    );
+    await_problem(&cluster.nodes[0], "older copy");
+    cluster.nodes[0].admin_ok(&["node", "replace", "node-3", "--yes"]);
+    start_empty(&mut cluster.nodes[2]);
+    cluster.await_health();
+    assert_eq!(stored(&cluster), messages);
+}
+
+/// The only node that has seen the later data is down when the copy starts.
+#[test]
+fn replica_that_differs_stops_and_its_mail_is_salvaged() {
+    let mut cluster = Cluster::start_with(3, small);
+    let mut messages = append(&cluster, "common", 2);
+    cluster.settle();
+    cluster.nodes[1].stop();
+    let snapshot = take_snapshot(&mut cluster.nodes[2]);
+    let forgotten = append(&cluster, "forgotten", 5);
+    cluster.settle();
+    let mut witness = cluster.nodes.remove(0);
+    witness.stop();
+    restore(&mut cluster.nodes[1], &snapshot);
+    cluster.revive_nodes();
+    messages.extend(append(&cluster, "kept", 8));
+    witness.restart();
+    await_problem(&cluster.nodes[0], "node-1 has stopped in group");
+    assert_eq!(stored(&cluster), messages);
+    let refused = cluster.nodes[0].administer(&["node", "decommission", "node-1", "--yes"], "");
+    assert!(refused.errors.contains("only copy of some mail"), "{refused}");
+
+    // The steps of the runbook.
+    witness.stop();
+    let (scratch, node) = (Scratch::new(), &cluster.nodes[0]);
+    let (target, state) = (scratch.join("mail"), scratch.join("state"));
+    witness.admin_ok(&["salvage", "--to", &target.to_string_lossy()]);
+    let (from, user) = (format!("maildir:{}/%u", target.display()), &cluster.access().user);
+    node.admin_ok(&[
+        "import",
+        user,
+        "--from",
+        &from,
+        "--state",
+        &state.to_string_lossy(),
+    ]);
+    node.admin_ok(&["node", "replace", "node-1", "--yes"]);
+    start_empty(&mut witness);
+    cluster.await_health();
+    messages.extend(forgotten);
+    let stored = stored(&cluster);
+    assert_eq!(stored.len(), messages.len());
+    assert_eq!(BTreeSet::from_iter(stored), BTreeSet::from_iter(messages));
+}
+
+#[test]
+fn snapshots_of_all_volumes_are_recovered_from_the_newest() {
+    let mut cluster = Cluster::start_with(3, small);
+    let (mut messages, mut snapshots) = (Vec::new(), Vec::new());
+    for node in 0..3 {
+        messages.extend(append(&cluster, &format!("before-{node}"), 2));
+        cluster.settle();
+        snapshots.push(take_snapshot(&mut cluster.nodes[node]));
+    }
+    append(&cluster, "after", 2);
+    let validity = |cluster: &Cluster| {
+        login(cluster)
+            .ok("SELECT INBOX")
+            .code_numbers("UIDVALIDITY")
+            .pop()
+    };
+    let before = validity(&cluster);
+    cluster.proxies[0].stop();
+    cluster.nodes.iter_mut().for_each(Server::kill);
+    for (node, snapshot) in cluster.nodes.iter_mut().zip(&snapshots) {
+        restore(node, snapshot);
+    }
+    cluster.nodes[2].admin_ok(&["recover", "--yes"]);
+    cluster.nodes[2].restart();
+    cluster.nodes[..2].iter_mut().for_each(start_empty);
+    cluster.proxies[0].restart();
+    cluster.await_health();
+    assert_eq!(stored(&cluster), messages);
+    assert!(validity(&cluster) > before);
+}
