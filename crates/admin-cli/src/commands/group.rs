@@ -342,6 +342,6 @@ async fn begin_move(
         remove: Some(remove),
         reason: ChangeReason::Order,
     };
-    service.submit_with(command, force.force).await??;
+    quorum::submit(command, force, service).await?;
     Ok(())
 }

@@ -185,9 +185,7 @@ async fn apply(
         "The replicas listed above will be moved.",
         Answer::Open("yes"),
     )?;
-    service
-        .submit_with(Command::SetBalancing(true), force.force)
-        .await??;
+    quorum::submit(Command::SetBalancing(true), force, service).await?;
     if wait.no_wait {
         let sentence = "Rebalancing started; `facteur layout watch` shows its progress.";
         return confirm(format, console, sentence);
@@ -217,9 +215,7 @@ async fn apply(
         }
         if !now.topology.balancing {
             // The controller had finished when another node joined.
-            service
-                .submit_with(Command::SetBalancing(true), force.force)
-                .await??;
+            quorum::submit(Command::SetBalancing(true), force, service).await?;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };

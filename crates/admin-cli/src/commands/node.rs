@@ -74,9 +74,7 @@ pub(crate) async fn run(
         NodeCommand::Drain { node, wait, force } => {
             let id = named(&known(service).await?, &node.name)?;
             quorum::require(Disruption::Drain(id), *force, service, console).await?;
-            service
-                .submit_with(Command::SetNodeState(id, NodeState::Drained), force.force)
-                .await??;
+            quorum::submit(Command::SetNodeState(id, NodeState::Drained), *force, service).await?;
             drain((id, &node.name), *wait, format, (service, console)).await
         }
         NodeCommand::Decommission {
@@ -273,9 +271,7 @@ async fn decommission(
         );
         consent.obtain(console.prompt, &loss, Answer::Given(name))?;
     }
-    let begun = service
-        .submit_with(Command::SetNodeState(id, NodeState::Leaving), force.force)
-        .await??;
+    let begun = quorum::submit(Command::SetNodeState(id, NodeState::Leaving), force, service).await?;
     if wait.no_wait {
         let sentence =
             format!("Decommissioning {name}; rerun the command without --no-wait to complete the removal.");
@@ -373,14 +369,23 @@ async fn replace(
          be used again. Do this only if its disk is really gone."
     );
     quorum::require(Disruption::Replace(id), force, service, console).await?;
+    let reports = service.report().await.unwrap_or_default();
+    if reports
+        .iter()
+        .any(|report| report.node == id && !report.diverged.is_empty())
+    {
+        writeln!(
+            console.errors,
+            "facteur: {name} has diverged, and may have the only copy of some mail; run `facteur salvage` there before \
+             you empty its disk"
+        )?;
+    }
     consent.obtain(console.prompt, &loss, Answer::Open(name))?;
     if !consent.yes {
         // Another node may have failed while the prompt was open, and this cannot be undone.
         quorum::require(Disruption::Replace(id), force, service, console).await?;
     }
-    service
-        .submit_with(Command::SetNodeState(id, NodeState::Lost), force.force)
-        .await??;
+    quorum::submit(Command::SetNodeState(id, NodeState::Lost), force, service).await?;
     // The usual next step is a new disk in the same machine.
     allow_rejoin(name, service).await?;
     confirm(format, console, &lost_node_message(&topology, id, name, count))

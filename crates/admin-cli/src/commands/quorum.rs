@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use cluster_state::Counting;
 pub(super) use cluster_state::Disruption;
+use mailstore::StoreError;
 use tokio::time::Instant;
+use topology::{Command, CommandApplied};
 
 use super::node::POLL_INTERVAL;
 use crate::cluster_arguments::ForceArguments;
@@ -42,4 +44,19 @@ pub(super) async fn require(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Submits a command. The server's refusal arrives as a general failure, so the check is repeated to name it.
+pub(super) async fn submit(
+    command: Command,
+    force: ForceArguments,
+    service: &dyn ClusterService,
+) -> Result<CommandApplied, CliError> {
+    let submitted = service.submit_with(command.clone(), force.force).await;
+    if let Err(StoreError::Unavailable(_)) = &submitted
+        && let Ok(snapshot) = ClusterSnapshot::take(service).await
+    {
+        snapshot.check_command(&command, (!force.force).then_some(Counting::UpToDate))?;
+    }
+    Ok(submitted??)
 }

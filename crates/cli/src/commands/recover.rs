@@ -29,7 +29,8 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement)))?;
     output::print(&format!(
         "{} is now a single-node cluster with {}. Stop the other storage nodes, then start it as usual.\nNever \
-         restart them with their old data. New nodes must start with empty data directories.\n",
+         restart them with their old data. New nodes must start with empty data directories, and with this node in \
+         `cluster.seeds`: otherwise they may bootstrap another cluster.\n",
         context.name.as_str(),
         counted(renewed, "account")
     ))

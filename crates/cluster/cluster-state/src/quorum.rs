@@ -56,6 +56,9 @@ impl ClusterState {
                 _ => check(Disruption::Decommission(node)),
             },
             Command::ForgetNode(node) => self.check_voteless(node).and(self.check_leaving(node)),
+            Command::CreateGroup { on, .. } if self.is_usable(on) && !self.is_reachable(on) => {
+                Err(Refusal::Silent { node: self.name(on) })
+            }
             Command::BeginChange {
                 group,
                 add_on,
@@ -86,6 +89,10 @@ impl ClusterState {
                     outcome: MoveOutcome::Open,
                 };
                 let is_repeated = self.topology.moves.values().any(|known| *known == moved);
+                let voters = |id| Some(self.topology.groups.get(&id)?.current_voters().len());
+                if !is_repeated && voters(to).is_some() && voters(to) < voters(moved.from) {
+                    return Err(Refusal::TooFewVoters { group: to.0 });
+                }
                 let full = self.space().overflowed_by(&self.topology, &moved);
                 full.filter(|_| !is_repeated)
                     .map_or(Ok(()), |node| Err(self.no_space(node, to)))

@@ -63,6 +63,18 @@ pub enum Refusal {
         /// The groups.
         groups: String,
     },
+    /// A group would be created on a node that may never start it.
+    #[error("{node} does not respond; nothing was changed")]
+    Silent {
+        /// The node.
+        node: String,
+    },
+    /// Mail would be moved to a group with fewer copies.
+    #[error("group {group} does not have all its voters yet; see `facteur layout watch`")]
+    TooFewVoters {
+        /// The group's number.
+        group: u32,
+    },
     /// Mail would be moved to a disk that cannot hold it.
     #[error("{node} lacks the disk space (facteur status) for the mail that would move to group {group}")]
     NoSpace {

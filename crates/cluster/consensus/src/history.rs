@@ -136,6 +136,14 @@ impl History {
         }
     }
 
+    /// Returns all origins of a log that ends in this term.
+    pub(crate) fn whole_lineage(&self, term: u64) -> Lineage {
+        Lineage {
+            origins: self.0.lock().chain(term).collect(),
+            ..Lineage::default()
+        }
+    }
+
     /// Records whether a follower answered the leader of a term, and up to which index it has that leader's log.
     pub(crate) fn record_reply(&self, term: u64, follower: ReplicaId, answered: bool, index: Option<u64>) {
         if let Some(follower) = self.0.lock().follower(term, follower) {

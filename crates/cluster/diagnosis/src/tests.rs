@@ -234,8 +234,8 @@ fn diverged_replica_is_salvaged_before_its_node_is_replaced() {
     let mut problems = diagnosis.problems.iter();
     let found = problems.find(|problem| problem.text.starts_with("node-3 has stopped in group 1"));
     let fix = &found.expect("a finding").fix;
-    assert!(fix.advice.contains("facteur salvage"), "{}", fix.advice);
-    assert_eq!(fix.command, "facteur node replace node-3");
+    assert!(fix.command.starts_with("facteur salvage"), "{}", fix.command);
+    assert_eq!(fix.on.as_deref(), Some("node-3"));
 }
 
 #[test]

@@ -1072,6 +1072,17 @@ pub struct GroupSize {
     pub content_bytes: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupHistoryRequest {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupHistoryResponse {
+    /// In the format of the Raft messages.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub history: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportGenerationRequest {
     /// The calling node.
     #[prost(uint64, tag = "1")]
@@ -1081,6 +1092,9 @@ pub struct ReportGenerationRequest {
     /// The caller has not taken part in any group since it started, and stops if it is outdated.
     #[prost(bool, tag = "3")]
     pub is_starting: bool,
+    /// The groups whose replica on the caller has diverged. The doctor must know them while the caller is down.
+    #[prost(uint32, repeated, tag = "4")]
+    pub diverged: ::prost::alloc::vec::Vec<u32>,
 }
 /// How far a data directory has advanced. Ordered by run, then by batch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1144,6 +1158,11 @@ pub mod control {
     pub const DISK_SPACE: Method<super::DiskSpaceRequest, super::DiskSpaceResponse> = Method::new(
         "/facteur.node.v1.Control/DiskSpace",
     );
+    /// Returns how the terms of the group's log began, for a replica that has left it. Leader only.
+    pub const GROUP_HISTORY: Method<
+        super::GroupHistoryRequest,
+        super::GroupHistoryResponse,
+    > = Method::new("/facteur.node.v1.Control/GroupHistory");
     /// Records how far the caller's data directory has advanced, or finds that it is an older copy.
     pub const REPORT_GENERATION: Method<
         super::ReportGenerationRequest,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use mailstore::{GroupId, NodeId, StoreError};
 
 use crate::call::{Channel, calls};
@@ -205,8 +206,15 @@ pub trait GroupControl: Send + Sync + 'static {
     /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn disk_space(&self) -> Result<DiskView, StoreError>;
 
-    /// Records the generation of the calling node. Returns `true` instead if that node is starting, and has been seen
-    /// with a later one.
+    /// Returns how the terms of a group's log began, once a quorum has confirmed that this node leads it.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::NotLeader`], or [`StoreError::Internal`] if the node's version does not have this call.
+    async fn group_history(&self, group: GroupId) -> Result<Bytes, StoreError>;
+
+    /// Records the generation and the diverged groups of the calling node. Returns `true` instead if that node is
+    /// starting, and has been seen with a later generation.
     ///
     /// # Errors
     ///
@@ -216,6 +224,7 @@ pub trait GroupControl: Send + Sync + 'static {
         node: NodeId,
         generation: Generation,
         is_starting: bool,
+        diverged: Vec<GroupId>,
     ) -> Result<bool, StoreError>;
 }
 
@@ -253,8 +262,10 @@ calls! {
         = control::SHARED_SETTINGS(SharedSettingsRequest {}) for Replication via channel;
     fn disk_space() -> DiskView
         = control::DISK_SPACE(DiskSpaceRequest {}) for Replication via channel;
-    fn report_generation(node: NodeId, generation: Generation, is_starting: bool) -> bool
-        = control::REPORT_GENERATION(ReportGenerationRequest { node, generation as Required, is_starting })
+    fn group_history(group: GroupId) -> Bytes
+        = control::GROUP_HISTORY(GroupHistoryRequest { group }) for Replication via channel;
+    fn report_generation(node: NodeId, generation: Generation, is_starting: bool, diverged: Vec<GroupId>) -> bool
+        = control::REPORT_GENERATION(ReportGenerationRequest { node, generation as Required, is_starting, diverged })
         for Replication via channel;
     fn add_learner(group: GroupId, replica: u64, node: u64, expected: Option<MembershipId>) -> ()
         = control::ADD_LEARNER(AddLearnerRequest { group, replica, node, expected }) for Replication via channel;
@@ -276,6 +287,7 @@ messages! {
     MemberView => Member { replica, node, votes, matched_index, is_incoming, is_outgoing };
     MembershipId => MembershipId { term, index };
     Generation => Generation { run, batch };
+    Bytes [history] => GroupHistoryResponse { history };
     bool [is_outdated] => ReportGenerationResponse { is_outdated };
     ReplicaProgress => ReplicaProgressResponse { replica, applied_index, checked_index, missing_blobs };
     DiskView => DiskSpaceResponse { spare_bytes, groups, diverged };

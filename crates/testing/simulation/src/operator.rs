@@ -34,7 +34,7 @@ pub(crate) struct Operator {
     joins: JoinSet<(String, Result<Placement, StartError>)>,
     /// The nodes whose disk is gone, until they are declared lost.
     dead: BTreeSet<NodeId>,
-    /// Commands that may still take a node away.
+    /// Commands that may still take a node away, or create a group with one copy.
     pending_removals: Arc<AtomicU32>,
     last_removal: Option<Instant>,
 }
@@ -101,7 +101,7 @@ impl ClusterRun {
         let (access, history) = (self.fixture.world.administrator(), self.fixture.history.clone());
         let removes = matches!(
             command,
-            Command::SetNodeState(_, NodeState::Leaving | NodeState::Lost)
+            Command::SetNodeState(_, NodeState::Leaving | NodeState::Lost) | Command::CreateGroup { .. }
         );
         let pending = Arc::clone(&self.operator.pending_removals);
         pending.fetch_add(u32::from(removes), Ordering::Relaxed);
@@ -126,8 +126,12 @@ impl ClusterRun {
                 .history
                 .lock()
                 .log(format!("{name} joins as node {}", placement.this));
-            self.fixture.world.machine_mut(&name).initial_placement = Some(placement);
             self.operator.joining.remove(&name);
+            // A founder that lost its disk before it announced itself gets its old ID, and its peers refuse its start.
+            if self.operator.dead.contains(&placement.this) {
+                continue;
+            }
+            self.fixture.world.machine_mut(&name).initial_placement = Some(placement);
             self.boot(&name).await?;
         }
         let is_out = |id: &NodeId| match topology.nodes.get(id) {

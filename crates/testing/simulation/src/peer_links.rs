@@ -182,15 +182,25 @@ impl GroupControl for SimPeerLink {
         self.control().await?.disk_space().await
     }
 
+    async fn group_history(&self, group: GroupId) -> Result<bytes::Bytes, StoreError> {
+        let control = self.control().await?;
+        self.answered(control.group_history(group).await).await
+    }
+
     async fn report_generation(
         &self,
         node: NodeId,
         generation: Generation,
         is_starting: bool,
+        diverged: Vec<GroupId>,
     ) -> Result<bool, StoreError> {
         let control = self.control().await?;
-        self.answered(control.report_generation(node, generation, is_starting).await)
-            .await
+        self.answered(
+            control
+                .report_generation(node, generation, is_starting, diverged)
+                .await,
+        )
+        .await
     }
 
     async fn add_learner(

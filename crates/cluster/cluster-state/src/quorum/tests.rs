@@ -178,3 +178,24 @@ fn slots_move_only_where_they_fit_beside_those_under_way() {
     let refused = cluster.check_command(&quarter(4096), None).expect_err("no space");
     assert!(refused.to_string().starts_with("node-2 lacks the disk space"));
 }
+
+#[test]
+fn new_group_needs_a_running_node_and_gets_slots_only_with_all_its_voters() {
+    let mut cluster = snapshot(FeatureLevel::NEWEST, Some(0));
+    let (group, on) = (GroupId(2), NodeId(3));
+    let mut alone = cluster.topology.groups[&GroupId(1)].clone();
+    alone.replicas.retain(|_, node| *node == on);
+    cluster.topology.groups.insert(group, alone);
+    let slots = [mailstore::Slot(0)].into_iter().collect();
+    let refused = cluster.check_command(&Command::BeginSlotMove { slots, to: group }, None);
+    assert_eq!(refused, Err(Refusal::TooFewVoters { group: 2 }));
+    stop(&mut cluster, 3);
+    let refused = cluster.check_command(
+        &Command::CreateGroup {
+            group: GroupId(3),
+            on,
+        },
+        None,
+    );
+    assert!(matches!(refused, Err(Refusal::Silent { .. })));
+}

@@ -3,7 +3,9 @@
 //! openraft assumes that this cannot happen, and checks it only in debug builds. It does happen after a voter has run
 //! from an older copy of its disk; see [`crate::history`].
 
+use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
+use prost::Message;
 
 use super::Group;
 use crate::history::{Lineage, contradicts};
@@ -23,6 +25,32 @@ pub(crate) struct LeaderClaim<'a> {
 }
 
 impl<M: Machine> Group<M> {
+    /// Returns what [`check_history`](Self::check_history) needs, once a quorum has confirmed this leader.
+    ///
+    /// # Errors
+    /// Those of [`read_barrier`](Self::read_barrier).
+    pub async fn confirmed_history(&self) -> Result<Bytes> {
+        self.read_barrier().await?;
+        let term = self.machine.applier.last().map_or(0, |last| last.leader_id.term);
+        Ok(self.history.whole_lineage(term).encode_to_vec().into())
+    }
+
+    /// Stops this replica if a leader's history contradicts its own. A former member gets no message that would show it.
+    ///
+    /// # Errors
+    /// [`Error::Diverged`], or the history or the log is unreadable.
+    pub fn check_history(&self, history: Bytes) -> Result<()> {
+        let lineage = Lineage::decode(history).map_err(|error| Error::Malformed {
+            detail: error.to_string(),
+        })?;
+        let (applied, log) = (self.machine.applier.last(), self.log.state()?);
+        let Some(divergence) = self.find_divergence(&lineage, &[], &log, applied)? else {
+            return Ok(());
+        };
+        drop(self.machine.applier.fail(Error::Diverged(divergence)));
+        Err(Error::Diverged(divergence))
+    }
+
     /// Fails unless openraft may see the leader's message.
     ///
     /// The replica stops only for a leader that has a quorum. If the leader is the one that differs, its followers
@@ -42,7 +70,12 @@ impl<M: Machine> Group<M> {
             // A deposed leader may lack anything, and openraft rejects it.
             return Ok(());
         }
-        match self.find_divergence(claim, &log, applied)? {
+        let term = claim.vote.leader_id.term;
+        let is_rival = |vote: Vote| vote.is_committed() && vote.leader_id.term == term && vote != claim.vote;
+        let rival = vote
+            .is_some_and(is_rival)
+            .then_some(Divergence::TwoLeaders { term });
+        match rival.or(self.find_divergence(claim.lineage, claim.positions, &log, applied)?) {
             Some(divergence) => {
                 if claim.has_quorum || matches!(divergence, Divergence::Forgot { .. }) {
                     drop(self.machine.applier.fail(Error::Diverged(divergence)));
@@ -63,7 +96,8 @@ impl<M: Machine> Group<M> {
 
     fn find_divergence(
         &self,
-        claim: &LeaderClaim<'_>,
+        lineage: &Lineage,
+        positions: &[LogPosition],
         log: &wal::LogState,
         applied: Option<LogId>,
     ) -> Result<Option<Divergence>> {
@@ -73,18 +107,15 @@ impl<M: Machine> Group<M> {
         let last_term = logged.max(kept).map_or(0, |(term, _)| term);
         let last_index = logged.into_iter().chain(kept).map(|(_, index)| index).max();
 
-        let term = claim.vote.leader_id.term;
-        let is_rival = |vote: Vote| vote.is_committed() && vote.leader_id.term == term && vote != claim.vote;
-        let rival = saved_vote(log)?.is_some_and(is_rival).then_some(term);
-        if let Some(term) = self.history.forked_term(last_term, claim.lineage).or(rival) {
+        if let Some(term) = self.history.forked_term(last_term, lineage) {
             return Ok(Some(Divergence::TwoLeaders { term }));
         }
         let committed = saved_committed(log)?.max(applied).max(snapshot);
-        let positions = claim.lineage.positions().chain(claim.positions.iter().copied());
+        let positions = lineage.positions().chain(positions.iter().copied());
         if let Some(committed) = contradicted(committed, positions) {
             return Ok(Some(Divergence::Committed { at: committed }));
         }
-        let acknowledged = claim.lineage.acknowledged;
+        let acknowledged = lineage.acknowledged;
         let forgotten = acknowledged.filter(|_| acknowledged > last_index);
         Ok(forgotten.map(|index| Divergence::Forgot { index }))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 
-use crate::fix::{Fix, word};
+use crate::fix::{Fix, Process, word};
 use crate::format_groups;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
@@ -52,10 +52,12 @@ pub(super) fn diverged_replicas(cluster: &Diagnosis) -> Vec<Problem> {
              copy of its data"
         );
         let advice = format!(
-            "It may hold acknowledged mail that the other nodes lack. Stop {name}, run `facteur salvage --to DIR` on its \
-             machine, and import that directory. Then replace the node, and start it with an empty data directory."
+            "It may hold acknowledged mail that the other nodes lack. Stop {name}, salvage its mail, and import that \
+             directory. Only then run `facteur node replace {}`, and start it with an empty data directory.",
+            word(&name)
         );
-        let fix = Fix::new(advice, format!("facteur node replace {}", word(&name)));
+        // Its pod would be gone while it is stopped.
+        let fix = Process { name, pod: None }.run(advice, "salvage --to salvaged");
         Some(Problem::new(Check::Nodes, &text, fix))
     });
     problems.collect()

@@ -55,7 +55,12 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
             return outdated(&name, has_leaders);
         }
         let mut advice = "Start it, or repair the network to it.".to_owned();
-        if has_leaders {
+        if has_leaders
+            && state
+                .reports
+                .get(&node)
+                .is_none_or(|report| report.diverged.is_empty())
+        {
             advice += &format!(
                 " If its disk is lost, run `facteur node replace {}`.",
                 word(&name)

@@ -94,6 +94,7 @@ impl Replicas {
     async fn check_generation(&self) -> Result<(), StartError> {
         if self.inner.reporting.lock().is_empty() {
             let generations = Arc::clone(&self.inner.generations);
+            generations.announce_diverged(self.diverged_groups());
             generations.ask_peers().await?;
             self.inner
                 .reporting

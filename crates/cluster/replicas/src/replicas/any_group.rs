@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use consensus::{
     Error, Group, GroupStatus, GroupWatch, LogPosition, MailMachine, NodeId, ReplicaId, TopologyMachine,
 };
@@ -56,6 +57,14 @@ impl AnyGroup {
 
     pub(super) async fn begin(&self, voters: BTreeMap<ReplicaId, NodeId>) -> Result<bool, Error> {
         of_either!(self, async initialize_if_needed(voters))
+    }
+
+    pub(super) async fn confirmed_history(&self) -> Result<Bytes, Error> {
+        of_either!(self, async confirmed_history())
+    }
+
+    pub(super) fn check_history(&self, history: Bytes) -> Result<(), Error> {
+        of_either!(self, check_history(history))
     }
 
     pub(super) fn watch(&self) -> GroupWatch {

@@ -150,13 +150,26 @@ impl GroupControl for Replicas {
         })
     }
 
+    async fn group_history(&self, id: GroupId) -> Result<bytes::Bytes, StoreError> {
+        let history = self.any_group(id)?.confirmed_history().await;
+        history.map_err(|error| match self.store_error(&error) {
+            // The caller would take it for the answer of an earlier version.
+            StoreError::Internal(reason) => StoreError::Unavailable(reason.into()),
+            error => error,
+        })
+    }
+
     async fn report_generation(
         &self,
         node: NodeId,
         generation: Generation,
         is_starting: bool,
+        diverged: Vec<GroupId>,
     ) -> Result<bool, StoreError> {
-        Ok(self.inner.generations.record(node, generation, is_starting))
+        Ok(self
+            .inner
+            .generations
+            .record(node, generation, is_starting, &diverged))
     }
 
     async fn add_learner(

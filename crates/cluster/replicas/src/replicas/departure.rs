@@ -12,7 +12,8 @@ use futures::{StreamExt, stream};
 use mailstore::{GroupId, StoreError};
 
 use super::adopt::no_longer_here;
-use super::inspection::voters_of;
+use super::inspection::{GroupLeader, voters_of};
+use super::report::within;
 use super::{Placement, Replicas, StartError};
 
 /// Delay before a departed replica is checked again.
@@ -38,7 +39,7 @@ impl Replicas {
         })
     }
 
-    /// Erases each departed replica that Raft no longer counts, if a quorum of the voters holds the log and the bodies.
+    /// Erases each departed replica that Raft no longer counts, if a quorum of the voters holds its log and the bodies.
     /// A group's content is deleted with its last local replica. Returns how many departed replicas are kept.
     ///
     /// # Errors
@@ -79,10 +80,19 @@ impl Replicas {
                 "it has diverged, and is kept for salvage",
             ));
         }
-        let own = self.any_group(id)?.status();
+        let group = self.any_group(id)?;
+        let own = group.status();
         let mut members = own.members;
         members.extend(assigned.groups.get(&id).iter().flat_map(|group| &group.replicas));
-        let view = self.find_leader(id, &members).await?.view;
+        let GroupLeader { control, view } = self.find_leader(id, &members).await?;
+        match within(control.group_history(id)).await {
+            Ok(history) => group
+                .check_history(history)
+                .map_err(|error| self.store_error(&error))?,
+            // An earlier version records none.
+            Err(StoreError::Internal(_)) => {}
+            Err(error) => return Err(error),
+        }
         // A former leader may never have heard of this replica.
         if view.term < own.term || view.members.iter().any(|member| member.replica == replica.0) {
             return Err(StoreError::unavailable("Raft still counts it"));

@@ -14,7 +14,7 @@ use std::time::Duration;
 use consensus::{Blocking, GroupsContext, NodeId};
 use disk::Disk;
 use futures::future::join_all;
-use mailstore::StoreError;
+use mailstore::{GroupId, StoreError};
 use parking_lot::Mutex;
 use prost::Message;
 use rpc::Generation;
@@ -57,6 +57,8 @@ struct State {
     reported: BTreeMap<NodeId, Generation>,
     /// The peers whose last start was refused.
     refused: BTreeSet<NodeId>,
+    /// The groups whose local replica has diverged.
+    diverged: Vec<GroupId>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -70,12 +72,14 @@ pub(super) struct Saved {
     seen: BTreeMap<u64, SavedGeneration>,
 }
 
-#[derive(Clone, Copy, PartialEq, Message)]
+#[derive(Clone, PartialEq, Message)]
 struct SavedGeneration {
     #[prost(uint64, tag = "1")]
     run: u64,
     #[prost(uint64, tag = "2")]
     batch: u64,
+    #[prost(uint32, repeated, tag = "3")]
+    diverged: Vec<u32>,
 }
 
 impl Saved {
@@ -99,6 +103,7 @@ impl Generations {
                 current: saved.clone(),
                 reported: BTreeMap::new(),
                 refused: BTreeSet::new(),
+                diverged: Vec::new(),
             }),
             saved: tokio::sync::Mutex::new(saved),
             report_due: Notify::new(),
@@ -119,8 +124,14 @@ impl Generations {
             run,
             batch: self.batches_at_start,
         };
+        let diverged = &self.state.lock().diverged.clone();
         let asked = self.peers.links().into_iter().map(|(node, link)| async move {
-            match within(link.control.report_generation(self.this, generation, true)).await {
+            match within(
+                link.control
+                    .report_generation(self.this, generation, true, diverged.clone()),
+            )
+            .await
+            {
                 Ok(is_outdated) => Some((node, is_outdated)),
                 // An earlier version remembers nothing.
                 Err(StoreError::Internal(_)) => Some((node, false)),
@@ -181,20 +192,32 @@ impl Generations {
         let (run, batch) = (self.state.lock().current.run, (self.durable_batches)());
         let (generation, mut links) = (Generation { run, batch }, self.peers.links());
         links.retain(|(node, _)| self.state.lock().reported.get(node) < Some(&generation));
+        let diverged = &self.state.lock().diverged.clone();
         let reports = links.into_iter().map(|(node, link)| async move {
-            let report = link.control.report_generation(self.this, generation, false);
+            let report = link
+                .control
+                .report_generation(self.this, generation, false, diverged.clone());
             if let Ok(Ok(_) | Err(StoreError::Internal(_))) = timeout(REPORT_INTERVAL, report).await {
-                self.state.lock().reported.insert(node, generation);
+                let mut state = self.state.lock();
+                if state.diverged == *diverged {
+                    state.reported.insert(node, generation);
+                }
             }
         });
         join_all(reports).await;
     }
 
     /// See [`rpc::GroupControl::report_generation`].
-    pub(super) fn record(&self, node: NodeId, generation: Generation, is_starting: bool) -> bool {
+    pub(super) fn record(
+        &self,
+        node: NodeId,
+        generation: Generation,
+        is_starting: bool,
+        diverged: &[GroupId],
+    ) -> bool {
         let mut state = self.state.lock();
         let seen = state.current.seen.get(&node.0);
-        let seen = seen.map(|&SavedGeneration { run, batch }| Generation { run, batch });
+        let seen = seen.map(|&SavedGeneration { run, batch, .. }| Generation { run, batch });
         if is_starting && Some(generation) < seen {
             if state.refused.insert(node) {
                 tracing::warn!(
@@ -207,7 +230,11 @@ impl Generations {
             return true;
         }
         let Generation { run, batch } = generation;
-        state.current.seen.insert(node.0, SavedGeneration { run, batch });
+        let diverged = diverged.iter().map(|group| group.0).collect();
+        state
+            .current
+            .seen
+            .insert(node.0, SavedGeneration { run, batch, diverged });
         state.refused.remove(&node);
         if is_starting {
             // It may not have saved the last report.
@@ -215,6 +242,24 @@ impl Generations {
             self.report_due.notify_one();
         }
         false
+    }
+
+    /// Tells the peers which local replicas have diverged.
+    pub(super) fn announce_diverged(&self, groups: Vec<GroupId>) {
+        let mut state = self.state.lock();
+        state.diverged = groups;
+        state.reported.clear();
+        self.report_due.notify_one();
+    }
+
+    /// Returns the diverged groups that a peer has last reported.
+    pub(super) fn diverged_on(&self, node: NodeId) -> Vec<GroupId> {
+        let state = self.state.lock();
+        let seen = state.current.seen.get(&node.0).into_iter();
+        seen.flat_map(|seen| &seen.diverged)
+            .copied()
+            .map(GroupId)
+            .collect()
     }
 
     /// Returns whether this node has refused the last start of a peer.

@@ -30,6 +30,7 @@ impl Replicas {
         match command {
             Command::SetNodeState(_, NodeState::Drained | NodeState::Leaving | NodeState::Lost)
             | Command::ForgetNode(_)
+            | Command::CreateGroup { .. }
             | Command::BeginChange { .. }
             | Command::SetBalancing(true)
             | Command::BeginSlotMove { .. } => {}
@@ -44,7 +45,6 @@ impl Replicas {
             | Command::Bootstrap(_)
             | Command::Begin
             | Command::Announce(_)
-            | Command::CreateGroup { .. }
             | Command::SetVoters(_)
             | Command::AbandonSlotMove(_)
             | Command::RaiseFeatureLevel(_)

@@ -77,6 +77,7 @@ impl Replicas {
     }
 
     async fn save_quarantine(&self) -> Result<(), StartError> {
+        self.inner.generations.announce_diverged(self.diverged_groups());
         let (disk, encoded) = (
             Arc::clone(&self.inner.disk),
             self.inner.quarantine.0.lock().encode_to_vec(),

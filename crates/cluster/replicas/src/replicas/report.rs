@@ -117,6 +117,7 @@ impl Reporter {
             node,
             silent,
             is_outdated: self.replicas.inner.generations.has_refused(node),
+            diverged: self.replicas.inner.generations.diverged_on(node),
             ..NodeReport::default()
         };
         let Some(control) = self.replicas.control_of(node) else {

@@ -8,7 +8,7 @@ use sim_disk::SimDisk;
 use simulation::BootError;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use topology::{Command, NodeState};
+use topology::{ChangeReason, Command, NodeState};
 
 use crate::cluster_fixture::{ClusterFixture, GROUP};
 use crate::slots_fixture::until;
@@ -79,10 +79,13 @@ async fn older_copy_that_starts_first_never_votes() {
     fixture.assert_nothing_lost().await;
 }
 
-/// The only node that has seen the later data is down when the copy starts.
-#[tokio::test(start_paused = true)]
-async fn replica_with_another_history_stays_stopped_until_its_node_is_replaced() {
-    let mut fixture = ClusterFixture::new(4, 3).await;
+/// Lets the group fork, because the first node, which alone has seen the later data, is down when a copy starts.
+async fn forked(machines: usize) -> ClusterFixture {
+    let mut fixture = ClusterFixture::new(4, machines).await;
+    let spares = &fixture.world.names().to_vec()[3..];
+    for spare in spares {
+        fixture.world.cut_power(spare).await;
+    }
     let copy = fixture.world.machine("node-3").disk.snapshot();
     fixture.world.cut_power("node-2").await;
     fixture.write("only the first keeps this", 5).await;
@@ -91,26 +94,57 @@ async fn replica_with_another_history_stays_stopped_until_its_node_is_replaced()
     restore(&mut fixture, "node-3", &copy)
         .await
         .expect("nobody can object");
-    fixture.world.boot("node-2").await.expect("the node boots");
+    for name in spares.iter().map(String::as_str).chain(["node-2"]) {
+        fixture.world.boot(name).await.expect("the node boots");
+    }
     fixture.write("the quorum keeps this", 8).await;
+    fixture
+}
+
+/// Restarts the first node, and checks that its replica stays stopped.
+async fn assert_first_diverges(fixture: &mut ClusterFixture) {
+    fixture.world.cut_power("node-1").await;
+    fixture.world.boot("node-1").await.expect("the node boots");
+    let (replicas, mut repairs) = (fixture.replicas(1), JoinSet::new());
+    repairs.spawn(async move { while replicas.repair_next_failure().await.is_ok() {} });
+    sleep(Duration::from_secs(40)).await;
+    let first = fixture.replicas(1);
+    assert!(first.diverged_groups().contains(&GROUP));
+    assert!(first.placement().replica_here(GROUP).is_some());
+    assert_eq!(first.groups(), []);
+    fixture.assert_nothing_lost().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn replica_with_another_history_stays_stopped_until_its_node_is_replaced() {
+    let mut fixture = forked(3).await;
     for _ in 0..2 {
-        fixture.world.cut_power("node-1").await;
-        fixture.world.boot("node-1").await.expect("the node boots");
-        let (replicas, mut repairs) = (fixture.replicas(1), JoinSet::new());
-        repairs.spawn(async move { while replicas.repair_next_failure().await.is_ok() {} });
-        until("the replica stops", async || {
-            fixture
-                .replicas(1)
-                .diverged_groups()
-                .contains(&GROUP)
-                .then_some(())
-        })
-        .await;
-        sleep(Duration::from_secs(30)).await;
-        assert_eq!(fixture.replicas(1).groups(), []);
-        fixture.assert_nothing_lost().await;
+        assert_first_diverges(&mut fixture).await;
         fixture.write("afterwards", 1).await;
     }
-    let replace = Command::SetNodeState(NodeId(1), NodeState::Lost);
-    assert_eq!(fixture.submit(&replace, false).await, Ok(()));
+    fixture.world.cut_power("node-1").await;
+    let set = |state| Command::SetNodeState(NodeId(1), state);
+    let refusal = fixture.submit(&set(NodeState::Leaving), false).await;
+    assert!(refusal.expect_err("refused").contains("only copy of some mail"));
+    assert_eq!(fixture.submit(&set(NodeState::Lost), false).await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn replica_with_another_history_is_kept_although_it_was_rebuilt_elsewhere() {
+    let mut fixture = forked(4).await;
+    let repair = Command::BeginChange {
+        group: GROUP,
+        add_on: Some(NodeId(4)),
+        remove: fixture.topology().groups[&GROUP].on(NodeId(1)),
+        reason: ChangeReason::Repair,
+    };
+    fixture.impose(&repair).await;
+    until("the repair ends", async || {
+        fixture.topology().groups[&GROUP]
+            .on(NodeId(1))
+            .is_none()
+            .then_some(())
+    })
+    .await;
+    assert_first_diverges(&mut fixture).await;
 }

@@ -129,6 +129,18 @@ fn operators_6_to_11() {
     assert!(counts.changes > 20 && counts.refusals > 0, "{counts:?}");
 }
 
+/// Regression: a group was created on a node that had just lost its disk, which then could not be replaced.
+#[test]
+fn operators_create_no_group_on_a_dead_node() {
+    check_operators([42, 141]);
+}
+
+/// A founder loses its disk in the cluster's first second.
+#[test]
+fn operators_90_replace_a_founder_that_never_announced_itself() {
+    check_operators([90]);
+}
+
 #[test]
 fn lost_answers() {
     check_script(Script::LostAnswers);
