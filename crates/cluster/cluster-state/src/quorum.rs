@@ -134,10 +134,6 @@ impl ClusterState {
                         let is_stopped = Some(*node) == stopped;
                         let reason = self.absence((*id, group), *node, *replica);
                         let reason = reason.or(is_stopped.then_some("is running and needed"));
-                        let is_drained = self.state_of(*node) == Some(NodeState::Drained);
-                        // Draining announces that a node is about to be stopped.
-                        let is_next = is_drained && matches!(disruption, Disruption::Drain(_));
-                        let reason = reason.or(is_next.then_some("is drained"));
                         let replica = replica.filter(|_| counting == Counting::UpToDate);
                         let reason = reason.or_else(|| self.backlog(*id, (replica?, *node)))?;
                         Some(format!("{} {reason}", self.name(*node)))

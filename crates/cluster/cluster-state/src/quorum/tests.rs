@@ -120,14 +120,6 @@ fn learner_that_may_be_promoted_at_any_moment_is_needed() {
 }
 
 #[test]
-fn second_node_is_not_drained() {
-    let mut cluster = snapshot(FeatureLevel::NEWEST, Some(0));
-    cluster.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Drained;
-    assert!(refusal(&cluster, Disruption::Drain(NodeId(2))).contains("node-3 is drained"));
-    assert_eq!(refusal(&cluster, Disruption::Drain(NodeId(3))), "");
-}
-
-#[test]
 fn diverged_replica_is_no_part_of_a_quorum() {
     let mut cluster = snapshot(FeatureLevel::NEWEST, Some(0));
     cluster.reports.get_mut(&NodeId(3)).expect("a node").diverged = vec![GroupId(1)];
