@@ -37,6 +37,8 @@ pub(crate) struct Operator {
     /// Commands that may still take a node away, or create a group with one copy.
     pending_removals: Arc<AtomicU32>,
     last_removal: Option<Instant>,
+    /// The epoch in which a machine was last wiped. Its node may have been the only one that knew it.
+    wiped_in: Option<topology::Epoch>,
 }
 
 impl ClusterRun {
@@ -141,6 +143,7 @@ impl ClusterRun {
         for name in self.fixture.world.names().to_vec() {
             if self.fixture.world.node_id(&name).as_ref().is_some_and(is_out) {
                 self.fixture.history.lock().log(format!("{name} is wiped"));
+                self.operator.wiped_in = Some(topology.epoch);
                 self.fixture.world.wipe(&name).await;
             }
         }
@@ -220,6 +223,7 @@ impl ClusterRun {
             && topology.nodes.len() - count(NodeState::Leaving) >= VOTERS as usize
             && count(NodeState::Lost) == 0
             && self.operator.dead.is_empty()
+            && self.operator.wiped_in <= Some(topology.epoch)
             && self.operator.pending_removals.load(Ordering::Relaxed) == 0;
         let mut names = self.fixture.world.names().iter();
         let name = names.find(|name| self.fixture.world.node_id(name) == Some(id));

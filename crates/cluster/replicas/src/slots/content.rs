@@ -13,6 +13,7 @@ use rpc::{ContentProgress, SlotMove};
 use tokio::time::Instant;
 
 use crate::replicas::Replicas;
+use crate::stored_content::FetchFailure;
 
 /// How long a replica waits to apply committed entries.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -122,21 +123,18 @@ impl Replicas {
             (blob, Some(fetched))
         });
         let mut fetches = std::pin::pin!(fetches.buffer_unordered(FETCHES_MAX));
-        let mut failed = false;
+        // Without the source's placement, this node has asked nobody.
+        let knows_source = self.placement().groups.contains_key(&from);
         while let Some((blob, fetched)) = fetches.next().await {
             match fetched {
                 Some(Ok(())) => drop(scan.missing.remove(&blob)),
-                Some(Err(error)) => {
-                    tracing::warn!(group = to.0, %blob, %error, "failed to fetch a blob of a moving account");
-                    failed = true;
+                // It may have been expunged. Otherwise the backfill reports it, as it did in the source.
+                Some(Err(FetchFailure::Lost)) if knows_source => drop(scan.missing.remove(&blob)),
+                Some(Err(_)) => {
+                    tracing::debug!(group = to.0, %blob, "failed to fetch a blob of a moving account")
                 }
                 None => {}
             }
-        }
-        if failed {
-            // The blob may no longer be referenced, so rescan all rows.
-            scan.accounts.clear();
-            scan.missing.clear();
         }
     }
 }

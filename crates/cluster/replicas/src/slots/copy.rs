@@ -51,7 +51,8 @@ impl Replicas {
                 false => progress.remaining += 1,
             }
         }
-        progress.upto = group.status().applied.map_or(0, |applied| applied.index);
+        // The status may not show the last copy yet.
+        progress.upto = group.applied().map_or(0, |applied| applied.index);
         Ok(progress)
     }
 

@@ -6,26 +6,29 @@ use rpc::ContentRequest;
 
 use super::StoredContent;
 use super::receive::{Pieces, verify_id};
-use super::repair::FETCH_TIMEOUT;
+use super::repair::{FETCH_TIMEOUT, FetchFailure};
 
 /// The size assumed for a blob of unknown size, so that it is streamed rather than buffered.
 const UNKNOWN_SIZE: u64 = u64::MAX;
 
 impl StoredContent {
     /// Fetches a blob for `group` from a node that has it in `from`, this node first. Falls back to the group's own
-    /// replicas, which may already have it.
+    /// replicas, which may already have it. It counts as lost only if every node of `from` says that it lacks it.
     pub(crate) async fn fetch_copy(
         &self,
         group: GroupId,
         blob: BlobId,
         from: GroupId,
-    ) -> Result<(), StoreError> {
-        let permit = self.inner.fetches.acquire().await;
-        // The semaphore is never closed while the node runs.
-        let permit = permit.map_err(|_| StoreError::unavailable("the node is stopping"))?;
-        if self.has_blob(group, blob)? {
+    ) -> Result<(), FetchFailure> {
+        // The semaphore is never closed.
+        let _permit = self.inner.fetches.acquire().await;
+        if self
+            .has_blob(group, blob)
+            .map_err(|_| FetchFailure::Unreachable)?
+        {
             return Ok(());
         }
+        let mut failure = FetchFailure::Lost;
         let request = ContentRequest {
             group: from,
             blob,
@@ -39,13 +42,14 @@ impl StoredContent {
             let stored = tokio::time::timeout(FETCH_TIMEOUT, stored).await;
             match stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
                 Ok(()) => return Ok(()),
+                Err(StoreError::ContentUnavailable) => {}
                 Err(error) => {
-                    tracing::debug!(group = from.0, %blob, %error, "failed to copy a blob from the source group")
+                    tracing::debug!(group = from.0, %blob, %error, "failed to copy a blob from the source group");
+                    failure = FetchFailure::Unreachable;
                 }
             }
         }
-        drop(permit);
-        self.fetch_missing(group, blob).await
+        self.try_fetch(group, blob).await.map_err(|_| failure)
     }
 
     /// See [`Content::adopt`](crate::Content::adopt).

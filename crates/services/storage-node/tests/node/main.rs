@@ -44,6 +44,7 @@ mod sharing;
 mod sharing_borders;
 mod sharing_commands;
 mod sharing_fixture;
+mod slot_bodies;
 mod slots;
 mod slots_fixture;
 mod sorting;

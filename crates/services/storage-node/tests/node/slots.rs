@@ -1,6 +1,5 @@
 //! Moving slots between groups while their accounts accept writes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::CallCost;
@@ -8,14 +7,10 @@ use mailstore::command::{AccountCommand, AddressCommand, Command, MessageCommand
 use mailstore::query::MailboxRef;
 use mailstore::slots::{MoveId, SlotCommand, SlotStep};
 use mailstore::time::Timestamp;
-use mailstore::{BlobId, GroupId, ModSeq, Reply, StoreError};
+use mailstore::{GroupId, ModSeq, Reply, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
-use parking_lot::Mutex;
-use replicas::{Content, Placement, ReferencedBlobs, Replication, SlotLedger, SlotMover, SlotStage};
-use rpc::SlotControl;
-use simulation::{History, NodeLog};
-use tokio_util::sync::CancellationToken;
+use replicas::{Placement, Replication, SlotLedger, SlotMover, SlotStage};
 
 use crate::slots_fixture::{ACCOUNT, NODES, PAUSE, SlotFixture, account, message, name, until};
 use crate::support::{address, inbox, mail};
@@ -236,59 +231,4 @@ async fn an_account_larger_than_an_entry_is_moved_whole() {
     assert_eq!(before.changed.len(), 15_000);
     assert_eq!(before, after);
     stage.assert_cleared(from).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn bodies_of_arriving_rows_are_not_reported_as_lost() {
-    let mut stage = SlotFixture::new(9).await;
-    stage.write(3).await;
-    stage.begin(1, false);
-    let (from, to) = stage.groups;
-    let slots = stage.ledger.moves().await.expect("a ledger")[0].slots.clone();
-    let accept = SlotCommand {
-        move_id: slots.moving,
-        slots: slots.slots.clone(),
-        step: SlotStep::Accept { from },
-    };
-    stage
-        .propose_at(to, Subject::Header, Command::Slots(accept))
-        .await;
-    let leader = stage.leader_of(to).and_then(|node| stage.replicas(node));
-    leader
-        .expect("a leader")
-        .copy_slots(slots, false)
-        .await
-        .expect("the rows are copied");
-
-    let history = Arc::new(Mutex::new(History::new()));
-    let _logging = tracing::subscriber::set_default(NodeLog(Arc::clone(&history)));
-    let losses = || {
-        std::mem::replace(&mut *history.lock(), History::new())
-            .into_parts()
-            .1
-            .len()
-    };
-    let running = stage.running().next().expect("a node");
-    let backfill = || {
-        let filling = running.replicas.fill_voters(CancellationToken::new());
-        tokio::time::timeout(Duration::from_secs(5), filling)
-    };
-    for data in &stage.client.written {
-        assert_eq!(running.node.reconcile_content().await.missing, 0);
-        running.content.report_missing(to, BlobId::of(data));
-        backfill().await.expect_err("it never ends");
-    }
-    assert_eq!(losses(), 0);
-
-    for running in stage.running() {
-        let removed = running
-            .content
-            .reconcile(from, &ReferencedBlobs::default(), Timestamp(u64::MAX));
-        assert_eq!(removed.expect("the disk works").removed, 3);
-    }
-    running
-        .content
-        .report_missing(from, BlobId::of(&stage.client.written[0]));
-    backfill().await.expect_err("it never ends");
-    assert!(losses() > 0, "a real loss is reported");
 }

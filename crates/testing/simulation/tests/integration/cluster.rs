@@ -132,7 +132,18 @@ fn operators_6_to_11() {
 /// Regression: a group was created on a node that had just lost its disk, which then could not be replaced.
 #[test]
 fn operators_create_no_group_on_a_dead_node() {
-    check_operators([42, 141]);
+    check_operators([42, 141, 256, 425]);
+}
+
+/// Regression: a slot move was committed although the target lacked bodies.
+#[test]
+fn operators_move_slots_with_all_their_bodies() {
+    check_operators([233, 251, 350]);
+}
+
+#[test]
+fn operators_354_destroy_one_disk_at_a_time() {
+    check_operators([354]);
 }
 
 /// A founder loses its disk in the cluster's first second.
