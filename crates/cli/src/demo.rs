@@ -7,7 +7,9 @@
 mod account;
 mod banner;
 pub mod cluster;
+mod health;
 mod mail;
+mod ports;
 mod setup;
 mod size;
 
@@ -17,6 +19,7 @@ use host::output;
 use server::compose::connections;
 use server::compose::server::Server;
 
+pub use ports::ReservedPorts;
 pub use setup::prepare;
 pub use size::DemoSize;
 
@@ -31,6 +34,7 @@ const DELIVERED_FILE: &str = "demo-mail";
 pub async fn seed(server: &Server, warning: Option<&str>) -> Result<(), Failure> {
     let (context, storage) = (server.context(), server.storage());
     let storage = storage.ok_or_else(|| Failure::new(Exit::Software, "the demo needs a storage node"))?;
+    health::wait(server.addresses().admin_socket.as_deref()).await;
     let password = account::password(&context.data)?;
     let router = connections::router(context, tls::Role::Storage, Some(&storage.node))?;
     let account = account::ensure(&router, &password).await?;

@@ -126,6 +126,8 @@ fn demo_survives_node_loss_and_restart() {
     let data = scratch.join("data");
     let mut demo = Demo::start(&scratch, &data, "first.log");
     let lines = demo.lines();
+    let doctor = demo.output_after("status: ").replace("cluster status", "doctor");
+    Program::new("sh").arguments(["-c", &doctor]).succeed();
     let status = Program::new("sh")
         .arguments(["-c", &demo.output_after("status: ")])
         .run();

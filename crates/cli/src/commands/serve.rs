@@ -16,7 +16,11 @@ pub fn run(arguments: &SettingsArguments, serve: &ServeArguments, build: &Build)
     if let Some(size) = demo::DemoSize::of(serve)? {
         return demo::cluster::run(arguments, size, warning);
     }
-    let prepared = serve.demo.then(|| demo::prepare(arguments)).transpose()?;
+    let mut ports = demo::ReservedPorts::default();
+    let prepared = serve
+        .demo
+        .then(|| demo::prepare(arguments, &mut ports))
+        .transpose()?;
     let arguments = prepared.as_ref().unwrap_or(arguments);
     let seed: Greeter<'_> = &|server| Box::pin(demo::seed(server, warning));
     server::serve(&ServeOptions {

@@ -103,7 +103,7 @@ impl Demo {
     async fn supervise(&self, processes: &mut Processes, signals: &mut Signals) -> Result<(), Failure> {
         // A signal during startup simply stops the cluster.
         let password = tokio::select! {
-            password = Box::pin(seed::seed(&self.context)) => password?,
+            password = Box::pin(seed::seed(&self.context, self.lines.admin_socket.as_deref())) => password?,
             ended = processes.next_exit() => return Err(console::failed_start(&ended)),
             () = signals.stop() => return Ok(()),
         };

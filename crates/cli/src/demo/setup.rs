@@ -2,14 +2,14 @@
 
 use std::fs::DirBuilder;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use host::durable_file;
 use host::exit::{Exit, Failure, OrExit};
 
-use super::cluster;
+use super::{ReservedPorts, cluster};
 use crate::arguments::SettingsArguments;
 use crate::commands;
 
@@ -24,7 +24,10 @@ const ATTEMPTS_MAX: usize = 20;
 /// # Errors
 ///
 /// Fails if the directory belongs to another server or cannot be created.
-pub fn prepare(arguments: &SettingsArguments) -> Result<SettingsArguments, Failure> {
+pub fn prepare(
+    arguments: &SettingsArguments,
+    ports: &mut ReservedPorts,
+) -> Result<SettingsArguments, Failure> {
     let settings = commands::load(arguments, None)?;
     let directory = &settings.server.data_dir;
     let file = directory.join(SETTINGS_FILE);
@@ -42,7 +45,7 @@ pub fn prepare(arguments: &SettingsArguments) -> Result<SettingsArguments, Failu
             );
             return Err(Failure::new(Exit::Usage, taken).advise("choose another directory with --data-dir"));
         }
-        make(directory, &file)?;
+        make(directory, &file, ports)?;
     }
     Ok(SettingsArguments {
         config: Some(file),
@@ -50,40 +53,33 @@ pub fn prepare(arguments: &SettingsArguments) -> Result<SettingsArguments, Failu
     })
 }
 
-fn make(directory: &Path, file: &Path) -> Result<(), Failure> {
+fn make(directory: &Path, file: &Path, reserved: &mut ReservedPorts) -> Result<(), Failure> {
     let made = DirBuilder::new().recursive(true).mode(0o700).create(directory);
     made.or_exit(Exit::CannotCreate, directory.display())?;
-    let ports = choose_ports().or_exit(Exit::Unavailable, "failed to allocate ports on 127.0.0.1")?;
+    let ports = choose_ports(reserved).or_exit(Exit::Unavailable, "failed to allocate ports on 127.0.0.1")?;
     let written = durable_file::replace(file, settings_text(ports).as_bytes());
     written.or_exit(Exit::CannotCreate, file.display())
 }
 
 /// Lets the kernel pick ports that are free on both IPv4 and IPv6.
-fn choose_ports() -> io::Result<[u16; 6]> {
-    let mut held = Vec::new();
+fn choose_ports(reserved: &mut ReservedPorts) -> io::Result<[u16; 6]> {
     let mut ports = [0; 6];
     for port in &mut ports {
-        let (number, sockets) = free_port()?;
-        *port = number;
-        // Keep each bound until all are picked, so that none is picked twice.
-        held.push(sockets);
+        *port = free_port(reserved)?;
     }
     Ok(ports)
 }
 
-fn free_port() -> io::Result<(u16, Vec<TcpListener>)> {
-    let mut last = None;
+fn free_port(reserved: &mut ReservedPorts) -> io::Result<u16> {
     for _ in 0..ATTEMPTS_MAX {
-        let four = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let port = four.local_addr()?.port();
-        match TcpListener::bind((Ipv6Addr::LOCALHOST, port)) {
-            Ok(six) => return Ok((port, vec![four, six])),
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => last = Some(error),
-            // The machine has no IPv6.
-            Err(_) => return Ok((port, vec![four])),
+        let [port] = reserved.pick(Ipv4Addr::LOCALHOST)?;
+        match reserved.reserve((Ipv6Addr::LOCALHOST, port).into()) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            // Any other error means that the machine has no IPv6.
+            _ => return Ok(port),
         }
     }
-    Err(last.unwrap_or_else(|| io::Error::from(io::ErrorKind::AddrInUse)))
+    Err(io::ErrorKind::AddrInUse.into())
 }
 
 fn settings_text([imap, imaps, pop3s, managesieve, lmtp, metrics]: [u16; 6]) -> String {
@@ -142,7 +138,8 @@ mod tests {
     fn directory_of_another_server_is_rejected() {
         let directory = tempfile::tempdir().expect("a directory");
         fs::write(directory.path().join(USED_FILE), "groups = 16\n").expect("written");
-        let failure = prepare(&arguments(directory.path())).expect_err("refused");
+        let failure =
+            prepare(&arguments(directory.path()), &mut ReservedPorts::default()).expect_err("refused");
         assert_eq!(failure.exit(), Exit::Usage);
         assert!(!directory.path().join(SETTINGS_FILE).exists());
     }
@@ -152,7 +149,8 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let text = settings_text([40_143, 40_993, 40_995, 44_190, 40_024, 40_464]);
         fs::write(directory.path().join(SETTINGS_FILE), &text).expect("written");
-        let prepared = prepare(&arguments(directory.path())).expect("prepared");
+        let prepared =
+            prepare(&arguments(directory.path()), &mut ReservedPorts::default()).expect("prepared");
         assert_eq!(prepared.config, Some(directory.path().join(SETTINGS_FILE)));
         assert_eq!(
             fs::read_to_string(directory.path().join(SETTINGS_FILE)).expect("read"),

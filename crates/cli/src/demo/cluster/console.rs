@@ -23,7 +23,7 @@ pub struct ClusterBanner {
     pub first_proxy: Settings,
     proxies: Vec<(Member, Addresses)>,
     nodes: usize,
-    admin_socket: Option<PathBuf>,
+    pub admin_socket: Option<PathBuf>,
     status_page: Option<SocketAddr>,
     authority: PathBuf,
     directory: PathBuf,

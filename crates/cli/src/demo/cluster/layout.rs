@@ -15,9 +15,10 @@ use host::exit::{Exit, Failure, OrExit};
 
 use crate::arguments::SettingsArguments;
 
+use super::super::ReservedPorts;
 use super::super::setup::{SETTINGS_FILE, USED_FILE};
 use super::super::size::DemoSize;
-use super::member::{Member, ProcessKind, free_ports};
+use super::member::{Member, ProcessKind};
 
 /// The demo's processes, with their directories created and their settings written.
 pub struct DemoLayout {
@@ -25,6 +26,7 @@ pub struct DemoLayout {
     pub data: DataDir,
     pub nodes: Vec<Member>,
     pub proxies: Vec<Member>,
+    ports: ReservedPorts,
 }
 
 /// Returns whether a directory holds a cluster demo.
@@ -51,19 +53,20 @@ impl DemoLayout {
             );
             return Err(Failure::new(Exit::Usage, taken).advise("choose another directory with --data-dir"));
         }
-        let layout = Self {
+        let mut layout = Self {
             data,
             nodes: Member::list(ProcessKind::Storage, size.nodes, &directory),
             proxies: Member::list(ProcessKind::Proxy, size.proxies, &directory),
+            ports: ReservedPorts::default(),
         };
         let addresses = match layout.kept_addresses(arguments)? {
             Some(kept) => same_count(&directory, kept, size)?,
             None => layout.choose_addresses()?,
         };
-        for member in layout.members() {
+        for member in layout.nodes.iter().chain(&layout.proxies) {
             layout.data.private(&member.name())?;
             if !member.settings_file().exists() {
-                member.write_settings(&addresses)?;
+                member.write_settings(&addresses, &mut layout.ports)?;
             }
         }
         Ok(layout)
@@ -96,9 +99,9 @@ impl DemoLayout {
         addresses.map(Some)
     }
 
-    fn choose_addresses(&self) -> Result<Vec<SocketAddr>, Failure> {
+    fn choose_addresses(&mut self) -> Result<Vec<SocketAddr>, Failure> {
         let choose = |node: &Member| {
-            let [port] = free_ports(node.address()).or_exit(
+            let [port] = self.ports.pick(node.address()).or_exit(
                 Exit::Unavailable,
                 format_args!("failed to allocate ports on {}", node.address()),
             )?;

@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use host::durable_file;
@@ -15,6 +15,7 @@ use tls::NodeName;
 
 use crate::arguments::SettingsArguments;
 use crate::commands;
+use crate::demo::ReservedPorts;
 
 /// The settings file in a process's directory.
 const SETTINGS_FILE: &str = "facteur.toml";
@@ -110,11 +111,11 @@ impl Member {
     /// # Errors
     ///
     /// Fails if no port is free or the file cannot be written.
-    pub fn write_settings(&self, nodes: &[SocketAddr]) -> Result<(), Failure> {
+    pub fn write_settings(&self, nodes: &[SocketAddr], reserved: &mut ReservedPorts) -> Result<(), Failure> {
         let file = self.settings_file();
         let text = match self.part {
-            ProcessKind::Storage => self.storage_settings(nodes),
-            ProcessKind::Proxy => self.proxy_settings(nodes),
+            ProcessKind::Storage => self.storage_settings(nodes, reserved),
+            ProcessKind::Proxy => self.proxy_settings(nodes, reserved),
         };
         let text = text.or_exit(
             Exit::Unavailable,
@@ -123,10 +124,10 @@ impl Member {
         durable_file::replace(&file, text.as_bytes()).or_exit(Exit::CannotCreate, file.display())
     }
 
-    fn storage_settings(&self, nodes: &[SocketAddr]) -> io::Result<String> {
+    fn storage_settings(&self, nodes: &[SocketAddr], reserved: &mut ReservedPorts) -> io::Result<String> {
         let rpc = nodes.get(usize::from(self.number).saturating_sub(1));
         let rpc = rpc.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
-        let [metrics] = free_ports(self.address())?;
+        let [metrics] = reserved.pick(self.address())?;
         let mut listen = listen("rpc", *rpc);
         listen.push_str(&listen_own(self, "metrics", metrics));
         let mut text = self.common_settings(&[Role::Storage], &listen, nodes);
@@ -146,8 +147,8 @@ impl Member {
         Ok(text)
     }
 
-    fn proxy_settings(&self, nodes: &[SocketAddr]) -> io::Result<String> {
-        let [imap, imaps, pop3s, managesieve, lmtp, metrics] = free_ports(self.address())?;
+    fn proxy_settings(&self, nodes: &[SocketAddr], reserved: &mut ReservedPorts) -> io::Result<String> {
+        let [imap, imaps, pop3s, managesieve, lmtp, metrics] = reserved.pick(self.address())?;
         let ports = [
             ("imap", imap),
             ("imaps", imaps),
@@ -209,23 +210,6 @@ fn listen_own(member: &Member, what: &str, port: u16) -> String {
 
 fn listen(what: &str, address: SocketAddr) -> String {
     format!("{what} = [\"{address}\"]\n")
-}
-
-/// Lets the kernel pick free ports on an address.
-///
-/// # Errors
-///
-/// Fails if the address cannot be bound.
-pub fn free_ports<const N: usize>(address: Ipv4Addr) -> io::Result<[u16; N]> {
-    let mut held = Vec::with_capacity(N);
-    let mut ports = [0; N];
-    for port in &mut ports {
-        let listener = TcpListener::bind((address, 0))?;
-        *port = listener.local_addr()?.port();
-        // Keep each bound until all are picked, so that none is picked twice.
-        held.push(listener);
-    }
-    Ok(ports)
 }
 
 #[cfg(test)]

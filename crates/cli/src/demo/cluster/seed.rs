@@ -1,6 +1,7 @@
 //! Seeds the demo account and its mail through the cluster.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use consensus::Formats;
@@ -17,7 +18,7 @@ use settings::Settings;
 use tls::Role;
 
 use super::super::mail::Destination;
-use super::super::{DELIVERED_FILE, account, mail};
+use super::super::{DELIVERED_FILE, account, health, mail};
 use super::layout::DemoLayout;
 
 /// The name of this process in the cluster.
@@ -51,20 +52,23 @@ pub fn context(layout: &DemoLayout, of_proxy: Settings) -> Result<ProcessContext
     })
 }
 
-/// Waits until every group has a leader, creates the account and its mail if necessary, and returns the password.
+/// Waits until the cluster is ready, creates the account and its mail if necessary, and returns the password.
 ///
 /// # Errors
 ///
 /// Fails if the cluster does not come up or rejects a request.
-pub async fn seed(context: &ProcessContext) -> Result<String, Failure> {
+pub async fn seed(context: &ProcessContext, admin_socket: Option<&Path>) -> Result<String, Failure> {
     let router = connections::router(context, Role::Admin, None)?;
     leaders(context, &router).await?;
+    health::wait(admin_socket).await;
     let password = account::password(&context.data)?;
     let account = account::ensure(&router, &password).await?;
     let marker = context.data.join(DELIVERED_FILE);
     if !marker.exists() {
         deliver(context, &router, account).await?;
         durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
+        // One node may still lack the mail.
+        health::wait(admin_socket).await;
     }
     Ok(password)
 }
