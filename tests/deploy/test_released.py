@@ -3,6 +3,7 @@
 `tests/released/13232bd.tar.xz` holds a data directory and, in `old.json`, its IMAP responses at the time.
 `tests/released/ed42646.tar.xz` holds an encrypted data directory, its encrypted backup, both keys (for these test
 data only) and `expected.json`. `tests/released/f63cc04.tar.xz` holds the same in format 3, with backup manifests.
+`tests/released/1a5e192b.tar.xz` holds the same in format 4, with fjall's tables, domains and an API token.
 """
 
 import contextlib
@@ -155,7 +156,7 @@ def check_extras(server: Server, extras: dict[str, Any]) -> None:
     client.logout()
 
 
-@pytest.fixture(params=["ed42646", "f63cc04"])
+@pytest.fixture(params=["ed42646", "f63cc04", "1a5e192b"])
 def release(request: pytest.FixtureRequest) -> str:
     """A release that wrote backups."""
     return str(request.param)
@@ -179,10 +180,13 @@ def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dic
     root, expected = site
     settings = {"encryption.keys_file": root / "encryption.key", "undelete.retention": "3650d"}
     settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"storage.engine": "fjall" if (root / "fjall").exists() else "sled"}
     with Server(facteur, root / "data", settings).running() as server:
         if finalized:
             report = server.run("cluster", "finalize-upgrade")
             assert ("Raised the feature level from 6" in report) == (release == "ed42646")
+        for kind, listed in expected.get("tenants", {}).items():
+            assert json.loads(server.run(kind, "list", "-o", "json")) == listed
         check_mail(server.port, expected["mail"])
         check_extras(server, expected["extras"])
         assert json.loads(server.run("undelete", "list", ANNA, "-o", "json"))["messages"] == expected["deleted"]
@@ -214,6 +218,7 @@ def test_backup_of_format_2_without_its_last_groups_fails(facteur: Path, site: t
                 assert result.returncode == 70 and finding in result.stdout + result.stderr, result
 
 
+@pytest.mark.parametrize("release", ["ed42646", "f63cc04"])
 @pytest.mark.parametrize("is_upgraded", [True, False])
 def test_domains_appear_and_only_upgraded_sites_share_between_them(
     facteur: Path, site: tuple[Path, dict[str, Any]], is_upgraded: bool

@@ -39,6 +39,6 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
     let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
     test.args(["--test", "cluster", "--", "--exact"]).args(TESTS);
     test.env("FACTEUR_BINARY", built.join("debug/facteur"));
-    test.env("FACTEUR_NEXT_BINARY", this);
+    test.env("FACTEUR_NEXT_BINARY", this).env("DEFAULT_ENGINE", "1");
     run::finish(test)
 }

@@ -77,7 +77,7 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
     match party {
         Party::Node(index) => {
             let own = nodes.get(index).map(|address| format!("[\"{address}\"]"));
-            options
+            with_engine(options, index)
                 .set("server", "roles", "[\"storage\"]")
                 .set("cluster", "node_id", &(index + 1).to_string())
                 .set("listen", "rpc", &own.unwrap_or_default())
@@ -87,5 +87,17 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
                 .set("server", "roles", "[\"proxy\", \"lmtp\"]")
                 .set("imap", "idle_keepalive", "\"2s\"")
         }
+    }
+}
+
+/// Gives every second node of a test's cluster the engine fjall; the test's name decides which. Benchmarks keep the
+/// default, and so do tests with `DEFAULT_ENGINE` set, because older builds have no such setting.
+fn with_engine(options: ServerOptions, node: usize) -> ServerOptions {
+    let thread = std::thread::current();
+    let test = thread.name().filter(|name| name.contains("::"));
+    let uses_fjall = test.is_some_and(|name| (name.len() + node).is_multiple_of(2));
+    match uses_fjall && std::env::var_os("DEFAULT_ENGINE").is_none() {
+        true => options.set("storage", "engine", "\"fjall\""),
+        false => options,
     }
 }
