@@ -20,12 +20,15 @@ T = TypeVar("T")
 
 CLONE_NEWNET = 0x40000000
 
-# Containers cannot exceed their parent's open file limit, and crun is not always installed.
+# Containers cannot exceed their parent's open file limit, and crun is not always installed. Podman would choose CNI,
+# which has no DNS here, on a machine that already has CNI networks.
 CONTAINERS_CONF = """\
 [containers]
 default_ulimits = ["nofile=20000:20000", "nproc=16384:16384"]
 [engine]
 runtime = "runc"
+[network]
+network_backend = "netavark"
 """
 
 STORAGE_CONF = """\
