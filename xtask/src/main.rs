@@ -18,6 +18,7 @@ mod release_build;
 mod repo;
 mod run;
 mod selection;
+mod stages;
 mod suites;
 mod test_build;
 mod tidy;
@@ -34,9 +35,10 @@ const USAGE: &str = "usage: cargo xtask <task>
   lint              run all static checks; change nothing
   verify [step..]   lint, then test; what CI runs (steps: see `verify --list`)
   fix [--generated] format, apply clippy's suggestions and regenerate files; --generated: only regenerate
-  test [--crates]   install test dependencies (as root), then run the tests of CI; --crates: those that need no packages
+  test              run the tests that need neither root nor system packages
+  test --system     install Debian packages (as root), then run all tests of CI
   test FILTER..     build and run only these crates, test binaries or tests
-  check [COMMIT]    lint, then test the crates that have changed since COMMIT (default: HEAD)
+  check [COMMIT]    lint, execute the manual's pages, then test the crates that have changed since COMMIT (default: HEAD)
   run [arguments..] run the `facteur` of the test build
   alerts [options..]
                     trigger the alerts by real faults (as root; 15 minutes); options go to pytest
@@ -96,8 +98,8 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         ["lint"] => verify::lint(&root),
         ["fix"] => fix::fix(&root),
         ["fix", "--generated"] => generated::write(&root),
-        ["test"] => suites::everything(&root),
-        ["test", "--crates"] => suites::crates_only(&root),
+        ["test"] | ["test", "--crates"] => suites::unprivileged(&root),
+        ["test", "--system"] => suites::everything(&root),
         ["test", filter @ ..] => suites::named(&root, filter),
         ["check"] => verify::check(&root, "HEAD"),
         ["check", commit] => verify::check(&root, commit),

@@ -40,7 +40,7 @@ pub fn finish(command: Command) -> Result<()> {
     wait(start(command)?)
 }
 
-/// Like [`finish`], and also passes each line that the command prints to `observer`.
+/// Like [`finish`], but passes each line that the command prints to `observer`.
 pub fn observe(mut command: Command, mut observer: impl FnMut(&str)) -> Result<()> {
     let (reader, writer) = std::io::pipe()?;
     command
@@ -49,9 +49,7 @@ pub fn observe(mut command: Command, mut observer: impl FnMut(&str)) -> Result<(
         .env("CARGO_TERM_COLOR", "never");
     let started = start(command)?;
     for line in BufReader::new(reader).split(b'\n') {
-        let line = String::from_utf8_lossy(&line?).into_owned();
-        say(&line);
-        observer(&line);
+        observer(&String::from_utf8_lossy(&line?));
     }
     wait(started)
 }

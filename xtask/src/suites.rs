@@ -8,6 +8,7 @@ use anyhow::{Result, bail};
 use crate::repo::Repo;
 use crate::run;
 use crate::selection::Selection;
+use crate::stages::{Outcome, summarise};
 use crate::test_build::{self, WORKSPACE};
 
 /// External programs that the tests in `tests/` run; `.ci/install` installs their packages.
@@ -45,37 +46,100 @@ pub const CLIENTS: &str = "package(cluster-tests) - binary(=cluster) - binary(=f
 /// Killed processes; disks that lose power, are corrupted or fill up; and network partitions.
 pub const FAULTS: &str = "package(cluster-tests) & (binary(=cluster) + binary(=faults))";
 
-/// Installs the test dependencies where possible, then runs the tests of CI: `cargo xtask test`.
+/// The tests that execute pages of the manual, as a nextest filter and as files for pytest.
+const PAGES: &str = "package(cluster-tests) & test(/^manual_bootstrap::/)";
+const PAGE_FILES: [&str; 2] = [
+    "tests/deploy/chart/test_commands.py",
+    "tests/deploy/monitoring/test_runbooks.py",
+];
+
+/// What [`unprivileged`] does not run.
+const LEFT_OUT: &str = "
+Left out, because they need root and Debian packages; `cargo xtask test --system` installs those and runs them:
+  pages    the commands of the manual and the runbooks
+  clients  mail clients, Postfix, Dovecot and the transcripts against the server
+  faults   clusters, crashes, power loss, corruption and full disks
+  deploy   chart, packages, image, compose file, dashboards, alerts and the data of released builds";
+
+/// Installs the test dependencies, then runs the tests of CI: `cargo xtask test --system`.
 pub fn everything(root: &Path) -> Result<()> {
     run::run(root, "bash", &[".ci/install"])?;
     run::finish(test_build::cargo(root, &["build", "--all-targets"], WORKSPACE)?)?;
     let servers = system_test_servers(root)?;
-    let suite = |filter, threads| {
-        let mut command = nextest(root, WORKSPACE, threads)?;
-        command.args(["-E", filter]).envs(servers.clone());
+    let suite = |filter: &str, threads| {
+        let mut command = stage(root, filter, threads)?;
+        command.envs(servers.clone());
         Ok::<_, anyhow::Error>(command)
     };
+    let mut outcomes = run_pages(root)?;
+    if !outcomes.iter().all(Outcome::has_passed) {
+        return summarise(outcomes);
+    }
+    let ignored = PAGE_FILES.map(|file| format!("--ignore={file}"));
+    let deploy = Vec::from_iter(ignored.iter().map(String::as_str).chain(["tests/deploy"]));
     let real_time = [
-        suite("not (group(clusters) + package(simulation))", cpus() + 1)?,
-        suite("group(clusters)", 1)?,
-        pytest(root, &["tests/deploy"])?,
+        (
+            "parallel tests",
+            suite("not (group(clusters) + package(simulation))", cpus() + 1)?,
+        ),
+        ("clusters", suite(&format!("group(clusters) - ({PAGES})"), 1)?),
+        ("deployment", pytest(root, &deploy)?),
     ];
     // Suites that depend on real time take turns. The others run beside them, at a low priority.
-    let background = [suite(SIMULATION, cpus().div_ceil(2))?, rustdoc(root)?];
+    let background = [
+        (
+            "simulation, in the background",
+            suite(SIMULATION, cpus().div_ceil(2))?,
+        ),
+        ("rustdoc, in the background", rustdoc(root)?),
+    ];
     std::thread::scope(|scope| {
         let background = scope.spawn(|| background.map(Outcome::of));
-        let real_time = real_time.map(Outcome::of);
+        outcomes.extend(real_time.map(Outcome::of));
         let Ok(background) = background.join() else {
             bail!("a test runner panicked");
         };
-        summarise(real_time.into_iter().chain(background))
+        outcomes.extend(background);
+        summarise(outcomes)
     })
 }
 
-/// Runs the tests of `crates/` and `xtask/`, which need no Debian packages.
-pub fn crates_only(root: &Path) -> Result<()> {
-    suite(root, "not package(cluster-tests)")?;
-    docs(root)
+/// Runs the tests that need neither root nor system packages, and names the others: `cargo xtask test`.
+pub fn unprivileged(root: &Path) -> Result<()> {
+    let stages = [
+        (
+            "crates and simulation",
+            stage(root, "not package(cluster-tests)", cpus() + 1)?,
+        ),
+        ("rustdoc", rustdoc(root)?),
+    ];
+    let outcome = summarise(stages.map(Outcome::of).into());
+    run::say(LEFT_OUT);
+    outcome
+}
+
+/// Executes the pages of the manual and the runbooks.
+pub fn pages(root: &Path) -> Result<()> {
+    summarise(run_pages(root)?)
+}
+
+/// Returns whether `.ci/install` has installed what the system tests need.
+pub fn has_system_packages(root: &Path) -> bool {
+    require_programs().is_ok() && root.join(PYTHON).exists()
+}
+
+fn run_pages(root: &Path) -> Result<Vec<Outcome>> {
+    let mut manual = stage(root, PAGES, 1)?;
+    manual.envs(system_test_servers(root)?);
+    let stages = [("manual", manual), ("runbooks", pytest(root, &PAGE_FILES)?)];
+    Ok(stages.map(Outcome::of).into())
+}
+
+/// Returns a runner for a nextest filter that reports the time of each test.
+fn stage(root: &Path, filter: &str, threads: usize) -> Result<Command> {
+    let mut command = nextest(root, WORKSPACE, threads)?;
+    command.args(["--status-level=pass", "-E", filter]);
+    Ok(command)
 }
 
 /// Builds and runs only the named crates, test binaries or tests.
@@ -145,7 +209,7 @@ pub fn docs(root: &Path) -> Result<()> {
 /// Returns a command that runs each test in its own process and kills those that hang; see `.config/nextest.toml`.
 pub fn nextest(root: &Path, selection: &[&str], threads: usize) -> Result<Command> {
     if run::require_tool(root, "cargo-nextest").is_err() {
-        run::run(root, "bash", &[".ci/install", "--tools"])?;
+        run::run(root, "bash", &[".ci/install", "--runner"])?;
     }
     let mut command = test_build::cargo(root, &["nextest", "run"], selection)?;
     command.arg(format!("--test-threads={threads}"));
@@ -154,7 +218,7 @@ pub fn nextest(root: &Path, selection: &[&str], threads: usize) -> Result<Comman
 
 fn pytest(root: &Path, selection: &[&str]) -> Result<Command> {
     let [server, _] = test_build::servers(root)?;
-    let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfER"])?;
+    let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfER", "--durations=8"])?;
     command.args(selection).env("FACTEUR_BINARY", server);
     Ok(command)
 }
@@ -193,51 +257,4 @@ fn require_programs() -> Result<()> {
 
 fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
-}
-
-/// The result of a test runner.
-struct Outcome {
-    /// Its closing lines, which name the failed and flaky tests.
-    summary: Vec<String>,
-    result: Result<()>,
-}
-
-impl Outcome {
-    fn of(runner: Command) -> Self {
-        let mut summary = Vec::new();
-        let result = run::observe(runner, |line| {
-            let begins = line.trim_start().starts_with("Summary [") || line.contains(" test summary info =");
-            if begins || !summary.is_empty() {
-                summary.push(line.to_owned());
-            }
-        });
-        Self { summary, result }
-    }
-}
-
-/// Repeats the summaries of all runners, and fails if one did.
-fn summarise(outcomes: impl Iterator<Item = Outcome>) -> Result<()> {
-    run::say("\n== summary");
-    let mut failures = Vec::new();
-    for outcome in outcomes {
-        outcome.summary.iter().for_each(|line| run::say(line));
-        failures.extend(outcome.result.err().map(|error| format!("{error:#}")));
-    }
-    match failures.is_empty() {
-        true => Ok(()),
-        false => bail!("{}", failures.join("\n")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn outcome_keeps_the_closing_lines_and_the_failure() {
-        let script = "echo noise; echo ' Summary [1s]' >&2; echo ' FAIL a'; exit 1";
-        let outcome = Outcome::of(run::command(Path::new("."), "sh", &["-c", script]).expect("a command"));
-        assert_eq!(outcome.summary, [" Summary [1s]", " FAIL a"]);
-        assert!(summarise([outcome].into_iter()).is_err());
-    }
 }

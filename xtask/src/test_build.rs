@@ -34,6 +34,7 @@ pub fn lint(root: &Path) -> Result<()> {
     )?;
     let mut counts = Vec::new();
     run::observe(build, |line| {
+        run::say(line);
         let is_count = line.starts_with("warning: `") && line.contains(") generated ");
         if is_count || line.starts_with("error: could not compile") {
             counts.push(line.to_owned());

@@ -83,6 +83,11 @@ const CLIPPY: &[Step] = &[step(
 /// The steps that run tests.
 pub const TESTS: &[Step] = &[
     step(
+        "pages",
+        "the commands of the manual and the runbooks",
+        suites::pages,
+    ),
+    step(
         "units",
         "tests of crates/ and xtask/, except the simulation",
         |root| suites::suite(root, suites::UNITS),
@@ -138,7 +143,7 @@ pub fn lint(root: &Path) -> Result<()> {
     run_steps(root, CLIPPY.iter())
 }
 
-/// Runs the lints, then the tests of the crates that have changed since `commit`.
+/// Runs the lints and the executed pages, then the tests of the crates that have changed since `commit`.
 pub fn check(root: &Path, commit: &str) -> Result<()> {
     run::output(
         root,
@@ -146,6 +151,10 @@ pub fn check(root: &Path, commit: &str) -> Result<()> {
         &["rev-parse", "--verify", &format!("{commit}^{{commit}}")],
     )?;
     lint(root)?;
+    match suites::has_system_packages(root) {
+        true => suites::pages(root)?,
+        false => say("left out: the commands of the manual and the runbooks, which need `bash .ci/install`"),
+    }
     suites::changed_since(root, commit)
 }
 
