@@ -21,6 +21,13 @@ async fn with_arrived_rows() -> (SlotFixture, SlotMove, u64) {
     stage.write(3).await;
     stage.begin(1, false);
     let (from, to) = stage.groups;
+    // The fixture's client has also tried the target.
+    for running in stage.running() {
+        let removed = running
+            .content
+            .reconcile(to, &ReferencedBlobs::default(), Timestamp(u64::MAX));
+        removed.expect("the disk works");
+    }
     let slots = stage.ledger.moves().await.expect("a ledger")[0].slots.clone();
     let accept = SlotCommand {
         move_id: slots.moving,
