@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use host::output;
+use serde_json::Value;
 use tokio::process::Command;
 
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
@@ -31,9 +32,27 @@ pub async fn wait(admin_socket: Option<&Path>) {
 }
 
 fn is_ready(report: &[u8]) -> bool {
-    let report: serde_json::Value = serde_json::from_slice(report).unwrap_or_default();
-    ["/checks/nodes", "/checks/proxies"].iter().all(|check| {
-        let state = report.pointer(check).and_then(serde_json::Value::as_str);
-        matches!(state, Some("ok" | "unused"))
-    })
+    let report: Value = serde_json::from_slice(report).unwrap_or_default();
+    let is_transient = |problem: &Value| {
+        let field = |name| problem.get(name).and_then(Value::as_str);
+        // A demo of two nodes always lacks a voter.
+        matches!(field("check"), Some("nodes" | "proxies")) && field("command") != Some("facteur node add")
+    };
+    let problems = report.get("problems").and_then(Value::as_array);
+    problems.is_some_and(|problems| !problems.iter().any(is_transient))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_problems_that_pass_by_themselves_delay_the_banner() {
+        let with = |check, command| {
+            let report = serde_json::json!({"problems": [{"check": check, "command": command}]});
+            is_ready(report.to_string().as_bytes())
+        };
+        assert!(!with("nodes", "facteur group show 1") && !is_ready(b""));
+        assert!(with("nodes", "facteur node add") && with("disks", "facteur status"));
+    }
 }
