@@ -294,12 +294,8 @@ impl Peers {
 
     fn on_ping_result(&self, pinged: &PingResult) {
         let response = pinged.response.clone();
-        let pong = response.and_then(|response| {
-            let malformed = |error: wire::DecodeError| Error::Malformed {
-                detail: error.to_string(),
-            };
-            wire::decode::<WirePong>(response, "a ping response").map_err(malformed)
-        });
+        let pong = response
+            .and_then(|response| wire::decode::<WirePong>(response, "a ping response").map_err(Error::from));
         let (node, digest) = (pinged.node, pinged.listed.digest);
         let mut table = self.table.lock();
         match &pong {
@@ -354,10 +350,7 @@ impl Peers {
     /// # Errors
     /// [`Error::Malformed`].
     pub(crate) fn respond(&self, payload: Bytes) -> Result<Bytes> {
-        let malformed = |error: wire::DecodeError| Error::Malformed {
-            detail: error.to_string(),
-        };
-        let ping: WirePing = wire::decode(payload, "a ping").map_err(malformed)?;
+        let ping: WirePing = wire::decode(payload, "a ping")?;
         let node = NodeId(ping.node);
         self.table.lock().record_ping(node, ping.declines);
         self.table.lock().record_disk(node, ping.is_disk_slow);

@@ -26,6 +26,14 @@ pub(crate) fn decode<M: Message + Default>(bytes: Bytes, what: &'static str) -> 
     M::decode(bytes).map_err(|_| DecodeError::Encoding(what))
 }
 
+impl From<DecodeError> for crate::Error {
+    fn from(error: DecodeError) -> Self {
+        Self::Malformed {
+            detail: error.to_string(),
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct WireLogId {
     #[prost(uint64, tag = "1")]

@@ -40,9 +40,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// [`Error::Diverged`], or the history or the log is unreadable.
     pub fn check_history(&self, history: Bytes) -> Result<()> {
-        let lineage = Lineage::decode(history).map_err(|error| Error::Malformed {
-            detail: error.to_string(),
-        })?;
+        let lineage: Lineage = wire::decode(history, "a history")?;
         let (applied, log) = (self.machine.applier.last(), self.log.state()?);
         let Some(divergence) = self.find_divergence(&lineage, &[], &log, applied)? else {
             return Ok(());

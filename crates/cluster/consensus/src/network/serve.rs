@@ -17,7 +17,7 @@ use crate::machine::Machine;
 use crate::snapshot::SnapshotHandle;
 use crate::state_machine::with_meta;
 use crate::types::{LogId, TypeConfig, Vote};
-use crate::wire::{self, DecodeError, WireVote};
+use crate::wire::{self, WireVote};
 use crate::{Error, Result};
 
 impl<M: Machine> Group<M> {
@@ -39,7 +39,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn serve_append(&self, payload: Bytes) -> Result<Bytes> {
-        let (mut request, lineage) = messages::decode_append(payload).map_err(malformed)?;
+        let (mut request, lineage) = messages::decode_append(payload)?;
         // A deposed leader's replication task can pair its old vote and entries with a commit index that its node learned
         // from a later leader (databendlabs/openraft 2245, fixed in 0.10.2). That would commit entries which the later leader
         // has overwritten. A leader commits only by entries of its own term (Raft §5.4.2), so any other commit can wait.
@@ -74,7 +74,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn serve_vote(&self, payload: Bytes) -> Result<Bytes> {
-        let VoteCall { request, is_pre_vote } = messages::decode_vote(payload).map_err(malformed)?;
+        let VoteCall { request, is_pre_vote } = messages::decode_vote(payload)?;
         if self.withholds_votes() && !request.leadership_transfer {
             return Err(Error::VoteWithheld);
         }
@@ -92,7 +92,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn serve_transfer(&self, payload: Bytes) -> Result<Bytes> {
-        let request = messages::decode_transfer(payload).map_err(malformed)?;
+        let request = messages::decode_transfer(payload)?;
         let response = self
             .raft
             .handle_transfer_leader(request)
@@ -103,9 +103,9 @@ impl<M: Machine> Group<M> {
     }
 
     async fn serve_chunk(&self, payload: Bytes) -> Result<Bytes> {
-        let chunk: WireChunk = wire::decode(payload, "a snapshot chunk").map_err(malformed)?;
+        let chunk: WireChunk = wire::decode(payload, "a snapshot chunk")?;
         if let Some(lineage) = &chunk.lineage {
-            let vote = messages::required_vote(chunk.vote).map_err(malformed)?;
+            let vote = messages::required_vote(chunk.vote)?;
             self.check_snapshot_claim(vote, lineage, None)?;
         }
         self.check_space()?;
@@ -161,11 +161,5 @@ impl<M: Machine> Group<M> {
                 detail: error.to_string(),
             },
         }
-    }
-}
-
-fn malformed(error: DecodeError) -> Error {
-    Error::Malformed {
-        detail: error.to_string(),
     }
 }
