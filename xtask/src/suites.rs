@@ -71,7 +71,7 @@ pub fn everything(root: &Path) -> Result<()> {
         command.envs(servers.clone());
         Ok::<_, anyhow::Error>(command)
     };
-    let mut outcomes = run_pages(root)?;
+    let mut outcomes = run_pages(root, &servers)?;
     if !outcomes.iter().all(Outcome::has_passed) {
         return summarise(outcomes);
     }
@@ -120,7 +120,7 @@ pub fn unprivileged(root: &Path) -> Result<()> {
 
 /// Executes the pages of the manual and the runbooks.
 pub fn pages(root: &Path) -> Result<()> {
-    summarise(run_pages(root)?)
+    summarise(run_pages(root, &system_test_servers(root)?)?)
 }
 
 /// Returns whether `.ci/install` has installed what the system tests need.
@@ -128,9 +128,9 @@ pub fn has_system_packages(root: &Path) -> bool {
     require_programs().is_ok() && root.join(PYTHON).exists()
 }
 
-fn run_pages(root: &Path) -> Result<Vec<Outcome>> {
+fn run_pages(root: &Path, servers: &[(&'static str, PathBuf); 2]) -> Result<Vec<Outcome>> {
     let mut manual = stage(root, PAGES, 1)?;
-    manual.envs(system_test_servers(root)?);
+    manual.envs(servers.clone());
     let stages = [("manual", manual), ("runbooks", pytest(root, &PAGE_FILES)?)];
     Ok(stages.map(Outcome::of).into())
 }
