@@ -2,6 +2,7 @@
 
 mod mailbox;
 mod progress;
+mod removal;
 mod selection;
 mod stats;
 #[cfg(test)]
@@ -26,8 +27,9 @@ use crate::manage_sieve::SieveServer;
 use crate::report::{Finding, FindingKind, Part, Report};
 use crate::script_migration::ScriptMigration;
 use crate::source::{AccountInventory, FoundMailbox, Source};
-use crate::state::{Seen, State};
+use crate::state::State;
 use crate::target::{Mode, Outcome, Target, unsupported};
+use removal::Pending;
 use stats::MailboxStats;
 
 /// Maximum number of mailboxes per account that are copied concurrently. Servers limit connections per user; Gmail
@@ -125,9 +127,9 @@ impl Mover<'_> {
         let moves = mailboxes.iter().map(|found| self.copy_mailbox(found));
         let mut moves = stream::iter(moves).buffer_unordered(CONCURRENT_MAILBOXES);
         let mut pending = Vec::new();
-        while let Some((moved, seen)) = moves.next().await {
+        while let Some((name, moved, rest)) = moves.next().await {
             report += moved;
-            pending.extend(seen);
+            pending.push((name, rest));
         }
         for found in &left_out.excluded {
             let finding = Finding::new(FindingKind::Excluded, &found.name, "matches --exclude");
@@ -137,10 +139,17 @@ impl Mover<'_> {
             let finding = Finding::skipped(&found.name, "the name is too long or too deep below --into");
             report.record([finding.with_messages(self.count(found).await)]);
         }
-        self.retire_missing(&mailboxes, &mut report).await;
+        let doubt = removal::doubt(&report, &pending);
+        for (name, pending) in &mut pending {
+            self.remove(name, pending, doubt.as_deref(), &mut report).await;
+        }
+        self.retire_missing(&mailboxes, doubt.as_deref(), &mut report)
+            .await;
         self.extras(extras, &mailboxes, &migration, &mut report).await;
-        for (name, seen) in pending {
-            let recorded = self.state.set_seen(&name, seen);
+        for (name, pending) in pending {
+            let recorded = pending
+                .seen
+                .map_or(Ok(()), |seen| self.state.set_seen(name, seen));
             report.record(recorded.err().map(|error| Finding::failed(name, &error)));
         }
         for finding in report
@@ -172,8 +181,8 @@ impl Mover<'_> {
         }
     }
 
-    /// Copies a mailbox, and retries while its error is transient. Also returns the record to write when the run ends.
-    async fn copy_mailbox(&self, found: &FoundMailbox) -> (Report, Option<(MailboxName, Seen)>) {
+    /// Copies a mailbox, and retries while its error is transient.
+    async fn copy_mailbox<'f>(&self, found: &'f FoundMailbox) -> (&'f MailboxName, Report, Pending) {
         let mut stats = MailboxStats::default();
         let mut pauses = RETRY_DELAYS.iter();
         loop {
@@ -187,8 +196,8 @@ impl Mover<'_> {
             match (copied, pauses.next()) {
                 (Err(error), Some(pause)) if error.is_retryable() => sleep(backoff(&error, *pause)).await,
                 (copied, _) => {
-                    let seen = stats.seen.take().map(|seen| (found.name.clone(), seen));
-                    return (stats.close(&found.name, copied.err().as_ref()), seen);
+                    let (name, pending) = (&found.name, std::mem::take(&mut stats.pending));
+                    return (name, stats.close(name, copied.err().as_ref()), pending);
                 }
             }
             stats.retry();
@@ -203,22 +212,15 @@ impl Mover<'_> {
     }
 
     /// Handles the mailboxes of earlier runs that the source no longer has. A renamed one was just copied under its new name.
-    async fn retire_missing(&self, mailboxes: &[FoundMailbox], report: &mut Report) {
+    async fn retire_missing(&self, mailboxes: &[FoundMailbox], doubt: Option<&str>, report: &mut Report) {
         let mut missing: BTreeSet<MailboxName> = self.state.names().into_iter().collect();
         missing.extend(self.target.earlier_mailboxes());
         for found in mailboxes {
             missing.remove(&found.name);
         }
-        let is_doubtful = |finding: &Finding| {
-            let is_missing = finding.kind == FindingKind::Skipped && finding.messages > 0;
-            finding.part.is_none() && (finding.kind == FindingKind::Failed || is_missing)
-        };
-        let obstacle = if !self.options.follow_source {
-            Some("--follow-source was not given")
-        } else if report.findings.iter().any(is_doubtful) {
-            Some("it may have been renamed to a mailbox that was not copied completely")
-        } else {
-            None
+        let obstacle = match self.options.follow_source {
+            true => doubt,
+            false => Some("--follow-source was not given"),
         };
         for name in missing.iter().rev().filter(|name| self.options.covers(name)) {
             let retired = match obstacle {

@@ -110,6 +110,8 @@ pub struct Listing {
     pub gone: Option<UidSet>,
     /// What is wrong with the mailbox as a whole, and messages that are not listed. Reported by every run.
     pub findings: Vec<Finding>,
+    /// Why messages may be missing although nothing failed. The run then removes no message.
+    pub doubt: Option<String>,
 }
 
 /// An open mailbox.

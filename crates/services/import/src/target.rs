@@ -92,6 +92,12 @@ pub trait Writer: Send {
     /// Returns the messages that earlier runs stored. They are not read again.
     fn present(&self) -> UidSet;
 
+    /// Returns the present messages that were stored before the source was restored from a backup, and that it has not
+    /// listed since. It may have lost them.
+    fn before_restore(&self) -> UidSet {
+        UidSet::new()
+    }
+
     /// Returns whether added messages are lost unless [`finish`](Self::finish) succeeds.
     fn commits_at_finish(&self) -> bool {
         false
@@ -111,11 +117,11 @@ pub trait Writer: Send {
     /// Fails if the mailbox accepts no more messages. An error that concerns one message belongs in [`Added::refused`].
     async fn add(&mut self, messages: Vec<MessageWithContent>) -> Result<Added, ImportError>;
 
-    /// Sets the current flags of present messages, changed or not, and removes those that the source no longer has.
+    /// Sets the current flags of present messages, changed or not.
     ///
     /// # Errors
     /// Fails if the mailbox cannot be updated.
-    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>, gone: UidSet) -> Result<Outcome, ImportError>;
+    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError>;
 
     /// Completes the mailbox. `is_complete` is false if a source message failed, or was skipped without the operator
     /// asking for it.
@@ -123,6 +129,13 @@ pub trait Writer: Send {
     /// # Errors
     /// Fails if the mailbox cannot be written.
     async fn finish(&mut self, numbers: SourceCounters, is_complete: bool) -> Result<Outcome, ImportError>;
+
+    /// Removes present messages that the source no longer has, and the [superseded](Outcome::superseded) ones. Called once all
+    /// mailboxes are finished, and again after a transient error.
+    ///
+    /// # Errors
+    /// Fails if they cannot be removed.
+    async fn remove(&mut self, gone: &UidSet) -> Result<Outcome, ImportError>;
 }
 
 /// The messages of a batch that were not stored as they are.
@@ -141,6 +154,8 @@ pub struct Added {
 pub struct Outcome {
     /// Number of messages removed from the target.
     pub removed: u64,
+    /// Number of messages from an earlier UIDVALIDITY of the source that are left to [`Writer::remove`].
+    pub superseded: u64,
     /// What the operator should know.
     pub findings: Vec<Finding>,
     /// Whether changes of the source were not applied, so that the next run must compare the whole mailbox again.
@@ -158,9 +173,9 @@ impl Outcome {
     #[must_use]
     pub fn deferred(finding: Finding) -> Self {
         Self {
-            removed: 0,
             findings: vec![finding],
             is_deferred: true,
+            ..Self::default()
         }
     }
 }

@@ -170,17 +170,13 @@ impl Writer for MemoryWriter {
         Ok(Added::default())
     }
 
-    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>, gone: UidSet) -> Result<Outcome, ImportError> {
+    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError> {
         self.change(|kept| {
             for (uid, flags) in flags {
                 kept.messages.get_mut(&uid).expect("a present message").flags = flags;
             }
-            kept.messages.retain(|uid, _| !gone.contains(*uid));
         });
-        Ok(Outcome {
-            removed: gone.len(),
-            ..Outcome::default()
-        })
+        Ok(Outcome::default())
     }
 
     async fn finish(&mut self, numbers: SourceCounters, _: bool) -> Result<Outcome, ImportError> {
@@ -188,5 +184,13 @@ impl Writer for MemoryWriter {
             (kept.mailbox.uid_next, kept.mailbox.highest_modseq) = (numbers.uid_next, numbers.highest_modseq);
         });
         Ok(Outcome::default())
+    }
+
+    async fn remove(&mut self, gone: &UidSet) -> Result<Outcome, ImportError> {
+        self.change(|kept| kept.messages.retain(|uid, _| !gone.contains(*uid)));
+        Ok(Outcome {
+            removed: gone.len(),
+            ..Outcome::default()
+        })
     }
 }

@@ -38,6 +38,9 @@ impl Context {
         mode: Mode,
     ) -> Result<Vec<Finding>, ImportError> {
         let found = coverage.items(&extras);
+        // A source that has lost its scripts looks the same as one whose user has deleted them.
+        let script_doubt = (extras.scripts.is_empty() && !self.follow_source)
+            .then_some("the source shows no scripts at all; --follow-source removes it");
         let mut records = match self.state.items() {
             Some(records) => records,
             None => self.unrecorded(&extras, coverage).await?,
@@ -81,7 +84,8 @@ impl Context {
                     Item::Annotation(..) | Item::Subscription(_) => Some("an import cannot remove it"),
                     _ if !coverage.is_complete(&item) => Some("the source could not be read completely"),
                     _ if written_digest.is_none() => Some("its current value is not recorded as imported"),
-                    Item::Script(_) | Item::Grant(..) => self.change_obstacle(),
+                    Item::Script(_) => self.change_obstacle().or(script_doubt),
+                    Item::Grant(..) => self.change_obstacle(),
                 };
                 findings.push(self.revoke(&item, obstacle, mode).await?);
             }

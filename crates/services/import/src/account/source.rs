@@ -172,8 +172,8 @@ impl Reader for AccountReader {
                 .into_iter()
                 .map(|(uid, held)| (uid, held.flags))
                 .collect(),
-            gone: None,
             findings: excluded.into_iter().collect(),
+            ..Listing::default()
         })
     }
 

@@ -2,6 +2,7 @@
 
 mod extras;
 mod messages;
+mod removals;
 mod returning;
 
 use std::fs;
@@ -112,7 +113,9 @@ impl Fixture {
         if path.join("cur").exists() {
             fs::remove_dir_all(path.join("cur")).expect("removed");
         }
-        fs::create_dir_all(path.join("cur")).expect("created");
+        for part in ["cur", "new"] {
+            fs::create_dir_all(path.join(part)).expect("created");
+        }
         let mut list = format!("3 V7 N{}\n", messages.last().map_or(1, |(uid, _)| uid + 1));
         for (uid, subject) in messages {
             fs::write(path.join(format!("cur/{uid}.x:2,")), text(subject)).expect("written");
@@ -122,7 +125,12 @@ impl Fixture {
     }
 
     fn state(&self, source: &str, mode: Mode) -> State {
-        State::open_for(&self.path(&format!("{source}.state")), source, mode).expect("a state")
+        State::open_for(
+            &self.path(&format!("{source}.state").replace('/', "-")),
+            source,
+            mode,
+        )
+        .expect("a state")
     }
 
     fn target(&self, source: &str, options: &MoveOptions, state: &State) -> AccountTarget {

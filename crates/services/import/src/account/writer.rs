@@ -41,6 +41,8 @@ pub(super) struct AccountWriter {
     untracked: UidMap,
     /// The origins that this mailbox of the source had under earlier UIDVALIDITY values.
     superseded: Vec<OriginRecord>,
+    /// Number of their messages that are to be removed.
+    retirable: u64,
     /// The messages of all other origins.
     foreign: UidSet,
     /// The messages before this run added any.
@@ -160,6 +162,7 @@ impl AccountWriter {
             uids,
             untracked,
             superseded,
+            retirable: 0,
             foreign,
             contents: None,
             copies: None,
@@ -388,10 +391,9 @@ impl Writer for AccountWriter {
         Ok(added)
     }
 
-    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>, gone: UidSet) -> Result<Outcome, ImportError> {
+    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError> {
         let mut outcome = Outcome::default();
         self.update_flags(flags, &mut outcome).await?;
-        self.remove(gone, &mut outcome).await?;
         Ok(outcome)
     }
 
@@ -402,7 +404,7 @@ impl Writer for AccountWriter {
         if is_complete {
             self.forget_vacancies(id).await?;
         }
-        self.retire_superseded(id, is_complete, &mut outcome).await?;
+        self.check_superseded(id, is_complete, &mut outcome).await?;
         // A missing message can keep its UID in a later run only while UIDNEXT stays below it.
         let (uid_next, highest_modseq) = (numbers.uid_next.filter(|_| is_complete), numbers.highest_modseq);
         match &self.protocol {
@@ -435,6 +437,13 @@ impl Writer for AccountWriter {
             );
             outcome.findings.push(Finding::notice(&self.mailbox.name, reason));
         }
+        Ok(outcome)
+    }
+
+    async fn remove(&mut self, gone: &UidSet) -> Result<Outcome, ImportError> {
+        let mut outcome = Outcome::default();
+        self.remove_gone(gone, &mut outcome).await?;
+        self.retire_superseded(&mut outcome).await?;
         Ok(outcome)
     }
 }

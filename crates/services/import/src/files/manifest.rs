@@ -9,6 +9,7 @@ use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::path::Path;
 
+use mailstore::{Uid, UidSet};
 use serde::{Deserialize, Serialize};
 
 use crate::error::ImportError;
@@ -17,6 +18,7 @@ use crate::files::layout::Layout;
 use crate::files::{walk, write};
 use crate::identity::AccountIdentity;
 use crate::report::{Finding, FindingKind};
+use crate::uids;
 
 pub(crate) const MANIFEST: &str = ".facteur-export";
 
@@ -28,6 +30,8 @@ pub(crate) struct Manifest {
     pub(crate) layout: Layout,
     /// By path below the export's directory.
     pub(crate) mailboxes: BTreeMap<String, MailboxRecord>,
+    /// Mailboxes whose files were away and not written again. They are not part of the export unless they return.
+    pub(crate) absent: BTreeMap<String, MailboxRecord>,
     pub(crate) extras: ExtrasRecord,
     /// Number of complete lines that could not be parsed.
     pub(crate) damaged_lines: usize,
@@ -67,6 +71,9 @@ pub(crate) struct MailboxRecord {
     /// account's, so no export changes or removes them.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) unverified: String,
+    /// See [`Writer::before_restore`](crate::Writer::before_restore), as a sequence set.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) before_restore: String,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -77,6 +84,9 @@ pub(super) enum Line {
         layout: Layout,
         #[serde(default)]
         owner: OwnerRecord,
+        // Earlier versions ignore an unknown field, but take an unknown line for damage.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        absent: BTreeMap<String, MailboxRecord>,
     },
     /// `None` removes the record.
     Mailbox(String, Option<MailboxRecord>),
@@ -94,6 +104,7 @@ impl Manifest {
             owner: OwnerRecord::default(),
             layout,
             mailboxes: BTreeMap::new(),
+            absent: BTreeMap::new(),
             extras: ExtrasRecord::default(),
             damaged_lines: 0,
         }
@@ -109,6 +120,7 @@ impl Manifest {
             account,
             layout,
             owner,
+            absent,
         })) = lines.next().map(serde_json::from_slice)
         else {
             return Err(io::Error::other(
@@ -117,6 +129,7 @@ impl Manifest {
         };
         let mut manifest = Self {
             owner,
+            absent,
             ..Self::new(account, layout)
         };
         for line in lines {
@@ -147,6 +160,22 @@ impl Manifest {
         }
     }
 
+    /// Records the exported account. If it is a restored copy of the last one, it may have lost any message.
+    pub(super) fn set_owner(&mut self, account: &AccountIdentity) {
+        let earlier = std::mem::replace(&mut self.owner, account.into());
+        if account.restored_from.is_some() && earlier.id != self.owner.id {
+            for record in self.mailboxes.values_mut().chain(self.absent.values_mut()) {
+                record.before_restore = uids::written(&UidSet::range(Uid::MIN, Uid::MAX));
+            }
+        }
+    }
+
+    /// Moves the records of mailboxes to `absent`, or back.
+    pub(super) fn set_absent(&mut self, is_absent: impl Fn(&str) -> bool) {
+        self.absent.append(&mut self.mailboxes);
+        self.mailboxes = self.absent.extract_if(.., |path, _| !is_absent(path)).collect();
+    }
+
     /// Rewrites the file without superseded lines.
     pub(super) fn rewrite(&self, root: &Path) -> io::Result<()> {
         let (account, layout) = (self.account.clone(), self.layout);
@@ -157,6 +186,7 @@ impl Manifest {
                 account,
                 layout,
                 owner: self.owner.clone(),
+                absent: self.absent.clone(),
             },
             Line::Extras(self.extras.clone()),
         ];

@@ -53,12 +53,15 @@ pub(crate) struct MailboxInventory<L> {
     pub(crate) uid_next: Option<Uid>,
     pub(crate) messages: Vec<Listed<L>>,
     pub(crate) findings: Vec<Finding>,
+    /// See [`Listing::doubt`].
+    pub(crate) doubt: Option<String>,
 }
 
 struct FileReader<L> {
     numbers: SourceCounters,
     messages: BTreeMap<Uid, Listed<L>>,
     findings: Vec<Finding>,
+    doubt: Option<String>,
 }
 
 impl<L: Location> MailboxInventory<L> {
@@ -85,6 +88,7 @@ impl<L: Location> MailboxInventory<L> {
             },
             messages,
             findings: self.findings,
+            doubt: self.doubt,
         }))
     }
 
@@ -127,7 +131,8 @@ impl<L: Location> Reader for FileReader<L> {
         Ok(Listing {
             messages: messages.collect(),
             findings: self.findings.clone(),
-            ..Listing::default()
+            doubt: self.doubt.clone(),
+            gone: None,
         })
     }
 

@@ -52,8 +52,8 @@ pub(super) fn find(
         ),
         None => (below(&DIRECTORIES), below(&ACTIVE_PATHS)),
     };
-    directories.retain(|path| walk::metadata(path).is_ok_and(|found| found.is_dir()));
     active.retain(|path| path.symlink_metadata().is_ok() && !path.is_dir());
+    directories.retain(|path| !active.contains(path) && is_directory(path, walk));
     let recorded = manifest
         .iter()
         .flat_map(|manifest| manifest.extras.scripts.keys());
@@ -96,6 +96,16 @@ pub(super) fn find(
     directories.retain(|path| !path.starts_with(root) || path.ends_with(".sieve"));
     directories.iter().for_each(|path| walk.handle(path));
     directories
+}
+
+/// Returns whether a directory exists, and reports it if that cannot be determined.
+fn is_directory(path: &Path, walk: &mut Walk) -> bool {
+    let found = walk::metadata(path).inspect_err(|error| {
+        if ![io::ErrorKind::NotFound, io::ErrorKind::NotADirectory].contains(&error.kind()) {
+            walk.report(Finding::failed(path.display(), error).about(Part::Scripts));
+        }
+    });
+    found.is_ok_and(|found| found.is_dir())
 }
 
 fn homes(root: &Path, manifest: Option<&Manifest>) -> Vec<PathBuf> {

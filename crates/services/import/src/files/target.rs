@@ -1,5 +1,7 @@
 //! Exports an account to a directory, and changes only what an export of that account wrote there.
 
+mod writer;
+
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -7,11 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use mailstore::flags::NamedFlags;
 use mailstore::import::ImportedMailbox;
 use mailstore::name::MailboxName;
-use mailstore::ports::{AccountExtras, MessageWithContent};
-use mailstore::{Uid, UidSet, UidValidity};
+use mailstore::ports::AccountExtras;
+use mailstore::{UidSet, UidValidity};
 use parking_lot::Mutex;
 
 use crate::error::ImportError;
@@ -25,10 +26,11 @@ use crate::identity::AccountIdentity;
 use crate::maildir::MaildirFiles;
 use crate::mbox::MboxFile;
 use crate::report::Finding;
-use crate::source::{AccountInventory, FoundMailbox, Reader, Source, SourceCounters};
+use crate::source::{AccountInventory, FoundMailbox, Source};
 use crate::state::digest;
-use crate::target::{Added, Mode, Outcome, Target, Writer};
+use crate::target::{Mode, Outcome, Target, Writer};
 use crate::uids;
+use writer::FileWriter;
 
 const UNVERIFIED: &str = "from an export without a manifest, and not verified as this account's";
 
@@ -106,22 +108,7 @@ impl Target for FileTarget {
     }
 
     async fn open(&self, mailbox: &ImportedMailbox, mode: Mode) -> Result<Box<dyn Writer>, ImportError> {
-        let (name, validity) = (
-            mailbox.name.clone(),
-            mailbox.uid_validity.unwrap_or(UidValidity::MIN),
-        );
-        let files = self
-            .with(move |export| export.open(&name, validity, mode))
-            .await?;
-        let unverified = self.0.unverified(&mailbox.name, &*files);
-        Ok(Box::new(FileWriter {
-            target: self.clone(),
-            key: self.0.layout.path(&mailbox.name),
-            present: files.present().difference(&unverified),
-            unverified,
-            outdated: files.outdated(),
-            files: (mode == Mode::Write).then(|| Arc::new(Mutex::new(files))),
-        }))
+        Ok(Box::new(FileWriter::open(self, mailbox, mode).await?))
     }
 
     async fn extras(&self, extras: AccountExtras, mode: Mode) -> Result<Vec<Finding>, ImportError> {
@@ -158,14 +145,14 @@ impl Export {
             self.lock()?;
         }
         let mut manifest = self.read_manifest()?;
-        manifest.owner = (&self.account).into();
+        manifest.set_owner(&self.account);
         let paths: BTreeSet<_> = mailboxes
             .iter()
             .map(|found| self.layout.path(&found.name))
             .collect();
+        manifest.set_absent(|path| !paths.contains(path) && !self.layout.is_occupied(&self.root.join(path)));
         manifest.mailboxes.retain(|path, record| {
-            let is_own = MailboxName::parse(&record.name).is_ok_and(|name| self.layout.path(&name) == *path);
-            is_own && (paths.contains(path) || self.layout.is_occupied(&self.root.join(path)))
+            MailboxName::parse(&record.name).is_ok_and(|name| self.layout.path(&name) == *path)
         });
         for found in mailboxes {
             let record = manifest.mailboxes.entry(self.layout.path(&found.name));
@@ -389,104 +376,6 @@ impl Export {
             rustix::fs::syncfs(File::open(&self.root)?)?;
         }
         Ok(findings)
-    }
-}
-
-struct FileWriter {
-    target: FileTarget,
-    /// The mailbox's path in the manifest.
-    key: String,
-    present: UidSet,
-    outdated: UidSet,
-    /// Messages that must stay as they are. They are not among the present ones.
-    unverified: UidSet,
-    /// `None` in a dry run.
-    files: Option<Arc<Mutex<Box<dyn MailboxFiles>>>>,
-}
-
-impl FileWriter {
-    async fn change(
-        &self,
-        change: impl FnOnce(&mut dyn MailboxFiles, &Export) -> io::Result<()> + Send + 'static,
-    ) -> Result<(), ImportError> {
-        let (Some(files), path) = (self.files.clone(), self.target.0.root.join(&self.key)) else {
-            return Ok(());
-        };
-        let change =
-            move |export: &Export| change(&mut **files.lock(), export).map_err(ImportError::file(&path));
-        self.target.with(change).await
-    }
-}
-
-#[async_trait]
-impl Writer for FileWriter {
-    fn present(&self) -> UidSet {
-        self.present.clone()
-    }
-
-    fn commits_at_finish(&self) -> bool {
-        self.target.0.layout == Layout::Mbox
-    }
-
-    async fn identify(&mut self, _: &mut dyn Reader, listed: &UidSet) -> Result<(), ImportError> {
-        self.present = self.present.difference(&self.outdated.intersection(listed));
-        Ok(())
-    }
-
-    async fn add(&mut self, messages: Vec<MessageWithContent>) -> Result<Added, ImportError> {
-        let (Some(files), path) = (self.files.clone(), self.target.0.root.join(&self.key)) else {
-            return Ok(Added::default());
-        };
-        let unverified = self.unverified.clone();
-        blocking(move || {
-            let (mut files, mut added) = (files.lock(), Added::default());
-            for message in &messages {
-                let uid = message.uid.ok_or(ImportError::Unreadable("without a UID"))?;
-                if unverified.contains(uid) {
-                    let reason = format!("its message with this UID is {UNVERIFIED}");
-                    added.refused.push((uid, refuse(&path, reason)));
-                    continue;
-                }
-                let refused = files.add(uid, message).err();
-                added
-                    .refused
-                    .extend(refused.map(|error| (uid, ImportError::file(&path)(error))));
-            }
-            Ok(added)
-        })
-        .await
-    }
-
-    async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>, gone: UidSet) -> Result<Outcome, ImportError> {
-        let removed = gone.len();
-        self.change(move |files, _| files.update(&flags, &gone)).await?;
-        Ok(Outcome {
-            removed,
-            ..Outcome::default()
-        })
-    }
-
-    async fn finish(&mut self, numbers: SourceCounters, _is_complete: bool) -> Result<Outcome, ImportError> {
-        let key = self.key.clone();
-        let finish = move |files: &mut dyn MailboxFiles, export: &Export| {
-            files.finish(numbers.uid_next)?;
-            let mut manifest = export.manifest.lock();
-            let mut record = manifest
-                .mailboxes
-                .get(&key)
-                .cloned()
-                .ok_or(io::ErrorKind::NotFound)?;
-            (record.uid_next, record.messages) =
-                (numbers.uid_next.map(Uid::get), Some(files.present().len()));
-            manifest.append(&export.root, Line::Mailbox(key, Some(record)))
-        };
-        self.change(finish).await?;
-        if self.unverified.is_empty() {
-            return Ok(Outcome::default());
-        }
-        let path = self.target.0.root.join(&self.key);
-        let reason = format!("kept UID {}: {UNVERIFIED}", uids::written(&self.unverified));
-        Ok(Outcome::deferred(Finding::notice(path.display(), reason)))
     }
 }
 

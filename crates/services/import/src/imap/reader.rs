@@ -314,6 +314,7 @@ impl Reader for MailboxReader {
             messages: messages.into_iter().collect(),
             gone: (!is_complete).then_some(gone),
             findings: finding.into_iter().collect(),
+            doubt: None,
         })
     }
 

@@ -316,7 +316,7 @@ impl Writer for ImapWriter {
         Ok(added)
     }
 
-    async fn update(&mut self, _: Vec<(Uid, NamedFlags)>, _: UidSet) -> Result<Outcome, ImportError> {
+    async fn update(&mut self, _: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError> {
         // The remote account is in use, so an export only adds messages.
         Ok(Outcome::default())
     }
@@ -326,5 +326,9 @@ impl Writer for ImapWriter {
             findings: self.renamed.take().into_iter().collect(),
             ..Outcome::default()
         })
+    }
+
+    async fn remove(&mut self, _: &UidSet) -> Result<Outcome, ImportError> {
+        Ok(Outcome::default())
     }
 }

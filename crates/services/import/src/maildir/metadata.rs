@@ -12,6 +12,7 @@ use crate::files::walk;
 use crate::maildir::name::base;
 
 pub(super) const UIDLIST: &str = "dovecot-uidlist";
+pub(super) const UID_LISTS: [&str; 2] = [UIDLIST, "courierimapuiddb"];
 pub(super) const KEYWORDS: &str = "dovecot-keywords";
 pub(super) const COURIER_KEYWORDS: &str = "courierimapkeywords";
 /// Number of keywords that file name letters can represent.
@@ -44,7 +45,7 @@ impl MaildirMetadata {
         let file = |name: &str| read(&folder.join(name));
         let mut metadata = Self::default();
         metadata.add_courier_uidls(&file("courierpop3dsizelist")?);
-        for name in [UIDLIST, "courierimapuiddb"] {
+        for name in UID_LISTS {
             let list = file(name)?;
             if !list.is_empty() {
                 metadata.damaged = (!metadata.add_uids(&list)).then_some(name);

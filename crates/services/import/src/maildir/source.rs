@@ -25,7 +25,7 @@ use crate::maildir::name::{self, Exported, base};
 use crate::maildir::tree;
 use crate::mbox::Status;
 use crate::message::with_crlf;
-use crate::report::Finding;
+use crate::report::{Finding, FindingKind};
 use crate::source::{AccountInventory, Alteration, FoundMailbox, Reader, Source};
 use crate::state::{State, digest};
 
@@ -40,6 +40,8 @@ pub struct MaildirSource {
     /// Manifest records from the last inventory.
     records: Arc<Mutex<Records>>,
 }
+
+type Files = BTreeMap<Vec<u8>, BTreeSet<PathBuf>>;
 
 #[derive(Clone, Debug)]
 struct MessageFile {
@@ -77,8 +79,10 @@ fn inventory(folder: &Path) -> Result<MailboxInventory<MessageFile>, ImportError
     let metadata = MaildirMetadata::read(folder)?;
     let mut walk = Walk::default();
     let mut messages = Vec::new();
+    let files = files(folder, &mut walk)?;
+    let doubt = check_directories(folder, &metadata, &files, &mut walk);
     // Messages without a UID are numbered in the order of their names, which start with the time of delivery.
-    for (base, paths) in files(folder, &mut walk)? {
+    for (base, paths) in files {
         for (index, path) in distinct(paths, &mut walk).into_iter().enumerate() {
             let is_first = index == 0;
             let stored = metadata.of(&base).filter(|_| is_first);
@@ -110,13 +114,38 @@ fn inventory(folder: &Path) -> Result<MailboxInventory<MessageFile>, ImportError
         uid_next: metadata.uid_next,
         messages,
         findings: walk.finish(),
+        doubt,
     })
+}
+
+/// Returns a doubt if a message directory is missing. Archives drop empty directories, and UID lists keep expunged messages
+/// for a while, so only a missing `cur` together with missing messages is reported as a failure.
+fn check_directories(
+    folder: &Path,
+    metadata: &MaildirMetadata,
+    files: &Files,
+    walk: &mut Walk,
+) -> Option<String> {
+    let directories = ["cur", "new"].map(|part| folder.join(part));
+    let missing = directories.iter().find(|directory| !directory.is_dir())?;
+    let mut listed = metadata
+        .messages
+        .iter()
+        .filter(|(_, stored)| stored.uid.is_some());
+    if missing.ends_with("cur") && listed.any(|(base, _)| !files.contains_key(base)) {
+        let reason = "the directory is missing, and the UID list names messages that were not found";
+        walk.report(Finding::new(FindingKind::Failed, missing.display(), reason));
+    }
+    Some(format!(
+        "{} is missing; create it if it was empty",
+        missing.display()
+    ))
 }
 
 /// Returns the files of a Maildir by their base names. A file that is renamed while its directory is read may be missed under
 /// both names, so each directory is read twice.
-fn files(folder: &Path, walk: &mut Walk) -> Result<BTreeMap<Vec<u8>, BTreeSet<PathBuf>>, ImportError> {
-    let mut files: BTreeMap<Vec<u8>, BTreeSet<PathBuf>> = BTreeMap::new();
+fn files(folder: &Path, walk: &mut Walk) -> Result<Files, ImportError> {
+    let mut files = Files::new();
     for part in ["new", "cur", "new", "cur"] {
         let directory = folder.join(part);
         match walk::metadata(&directory).and_then(|_| fs::read_dir(&directory)) {

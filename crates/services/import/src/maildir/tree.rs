@@ -9,6 +9,7 @@ use crate::error::ImportError;
 use crate::files::inventory::{InventoryBuilder, Records, read_subscriptions};
 use crate::files::manifest::MANIFEST;
 use crate::files::walk::{self, Walk, matches};
+use crate::maildir::metadata::UID_LISTS;
 use crate::names::decoded;
 use crate::source::AccountInventory;
 
@@ -16,8 +17,10 @@ use crate::source::AccountInventory;
 const DBOX: [&str; 2] = ["dbox-Mails", "mailboxes/INBOX/dbox-Mails"];
 const NOT_MAILDIR: &str = "not part of a Maildir";
 
+/// A directory with a UID list counts even without its messages, so that it is not taken for a deleted mailbox.
 pub(crate) fn is_maildir(path: &Path) -> bool {
-    path.join("cur").is_dir() || path.join("new").is_dir()
+    let has_uids = || UID_LISTS.iter().any(|name| path.join(name).is_file());
+    path.join("cur").is_dir() || path.join("new").is_dir() || has_uids()
 }
 
 /// Takes the inventory of an account's Maildir, or of a home directory that contains it as `Maildir`.

@@ -119,6 +119,7 @@ impl MboxSource {
             uid_next: None,
             messages: Vec::new(),
             findings: Vec::new(),
+            doubt: None,
         };
         if let Some(labelled) = labelled {
             inventory.messages = labelled;

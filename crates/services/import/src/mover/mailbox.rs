@@ -1,16 +1,16 @@
 //! One attempt to synchronize a target mailbox with the source.
 
 use mailstore::import::ImportedMailbox;
-use mailstore::plural::counted;
 use mailstore::{ModSeq, UidSet};
 
 use crate::error::ImportError;
 use crate::mover::Mover;
+use crate::mover::removal::{Removal, kept};
 use crate::mover::stats::MailboxStats;
-use crate::report::{Finding, FindingKind};
+use crate::report::FindingKind;
 use crate::source::{Batch, Batches, FoundMailbox, Listing, Reader, SourceCounters};
 use crate::state::Seen;
-use crate::target::{Mode, Outcome, Writer};
+use crate::target::{Mode, Writer};
 use crate::uids;
 
 impl Mover<'_> {
@@ -44,32 +44,31 @@ impl Mover<'_> {
         let (mut listing, listed) = list(&mut *reader, seen, &stats.present).await?;
         stats.listed = Some(listed.clone());
         stats.findings.append(&mut listing.findings);
+        stats.pending.doubt = listing.doubt.take();
         writer.identify(&mut *reader, &listed).await?;
         stats.present = writer.present();
         let commits_at_finish = writer.commits_at_finish();
         let done = async {
             self.copy(&mut *reader, &mut *writer, stats).await?;
-            self.update(found, &mut *writer, listing, stats).await?;
-            writer.finish(numbers, stats.is_complete()).await
+            let gone = self.update(found, &mut *writer, listing, stats).await?;
+            Ok((gone, writer.finish(numbers, stats.is_complete()).await?))
         };
-        match done.await {
-            Ok(outcome) => stats.record(outcome),
-            Err(error) => {
-                if commits_at_finish {
-                    (stats.stored, stats.bytes) = (UidSet::new(), 0);
-                }
-                return Err(error);
+        let (gone, outcome) = done.await.inspect_err(|_: &ImportError| {
+            if commits_at_finish {
+                (stats.stored, stats.bytes) = (UidSet::new(), 0);
             }
-        }
+        })?;
+        let count = gone.len() + outcome.superseded;
+        stats.record(outcome);
+        stats.pending.removal = (count > 0).then_some(Removal { writer, gone, count });
         let is_current = stats.is_complete() && !stats.is_deferred;
-        // Findings are printed when the account ends. After an interruption, the next run has to find them again.
-        let has_changes = stats
-            .findings
-            .iter()
-            .any(|finding| finding.kind == FindingKind::Changed);
-        stats.seen = (is_current && has_changes).then(|| Seen::of(&numbers, true));
+        // Removals and the printing of findings wait until the account ends. After an interruption, the next run has to find
+        // them again.
+        let mut findings = stats.findings.iter();
+        let is_pending = count > 0 || findings.any(|finding| finding.kind == FindingKind::Changed);
+        stats.pending.seen = (is_current && is_pending).then(|| Seen::of(&numbers, true));
         self.state
-            .set_seen(&found.name, Seen::of(&numbers, is_current && !has_changes))
+            .set_seen(&found.name, Seen::of(&numbers, is_current && !is_pending))
     }
 
     /// Returns the last run's record of the mailbox, unless the source's UIDVALIDITY has changed since.
@@ -153,46 +152,45 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Gives present messages their current flags, and removes those that the source no longer has.
+    /// Gives present messages their current flags, and returns those that are to be removed.
     async fn update(
         &self,
         found: &FoundMailbox,
         writer: &mut dyn Writer,
         listing: Listing,
         stats: &mut MailboxStats,
-    ) -> Result<(), ImportError> {
+    ) -> Result<UidSet, ImportError> {
         let listed = stats.listed.clone().unwrap_or_default();
         let mut flags = listing.messages;
         flags.retain(|(uid, _)| stats.present.contains(*uid));
-        let mut gone = stats.present.difference(&listed);
+        let gone = stats.present.difference(&listed);
         if flags.is_empty() && gone.is_empty() {
-            return Ok(());
+            return Ok(gone);
         }
         if self.options.only_new {
             stats.is_deferred = true;
-            return Ok(());
+            return Ok(UidSet::new());
         }
-        let doubt = if stats.has_failure() {
-            Some("the source could not be listed completely")
-        } else if listed.is_empty() && !self.options.follow_source {
+        stats.record(writer.update(flags).await?);
+        // A listing that is known to be partial stops all removals, with its own reason.
+        if self.options.follow_source || stats.has_failure() || stats.pending.doubt.is_some() {
+            return Ok(gone);
+        }
+        let (doubtful, doubt) = if listed.is_empty() {
             // A source that fails may show empty mailboxes.
-            Some(match self.refusal_to_retire(&found.name).await {
+            let doubt = match self.refusal_to_retire(&found.name).await {
                 Some(_) => "the mailbox is empty at the source",
                 None => "the mailbox is empty at the source; --follow-source removes them",
-            })
+            };
+            (gone.clone(), doubt)
         } else {
-            None
+            let doubt = "the account was restored from a backup; --follow-source removes them";
+            (gone.intersection(&writer.before_restore()), doubt)
         };
-        if let Some(doubt) = doubt.filter(|_| !gone.is_empty()) {
-            let reason = format!(
-                "kept {} that the source no longer lists: {doubt}",
-                counted(gone.len(), "message")
-            );
-            stats.record(Outcome::deferred(Finding::notice(&found.name, reason)));
-            gone = UidSet::new();
+        if !doubtful.is_empty() {
+            stats.record(kept(&found.name, doubtful.len(), doubt));
         }
-        stats.record(writer.update(flags, gone).await?);
-        Ok(())
+        Ok(gone.difference(&doubtful))
     }
 }
 

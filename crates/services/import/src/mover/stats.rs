@@ -6,9 +6,9 @@ use mailstore::name::MailboxName;
 use mailstore::{Uid, UidSet};
 
 use crate::error::ImportError;
+use crate::mover::removal::Pending;
 use crate::report::{Balance, Finding, FindingKind, Report, with_causes};
 use crate::source::Alteration;
-use crate::state::Seen;
 use crate::target::Outcome;
 use crate::uids;
 
@@ -29,8 +29,7 @@ pub(super) struct MailboxStats {
     /// Findings of the current attempt.
     pub(super) findings: Vec<Finding>,
     pub(super) is_deferred: bool,
-    /// The record to write when the run ends, if the next run must not skip the mailbox before that.
-    pub(super) seen: Option<Seen>,
+    pub(super) pending: Pending,
     removed: u64,
     failed: BTreeMap<Uid, String>,
     /// The message at which the last attempts lost their connection, and how many did.

@@ -39,6 +39,9 @@ fn write(root: &Path, files: &[(&str, &str)]) {
     for (name, text) in files {
         let path = root.join(name);
         fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+        if let Some((folder, _)) = name.split_once("cur/") {
+            fs::create_dir_all(root.join(folder).join("new")).expect("made");
+        }
         fs::write(path, text).expect("written");
     }
 }

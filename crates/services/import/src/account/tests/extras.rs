@@ -90,9 +90,7 @@ async fn deleted_script_is_removed_only_if_unchanged_and_the_account_is_unused()
         );
         let mut found = Vec::new();
         for _ in 0..2 {
-            found.extend(listed(
-                &fixture.import_with("old", MoveOptions::default()).await.findings,
-            ));
+            found.extend(listed(&fixture.import_with("old", follow()).await.findings));
         }
         match local_change {
             "none" => assert_eq!(
@@ -105,6 +103,29 @@ async fn deleted_script_is_removed_only_if_unchanged_and_the_account_is_unused()
             ),
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_or_unreadable_script_directory_removes_no_script() {
+    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let (sieve, away) = (fixture.path("home/sieve"), fixture.path("away"));
+    fixture.maildir("home/Maildir", &THREE);
+    fs::create_dir(&sieve).expect("created");
+    for file in ["a.sieve", "b.sieve"] {
+        fs::write(sieve.join(file), "keep;").expect("written");
+    }
+    let import = async |options| {
+        let report = fixture.import_with("home/Maildir", options).await;
+        (report.is_complete(), fixture.scripts().await)
+    };
+    assert_eq!(import(MoveOptions::default()).await, (true, 2));
+    fs::rename(&sieve, &away).expect("moved");
+    assert_eq!(import(MoveOptions::default()).await, (false, 2));
+    std::os::unix::fs::symlink("unmounted", &sieve).expect("linked");
+    assert_eq!(import(follow()).await, (false, 2));
+    fs::rename(&away, fixture.path("home/unmounted")).expect("moved");
+    fs::remove_file(sieve.join("b.sieve")).expect("removed");
+    assert_eq!(import(MoveOptions::default()).await, (true, 1));
 }
 
 #[tokio::test(start_paused = true)]

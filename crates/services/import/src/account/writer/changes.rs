@@ -88,9 +88,9 @@ impl AccountWriter {
         Ok(())
     }
 
-    /// Handles messages that were imported under an earlier UIDVALIDITY and that the source no longer has.
-    pub(super) async fn retire_superseded(
-        &self,
+    /// Decides whether to remove the messages that were imported under an earlier UIDVALIDITY and that the source no longer has.
+    pub(super) async fn check_superseded(
+        &mut self,
         id: MailboxId,
         is_complete: bool,
         outcome: &mut Outcome,
@@ -107,30 +107,42 @@ impl AccountWriter {
         if count == 0 {
             return Ok(());
         }
-        let mut obstacle = match (self.context.follow_source, is_complete) {
+        let obstacle = match (self.context.follow_source, is_complete) {
             (false, _) => Some("--follow-source removes them"),
             (true, false) => Some("the mailbox was not copied completely"),
             (true, true) => self.context.removal_obstacle(),
         };
-        let writes = obstacle.is_none() && matches!(self.protocol, Protocol::Tracked(_));
-        if writes && !self.context.retire(id, &self.superseded).await? {
-            obstacle = Some(IN_USE);
-        }
         match obstacle {
-            Some(why) => outcome.defer(
-                &self.mailbox.name,
-                format!(
-                    "kept {} from before the source changed its UIDVALIDITY: {why}",
-                    counted(count, "message")
-                ),
-            ),
-            None => outcome.removed += count,
+            Some(why) => self.keep_superseded(count, why, outcome),
+            None => (self.retirable, outcome.superseded) = (count, count),
         }
         Ok(())
     }
 
+    /// Removes the messages that [`check_superseded`](Self::check_superseded) has released.
+    pub(super) async fn retire_superseded(&self, outcome: &mut Outcome) -> Result<(), StoreError> {
+        let writes = self.retirable > 0 && matches!(self.protocol, Protocol::Tracked(_));
+        match self.id.filter(|_| writes) {
+            Some(id) if !self.context.retire(id, &self.superseded).await? => {
+                self.keep_superseded(self.retirable, IN_USE, outcome);
+            }
+            Some(_) | None => outcome.removed += self.retirable,
+        }
+        Ok(())
+    }
+
+    fn keep_superseded(&self, count: u64, why: &str, outcome: &mut Outcome) {
+        let count = counted(count, "message");
+        let reason = format!("kept {count} from before the source changed its UIDVALIDITY: {why}");
+        outcome.defer(&self.mailbox.name, reason);
+    }
+
     /// Removes the messages that the source no longer has.
-    pub(super) async fn remove(&mut self, gone: UidSet, outcome: &mut Outcome) -> Result<(), StoreError> {
+    pub(super) async fn remove_gone(
+        &mut self,
+        gone: &UidSet,
+        outcome: &mut Outcome,
+    ) -> Result<(), StoreError> {
         let local: Vec<Uid> = gone
             .iter()
             .filter_map(|uid| self.uids.get(&uid).copied())
@@ -141,7 +153,7 @@ impl AccountWriter {
         let contents = self.contents().await?;
         let count = local.iter().filter(|uid| contents.contains_key(uid)).count() as u64;
         let mut obstacle = self.context.removal_obstacle();
-        if obstacle.is_none() && !self.change(Vec::new(), gone).await? {
+        if obstacle.is_none() && !self.change(Vec::new(), gone.clone()).await? {
             obstacle = Some(IN_USE);
         }
         match obstacle.filter(|_| count > 0) {

@@ -251,3 +251,80 @@ async fn export_belongs_to_the_account_and_not_to_its_address() {
         assert_eq!(counts(&export(&next).await.expect("updated")), [0, 3, 0, 0]);
     }
 }
+
+#[tokio::test]
+async fn export_keeps_the_messages_that_a_restore_has_lost() {
+    for layout in LAYOUTS {
+        let tree = Tree::of(&[]);
+        tree.export(&Model::of(&[("INBOX", &["one", "two", "three", "lost"])]), layout)
+            .await;
+        let restored = AccountIdentity {
+            restored_from: Some(AccountIdentity::example("a@one.example", 1).id),
+            ..AccountIdentity::example("a@one.example", 2)
+        };
+        // The user deletes the third message after the first export, and later the second.
+        for (subjects, follow_source, removed, notices) in [
+            (&["one", "two", "three"][..], false, 0, 1),
+            (&["one", "two"], false, 1, 1),
+            (&["one", "two"], true, 1, 0),
+            (&["one"], false, 1, 0),
+        ] {
+            let target = FileTarget::new(tree.path("out"), layout, restored.clone());
+            let options = MoveOptions {
+                follow_source,
+                ..MoveOptions::default()
+            };
+            let report = tree
+                .run(&Model::of(&[("INBOX", subjects)]), &target, &options)
+                .await;
+            let report = report.expect("a report");
+            assert_eq!(
+                (report.balance.removed, report.findings.len()),
+                (removed, notices),
+                "{report:?}"
+            );
+            let imported = tree.import(layout, "out").await;
+            assert_eq!(
+                counts(&imported.report),
+                [(subjects.len() + notices) as u64, 0, 0, 0]
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn moved_message_stays_until_its_new_copy_is_exported() {
+    for (layout, obstacle) in [(Layout::Maildir, "out/.Zoo"), (Layout::Mbox, "out/Zoo")] {
+        let tree = Tree::of(&[]);
+        tree.export(&account(), layout).await;
+        tree.write(obstacle, FOREIGN);
+        let later = Model::of(&[("INBOX", &["one"]), ("Work", &["three"]), ("Zoo", &["two"])]);
+        assert_eq!(counts(&tree.export(&later, layout).await), [0, 2, 1, 0]);
+        assert!(file_with(&tree, "two").exists());
+        fs::remove_file(tree.path(obstacle)).expect("removed");
+        assert_eq!(counts(&tree.export(&later, layout).await), [1, 2, 0, 1]);
+    }
+}
+
+#[tokio::test]
+async fn excluded_mailbox_that_was_away_is_still_part_of_the_export() {
+    for layout in LAYOUTS {
+        let tree = Tree::of(&[]);
+        tree.export(&account(), layout).await;
+        let work = tree
+            .path("out")
+            .join(layout.path(&MailboxName::parse("Work").expect("a name")));
+        fs::rename(&work, tree.path("away")).expect("moved");
+        let options = MoveOptions {
+            excluded: crate::Pattern::new("Work").into_iter().collect(),
+            ..MoveOptions::default()
+        };
+        let report = tree
+            .export_with(&account(), layout, "a@one.example", &options)
+            .await;
+        assert!(report.expect("a report").is_complete());
+        assert_eq!(tree.import(layout, "out").await.findings, [""; 0]);
+        fs::rename(tree.path("away"), &work).expect("moved");
+        assert_eq!(counts(&tree.export(&account(), layout).await), [0, 3, 0, 0]);
+    }
+}

@@ -47,6 +47,24 @@ async fn takeout_labels_become_mailboxes_and_flags() {
 }
 
 #[tokio::test]
+async fn unreadable_takeout_file_removes_nothing_from_its_labels() {
+    let tree = Tree::of(&[
+        ("in/a.mbox", &takeout(1, "Inbox")),
+        ("in/b.mbox", &takeout(2, "Inbox")),
+    ]);
+    let (source, memory) = (
+        MboxSource::new(tree.path("in"), None, tree.state()),
+        MemoryTarget::default(),
+    );
+    let options = MoveOptions::default();
+    tree.run(&source, &memory, &options).await.expect("a report");
+    let before = memory.shown();
+    tree.write("in/b.mbox", [0; 64]);
+    let report = tree.run(&source, &memory, &options).await.expect("a report");
+    assert_eq!((report.is_complete(), memory.shown()), (false, before));
+}
+
+#[tokio::test]
 async fn takeout_in_an_unknown_language_gets_a_warning() {
     let imported = Tree::of(&[("a.mbox", &takeout(1, "Innboks,Ulest"))])
         .import(Layout::Mbox, "a.mbox")
