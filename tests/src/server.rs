@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
 pub use options::ServerOptions;
+pub(crate) use options::test_name;
 use rustix::process::Signal;
 
 use crate::certificates::Certificates;

@@ -16,7 +16,7 @@ from .prometheus import Prometheus, hurried
 LOAD = Path(__file__).with_name("load.py")
 LISTENERS = ("imaps", "lmtp", "pop3s", "managesieve")
 # Far longer than these tests take.
-LOAD_SECONDS = 300
+LOAD_SECONDS = 1800
 
 # Alerts that the short tests trigger, shortened to fire within seconds. The others are unchanged.
 PROVOKED = frozenset(

@@ -5,6 +5,7 @@ import socket
 import ssl
 import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 FROM = tuple(f"127.0.0.{number}" for number in range(96, 100))
@@ -12,21 +13,26 @@ FROM = tuple(f"127.0.0.{number}" for number in range(96, 100))
 AT_A_TIME = 10
 
 
-def guess_passwords(imaps: str, authority: Path, seconds: float) -> None:
-    """Tries passwords for nonexistent users, for a bounded time."""
+@contextlib.contextmanager
+def guessing_passwords(imaps: str, authority: Path) -> Iterator[None]:
+    """Tries passwords for nonexistent users until the block ends."""
     context = ssl.create_default_context(cafile=authority)
-    end = time.monotonic() + seconds
-    threads = [threading.Thread(target=guess, args=(imaps, address, context, end)) for address in FROM * AT_A_TIME]
+    ended = threading.Event()
+    threads = [threading.Thread(target=guess, args=(imaps, address, context, ended)) for address in FROM * AT_A_TIME]
     for thread in threads:
         thread.start()
-    for thread in threads:
-        thread.join()
+    try:
+        yield
+    finally:
+        ended.set()
+        for thread in threads:
+            thread.join()
 
 
-def guess(imaps: str, address: str, context: ssl.SSLContext, end: float) -> None:
-    """Tries one password per connection from an address until the deadline."""
+def guess(imaps: str, address: str, context: ssl.SSLContext, ended: threading.Event) -> None:
+    """Tries one password per connection from an address."""
     host, port = imaps.rsplit(":", 1)
-    while time.monotonic() < end:
+    while not ended.is_set():
         with contextlib.suppress(OSError):
             plain = socket.create_connection((host, int(port)), timeout=10, source_address=(address, 0))
             with context.wrap_socket(plain, server_hostname=host) as connection:

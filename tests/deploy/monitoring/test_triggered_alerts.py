@@ -8,11 +8,12 @@ import signal
 import pytest
 
 from .conftest import Watched
-from .guessing import guess_passwords
+from .guessing import guessing_passwords
 from .prometheus import Json
 
-FIRE_SECONDS = 40
-END_SECONDS = 60
+# These only detect hangs. The unit tests of the rules check when an alert fires, in simulated time.
+FIRE_SECONDS = 120
+END_SECONDS = 120
 
 
 def test_no_alert_fires_when_healthy(watched: Watched) -> None:
@@ -28,8 +29,8 @@ def test_rules_can_be_evaluated(watched: Watched) -> None:
 
 def test_wrong_passwords_fire_auth_guessing(watched: Watched) -> None:
     proxy = watched.demo.listener("proxy-2", "imaps")
-    guess_passwords(proxy, watched.demo.trusted, seconds=15)
-    readable(watched.prometheus.wait_for_alert("AuthGuessing", FIRE_SECONDS))
+    with guessing_passwords(proxy, watched.demo.trusted):
+        readable(watched.prometheus.wait_for_alert("AuthGuessing", FIRE_SECONDS))
 
 
 def test_killed_and_suspended_nodes_fire_alerts(watched: Watched) -> None:

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use history_checker::{Outcome, Record};
+use history_checker::{Command, Outcome, Record};
 
 /// The state shared by all threads of a run. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -20,6 +20,7 @@ struct Shared {
     begin: Instant,
     records: Mutex<Vec<Record>>,
     records_count: AtomicU64,
+    faults: AtomicU64,
     acknowledged: AtomicU64,
     /// Whether clients must stop after their current command.
     paused: AtomicBool,
@@ -32,6 +33,7 @@ impl Journal {
                 begin: Instant::now(),
                 records: Mutex::new(Vec::new()),
                 records_count: AtomicU64::new(0),
+                faults: AtomicU64::new(0),
                 acknowledged: AtomicU64::new(0),
                 paused: AtomicBool::new(false),
             }),
@@ -48,8 +50,16 @@ impl Journal {
         if record.command.is_write() && record.outcome == Outcome::Ok {
             self.shared.acknowledged.fetch_add(1, Ordering::Relaxed);
         }
+        if matches!(record.command, Command::Fault { .. }) {
+            self.shared.faults.fetch_add(1, Ordering::Relaxed);
+        }
         let mut records = self.shared.records.lock().unwrap_or_else(PoisonError::into_inner);
         records.push(record);
+    }
+
+    /// Counts the faults of all rounds.
+    pub fn faults(&self) -> u64 {
+        self.shared.faults.load(Ordering::Relaxed)
     }
 
     /// Counts the records of all rounds.

@@ -30,8 +30,10 @@ pub struct Options {
     pub accounts: usize,
     /// Duration of a round, between two dumps.
     pub round: Duration,
-    /// Maximum duration of the run.
+    /// Duration of the run.
     pub duration: Duration,
+    /// Numbers of acknowledged changes and of faults before which the run does not end, however long it takes.
+    pub counts_min: (u64, u64),
     /// Number of operations after which the run ends.
     pub operations: u64,
     /// Whether faults are injected.
@@ -54,6 +56,7 @@ impl Options {
             accounts: 2,
             round: Duration::from_secs(20),
             duration: Duration::from_secs(60),
+            counts_min: (0, 0),
             operations: u64::MAX,
             faults: true,
             patient: false,
@@ -137,7 +140,9 @@ impl Chaos {
     }
 
     fn is_over(&self, begin: Instant) -> bool {
-        begin.elapsed() >= self.options.duration || self.journal.count() >= self.options.operations
+        let (operations_min, faults_min) = self.options.counts_min;
+        let has_enough = self.journal.acknowledged() >= operations_min && self.journal.faults() >= faults_min;
+        (has_enough && begin.elapsed() >= self.options.duration) || self.journal.count() >= self.options.operations
     }
 
     /// Runs all clients under faults, then dumps everything.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use crate::network::Party;
+use crate::server::test_name;
 use crate::{Program, ServerOptions, binary};
 
 /// The RPC port of storage nodes when each has its own address.
@@ -90,13 +91,9 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
     }
 }
 
-/// Gives every second node of a test's cluster the engine fjall; the test's name decides which. Benchmarks keep the
-/// default, and so do tests with `DEFAULT_ENGINE` set, because older builds have no such setting.
+/// Gives every second node of a test's cluster the engine fjall; the test's name decides which.
 fn with_engine(options: ServerOptions, node: usize) -> ServerOptions {
-    let thread = std::thread::current();
-    let test = thread.name().filter(|name| name.contains("::"));
-    let uses_fjall = test.is_some_and(|name| (name.len() + node).is_multiple_of(2));
-    match uses_fjall && std::env::var_os("DEFAULT_ENGINE").is_none() {
+    match test_name().is_some_and(|name| (name.len() + node).is_multiple_of(2)) {
         true => options.set("storage", "engine", "\"fjall\""),
         false => options,
     }

@@ -115,7 +115,7 @@ impl ServerOptions {
 /// Settings that make a server cheap enough to start for each test. Durability is unchanged.
 fn defaults(data: &Path, certificates: &Certificates) -> Vec<(&'static str, &'static str, String)> {
     let quoted = |path: &Path| format!("{:?}", text(path));
-    vec![
+    let mut settings = vec![
         ("server", "data_dir", quoted(data)),
         ("server", "host_name", "\"localhost\"".to_owned()),
         ("server", "shutdown_timeout", "\"5s\"".to_owned()),
@@ -127,5 +127,17 @@ fn defaults(data: &Path, certificates: &Certificates) -> Vec<(&'static str, &'st
         ("auth", "failure_delay", "\"0s\"".to_owned()),
         ("storage", "reserve_bytes", "\"0\"".to_owned()),
         ("storage", "reserve_percent", "0".to_owned()),
-    ]
+    ];
+    if test_name().is_some() {
+        settings.extend(["groups", "kv_shards"].map(|option| ("storage", option, "2".to_owned())));
+    }
+    settings
+}
+
+/// Returns the name of the running test, if its servers may differ from the default storage layout. Benchmarks keep the
+/// default, and so do tests with `DEFAULT_ENGINE` set, because older builds lack the settings.
+pub(crate) fn test_name() -> Option<String> {
+    let thread = std::thread::current();
+    let test = thread.name().filter(|name| name.contains("::"))?;
+    std::env::var_os("DEFAULT_ENGINE").is_none().then(|| test.to_owned())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster_tests::Scratch;
 use cluster_tests::chaos::{Chaos, Options};
 
-/// Minimum numbers of commands and faults for a run to be meaningful.
+/// Minimum numbers of commands and faults for a run to be meaningful. A slow machine runs more rounds.
 const OPERATIONS_MIN: u64 = 300;
 const FAULTS_MIN: u64 = 3;
 
@@ -22,7 +22,8 @@ fn seed() -> u64 {
 fn invariants_hold_while_processes_are_killed() {
     let scratch = Scratch::new();
     let options = Options {
-        duration: Duration::from_secs(45),
+        duration: Duration::from_secs(40),
+        counts_min: (OPERATIONS_MIN, FAULTS_MIN),
         directory: scratch.folder("history"),
         ..Options::of_seed(seed())
     };

@@ -109,15 +109,14 @@ fn idle_connections_do_not_block_handshakes() {
     let address = cluster.addresses.first().expect("invariant: one node");
     let connect = || std::net::TcpStream::connect(address).expect("a connection");
     let silent: Vec<_> = (0..200).map(|_| connect()).collect();
-    let started = std::time::Instant::now();
     let result =
         runtime().block_on(async { look_up_user(&as_process(&cluster, "proxy-proxy-1"), &cluster).await });
     assert_eq!(result, Ok(true));
-    assert!(
-        started.elapsed() < Duration::from_secs(2),
-        "{:?}",
-        started.elapsed()
-    );
+    // They were evicted, not left to time out.
+    let node = cluster.nodes.first().expect("invariant: one node");
+    wait::until("an eviction", || {
+        node.output().contains("too many pending handshakes").then_some(())
+    });
     drop(silent);
 }
 
