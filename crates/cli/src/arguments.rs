@@ -58,7 +58,7 @@ pub enum Command {
     /// Manage encryption at rest (see `docs/operate/encryption.md`)
     #[command(subcommand, after_help = examples::ENCRYPTION)]
     Encryption(EncryptionCommand),
-    /// Inspect a damaged Raft log and optionally repair it; the server must be stopped
+    /// Inspect a damaged Raft log or an incomplete data directory, and optionally repair it; the server must be stopped
     #[command(after_help = examples::REPAIR)]
     Repair(RepairArguments),
     /// Write all accounts of a stopped storage node to Maildirs, without changing its data directory
@@ -289,6 +289,9 @@ pub struct RepairArguments {
     /// `drop-affected` drops the affected groups (use if other nodes have replicas)
     #[arg(long, value_enum, value_name = "POLICY")]
     pub apply: Option<RepairPolicy>,
+    /// Let the node start without its missing files; messages in them are unreadable until they return
+    #[arg(long)]
+    pub accept_missing: bool,
     #[command(flatten)]
     pub consent: ConsentArguments,
 }

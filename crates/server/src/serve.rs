@@ -159,6 +159,9 @@ async fn start(
     if let Some(marker) = &marker {
         marker.check()?;
     }
+    if settings.server.roles.contains(&settings::Role::Storage) {
+        data_dir::completeness::check(&settings.server.data_dir)?;
+    }
     let context = ProcessContext::open(settings, inputs.build)?;
     let socket = compose::listeners::admin_socket(&context);
     socket_discovery::publish(inputs.settings_file, socket.as_deref());

@@ -9,4 +9,5 @@ mod distortions;
 mod engines;
 mod environment;
 mod full_disk;
+mod missing_files;
 mod power;

@@ -82,6 +82,12 @@ impl Certificates {
         let key = directory.join("ca.key").exists();
         let authority = match (certificate, key) {
             (true, false) => None,
+            // The secret is made after the CA, so this is no interrupted first start, and a new CA would overwrite the key.
+            (false, true) if directory.join("cluster.secret").exists() => {
+                let line = format!("{}: ca.pem is missing", directory.display());
+                return Err(Failure::new(Exit::Config, line)
+                    .advise("put it back, or remove ca.key to create a new CA"));
+            }
             (false, false) if is_networked => return Err(no_authority(&directory)),
             _ => {
                 let opened = LocalCa::open(&directory, clock.now());

@@ -22,6 +22,7 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let settings = last_node::alone(configured.clone());
     let runtime = server::runtime(&settings)?;
     let data = DataDir::existing(&settings)?;
+    data_dir::completeness::check(data.path())?;
     let context = ProcessContext::of(settings, data, build)?;
     let placement = last_node::placement(&context.data, &configured)?;
     check_complete(&placement)?;

@@ -1,5 +1,7 @@
 //! `facteur repair`: reports damage in the Raft log and repairs it.
 
+mod missing;
+
 use std::fmt::Write;
 
 use admin_cli::{Answer, TerminalPrompt};
@@ -20,11 +22,13 @@ use crate::commands;
 pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<(), Failure> {
     let settings = commands::load(arguments, None)?;
     let data = DataDir::existing(&settings)?;
+    let missing = missing::find(&data, &settings)?;
     let plan = RepairPlan::prepare(data.disk(), disk_path("log"), options::storage::wal(&settings));
     let Some(plan) = plan.or_exit(Exit::Io, "log")? else {
-        return output::print(
+        output::print(
             "the log is not damaged\nwhether it continues the snapshots is checked when the node starts\n",
-        );
+        )?;
+        return missing.settle(&data, &settings, repair);
     };
     output::print(&described(&plan))?;
     match repair.apply {
@@ -37,7 +41,8 @@ pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<()
             let agreed = repair.consent.obtain(&mut TerminalPrompt, loss, answer);
             agreed.or_exit(Exit::Usage, "repair")?;
             plan.apply(policy.into()).or_exit(Exit::Io, "repair")?;
-            output::print("the log was repaired\n")
+            output::print("the log was repaired\n")?;
+            missing.settle(&data, &settings, repair)
         }
     }
 }

@@ -175,6 +175,9 @@ impl Replicas {
             };
             let (persisted, persisted_topology, quarantine, generations) =
                 read.await.map_err(StartError::PersistInterrupted)??;
+            if persisted.is_none() {
+                placement_file::check_unneeded(&placement, &parts.groups.log, persisted_topology.as_ref())?;
+            }
             let target = initial_placement(persisted, placement)?;
             let formats = parts.groups.formats.clone();
             if let Some(topology) = persisted_topology {

@@ -291,6 +291,8 @@ fn store_error(error: &blobstore::Error) -> StoreError {
         blobstore::Error::Poisoned { .. } | blobstore::Error::Disk { .. } => {
             StoreError::unavailable("the disk has failed")
         }
-        blobstore::Error::UnknownVersion { .. } => StoreError::Internal(error.to_string()),
+        blobstore::Error::UnknownVersion { .. } | blobstore::Error::MissingSegments(_) => {
+            StoreError::Internal(error.to_string())
+        }
     }
 }

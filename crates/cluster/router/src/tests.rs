@@ -192,10 +192,16 @@ async fn account_list_fails_for_leaderless_group() {
 
 #[tokio::test(start_paused = true)]
 async fn call_to_leaderless_group_fails_at_the_timeout() {
-    let (down, follower) = (Arc::new(FakeNode::down()), Arc::new(FakeNode::following(Vec::new())));
+    let (down, follower) = (
+        Arc::new(FakeNode::down()),
+        Arc::new(FakeNode::following(Vec::new())),
+    );
     let (began, policy) = (tokio::time::Instant::now(), RetryPolicy::default());
     let failed = router(&[&down, &follower]).account_suspend(&ACCOUNT, true).await;
     assert!(matches!(failed, Err(StoreError::Unavailable(_))), "{failed:?}");
     let took = began.elapsed();
-    assert!((policy.total - policy.pause_max..=policy.total).contains(&took), "{took:?}");
+    assert!(
+        (policy.total - policy.pause_max..=policy.total).contains(&took),
+        "{took:?}"
+    );
 }

@@ -57,7 +57,8 @@ pub fn start(
     Box::pin(async move {
         // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
         context.formats.raise(topology::FeatureLevel(1));
-        let storage = Storage::open(context, placement, &TopologyCache::default()).await?;
+        let is_copy = policy == GapPolicy::Skip;
+        let storage = Storage::open_with(context, placement, &TopologyCache::default(), is_copy).await?;
         let gaps = storage.replicas.drop_other_voters(policy, Machine.now()).await;
         let gaps = or_exit_on_start_error(gaps, "cannot start");
         let gaps = gaps.map_err(|failure| with_remedy(failure, &storage.replicas))?;

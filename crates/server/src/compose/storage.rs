@@ -5,10 +5,9 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use blobstore::{BlobStore, OpenReport};
+use blobstore::{BlobStore, BlobStoreOptions, OpenReport};
 use consensus::Blocking;
-use data_dir::at_rest;
-use data_dir::disk_path;
+use data_dir::{at_rest, completeness, disk_path};
 use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit, chain};
 use kv::Engine;
@@ -71,9 +70,20 @@ impl Storage {
         assigned: Placement,
         known: &TopologyCache,
     ) -> Result<Self, Failure> {
+        let has_peers = !assigned.has_only_replica();
+        Self::open_with(context, assigned, known, has_peers).await
+    }
+
+    /// As [`Storage::open`]. Missing blob segments are acceptable if their blobs can be fetched again, or nothing is written.
+    pub(super) async fn open_with(
+        context: &ProcessContext,
+        assigned: Placement,
+        known: &TopologyCache,
+        accepts_missing_segments: bool,
+    ) -> Result<Self, Failure> {
         let reserve = reserve(context)?;
         let log = Arc::new(open_log(context, reserve)?);
-        let (blobs, opened) = open_blobs(context, reserve)?;
+        let (blobs, opened) = open_blobs(context, reserve, accepts_missing_segments)?;
         let engine = tables::open(context)?;
         let peers = Peers::new(Arc::new(GrpcLinks::new(connections::dial_storage(context)?)));
         let placement = ReplicaPlacement::new(peers.clone());
@@ -377,11 +387,24 @@ fn open_log(context: &ProcessContext, reserve: Reserve) -> Result<Log, Failure> 
     Log::spawn(wal).or_exit(Exit::TemporaryFailure, "failed to spawn the log thread")
 }
 
-fn open_blobs(context: &ProcessContext, reserve: Reserve) -> Result<(BlobStore, OpenReport), Failure> {
+fn open_blobs(
+    context: &ProcessContext,
+    reserve: Reserve,
+    accepts_missing_segments: bool,
+) -> Result<(BlobStore, OpenReport), Failure> {
     let salt = u64::from_le_bytes(host::random());
-    let blob_options = options::blobs(&context.settings, reserve, salt);
-    let opened = blobstore::Engine::open(context.data.disk(), disk_path("blobs"), blob_options);
-    let (engine, report) = opened.or_exit(Exit::Io, "blobs")?;
+    let blob_options = BlobStoreOptions {
+        accepts_missing_segments,
+        ..options::blobs(&context.settings, reserve, salt)
+    };
+    let (engine, report) =
+        match blobstore::Engine::open(context.data.disk(), disk_path("blobs"), blob_options) {
+            Err(error @ blobstore::Error::MissingSegments(_)) => {
+                let line = format!("{}: {error}", context.data.join("blobs").display());
+                return Err(Failure::new(Exit::Gone, line).advise(completeness::REMEDY));
+            }
+            opened => opened.or_exit(Exit::Io, "blobs")?,
+        };
     for damaged in &report.damaged {
         tracing::error!(
             ?damaged,

@@ -64,7 +64,7 @@ impl BlobStore {
     /// A segment that holds a corrupt blob is kept until the blob has been replaced or swept.
     ///
     /// # Errors
-    /// [`Error::NoSpace`] and disk errors. A missing segment file poisons the store; the next start drops its blobs.
+    /// [`Error::NoSpace`] and disk errors. A missing segment file poisons the store.
     pub fn compaction_step(&self) -> Result<CompactionStep> {
         self.step(None)
     }
@@ -373,10 +373,13 @@ impl Shared {
                 return Ok(false);
             }
         }
-        // The files are no longer referenced, so they are removed without blocking writers.
-        let removed = segment_path(&self.dir, segment)
-            .and_then(|path| self.disk.remove(&path))
-            .and_then(|()| self.index_files().remove(segment))
+        // The files are no longer referenced, so they are removed without blocking writers. The index goes first, because
+        // one that remained would mean that the segment is missing.
+        let removed = self
+            .index_files()
+            .remove(segment)
+            .and_then(|()| self.disk.sync_dir(&self.dir))
+            .and_then(|()| self.disk.remove(&segment_path(&self.dir, segment)?))
             .and_then(|()| self.disk.sync_dir(&self.dir));
         self.engine.lock().poison_on_error(removed)?;
         Ok(true)

@@ -300,7 +300,7 @@ mod tests {
             let store = open(&disk);
             put_unsynced(&store, b"before");
             let mut writer = store.shared.index.writer();
-            let frozen = writer.freeze(store.shared.engine.lock().position());
+            let frozen = writer.freeze(store.shared.engine.lock().position(), Vec::new());
             store.sync().expect("a healthy disk");
             let bytes = b"while the index is written".repeat(100);
             let blob = put_unsynced(&store, &bytes);

@@ -16,7 +16,7 @@ use disk::{Disk, DiskFile, DiskPath};
 use crate::format::{RECORD_HEADER_BYTES, RecordAddress, RecordHeader, padded};
 use crate::index::{Index, Location};
 use crate::segment::{SEGMENT_HEADER_BYTES, encode_header, segment_path};
-use crate::segment_index::{RecordList, SegmentIndex};
+use crate::segment_index::{IndexFiles, RecordList, SegmentIndex};
 use crate::segments::Segments;
 use crate::write_buffer::BufferedFile;
 use crate::{BlobStoreOptions, Error, Result, SegmentId};
@@ -332,6 +332,8 @@ impl SegmentCreation<'_> {
         write_zeros(&*file, SEGMENT_HEADER_BYTES, allocated)?;
         file.sync_data()?;
         self.disk.sync_dir(self.dir)?;
+        let Self { disk, dir, salt } = *self;
+        IndexFiles { disk, dir, salt }.create(id)?;
         Ok(ActiveSegment {
             id,
             file,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use disk::ErrorKind;
 
+use crate::segment::segment_name;
 use crate::{BlobId, GroupId, SegmentId};
 
 /// The result of a store operation.
@@ -69,6 +70,9 @@ pub enum Error {
         /// Its version.
         version: u32,
     },
+    /// Segments that held blobs are missing, and the options forbid starting without them. No blob has been forgotten.
+    #[error("{}", describe_missing(.0))]
+    MissingSegments(Vec<SegmentId>),
     /// The store has been closed.
     #[error("the blob store is closed")]
     Closed,
@@ -84,6 +88,7 @@ impl Error {
             Self::Corrupt { .. }
             | Self::Poisoned { .. }
             | Self::Disk { .. }
+            | Self::MissingSegments(_)
             | Self::UnknownVersion { .. } => ErrorKind::Fault,
         }
     }
@@ -92,6 +97,14 @@ impl Error {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::NoSpace)
+    }
+}
+
+fn describe_missing(segments: &[SegmentId]) -> String {
+    let first = segment_name(segments.first().copied().unwrap_or_default());
+    match segments.len() {
+        0 | 1 => format!("the segment {first} is missing"),
+        count => format!("{count} segments are missing, the first is {first}"),
     }
 }
 

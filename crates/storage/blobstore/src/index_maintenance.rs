@@ -88,7 +88,8 @@ impl Shared {
         let frozen = {
             let engine = self.engine.lock();
             engine.check_poison()?;
-            writer.freeze(engine.position())?
+            let segments = self.segments.lock().uses.keys().copied().collect();
+            writer.freeze(engine.position(), segments)?
         };
         let Some(frozen) = frozen else { return Ok(()) };
         // Startup does not verify the records before the position again.

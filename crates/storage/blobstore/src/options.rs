@@ -29,6 +29,9 @@ pub struct BlobStoreOptions {
     pub index_verified_bytes_max: u64,
     /// Maximum number of sealed segments that are kept open. Readers keep theirs open in addition.
     pub open_segments_max: usize,
+    /// Whether the store opens although segments are missing, and forgets their blobs. Otherwise it fails with
+    /// [`Error::MissingSegments`](crate::Error::MissingSegments).
+    pub accepts_missing_segments: bool,
     /// A number that senders of mail cannot know. It is mixed into the checksums, so that a message cannot forge a
     /// record. Used only when the store is created; afterwards it is read from disk.
     pub salt: u64,
@@ -50,6 +53,7 @@ impl Default for BlobStoreOptions {
             index_changes_max: 100_000,
             index_verified_bytes_max: 64 * MIB,
             open_segments_max: 256,
+            accepts_missing_segments: true,
             salt: 0,
         }
     }

@@ -3,6 +3,9 @@
 //! Whatever the checkpoint does not cover comes from the segment indexes. Segments are scanned only beyond the end of
 //! those, which means only the newest segment unless files are missing. Without a usable checkpoint that is
 //! everything; memory stays bounded, because checkpoints are written on the way.
+//!
+//! Every segment has an index file from its creation until just before its removal, so an index file without a segment
+//! shows that the segment is missing. A checkpoint names the segments that it reflects, so one that returns is read.
 
 mod replay;
 mod tail;
@@ -14,10 +17,10 @@ use std::sync::Arc;
 use disk::{Disk, DiskFile, DiskPath, SECTOR_BYTES};
 
 use crate::engine::{ActiveSegment, SegmentCreation, write_zeros};
-use crate::index::{Index, Position, RunFiles, StoredCheckpoint};
+use crate::index::{Checkpoint, Index, RunFiles, StoredCheckpoint};
 use crate::scan::Scanner;
 use crate::segment::{HeaderScan, SEGMENT_HEADER_BYTES, parse_segment_name, scan_header, segment_path};
-use crate::segment_index::{IndexFiles, SegmentListing};
+use crate::segment_index::{IndexFiles, SegmentListing, parse_index_name};
 use crate::segments::{SegmentUse, Segments};
 use crate::write_buffer::BufferedFile;
 use crate::{BlobId, BlobStoreOptions, Engine, Error, GroupId, Result, SegmentId};
@@ -67,7 +70,7 @@ impl Engine {
     /// acknowledged. Other unreadable ranges are reported, and the rest of the store is still served.
     ///
     /// # Errors
-    /// [`Error::UnknownVersion`] and disk errors.
+    /// [`Error::UnknownVersion`], [`Error::MissingSegments`] and disk errors.
     pub fn open(disk: Arc<dyn Disk>, dir: DiskPath, options: BlobStoreOptions) -> Result<(Self, OpenReport)> {
         match Self::recover(&disk, &dir, &options) {
             // The replay found a damaged run and deleted it, so the second attempt rebuilds the index.
@@ -88,7 +91,27 @@ impl Engine {
         let salt = known_salt(&candidates)
             .or(stored.as_ref().map(|stored| stored.salt))
             .unwrap_or(options.salt);
+        let stored = stored.filter(|stored| stored.salt == salt);
+        let checkpoint = stored.and_then(|stored| stored.checkpoint);
+        let missing = missing_segments(&names, &candidates, checkpoint.as_ref());
+        if !missing.is_empty() && !options.accepts_missing_segments {
+            return Err(Error::MissingSegments(missing));
+        }
         remove_unfinished(&**disk, dir, &mut candidates)?;
+        let creation = SegmentCreation {
+            disk: &**disk,
+            dir,
+            salt,
+        };
+        if let Some(last) = missing
+            .last()
+            .filter(|last| Some(*last) > candidates.keys().next_back())
+        {
+            // The missing segment may return, so its name is not used again.
+            let next = creation.create(SegmentId(last.0 + 1), 0)?.id;
+            let (len, header) = (SEGMENT_HEADER_BYTES, HeaderScan::Valid { salt });
+            candidates.insert(next, SegmentFile { len, header });
+        }
         let files = IndexFiles {
             disk: &**disk,
             dir,
@@ -98,9 +121,8 @@ impl Engine {
         // A killed process may have created the newest segment without syncing the directory.
         disk.sync_dir(dir)?;
         let truncated = truncated_ranges(&candidates, &indexed, &files)?;
-        let checkpoint = stored.filter(|stored| stored.salt == salt && truncated.is_empty());
-        let checkpoint = checkpoint.and_then(|stored| stored.checkpoint);
-        let checkpoint = checkpoint.filter(|checkpoint| reaches(&candidates, checkpoint.position));
+        let checkpoint =
+            checkpoint.filter(|checkpoint| truncated.is_empty() && fits(checkpoint, &candidates));
         let runs = RunFiles::new(Arc::clone(disk), dir.clone());
         let index = Index::open(runs, (salt, checkpoint), options)?;
         let uses = candidates.iter().map(|(segment, candidate)| {
@@ -112,11 +134,6 @@ impl Engine {
             (*segment, used)
         });
         let mut replay = Replay::new(index, uses.collect(), options);
-        let creation = SegmentCreation {
-            disk: &**disk,
-            dir,
-            salt,
-        };
         let active = match replay_all(&candidates, (&files, &mut replay))? {
             Some(active) => active,
             None => creation.create(SegmentId(1), options.grow_bytes.min(options.segment_bytes))?,
@@ -156,8 +173,30 @@ fn truncated_ranges(
     Ok(ranges)
 }
 
-/// Returns whether the segments extend to the position of a checkpoint.
-fn reaches(candidates: &BTreeMap<SegmentId, SegmentFile>, (segment, offset): Position) -> bool {
+/// Returns the segments that an index file or the checkpoint's position proves to be missing, in ascending order.
+fn missing_segments(
+    names: &[String],
+    candidates: &BTreeMap<SegmentId, SegmentFile>,
+    checkpoint: Option<&Checkpoint>,
+) -> Vec<SegmentId> {
+    let reached = checkpoint.map(|checkpoint| checkpoint.position.0);
+    let reached = reached.filter(|reached| Some(reached) > candidates.keys().next_back());
+    let indexed = names.iter().filter_map(|name| parse_index_name(name));
+    let mut missing: BTreeSet<_> = indexed.chain(reached).collect();
+    missing.retain(|segment| !candidates.contains_key(segment));
+    missing.into_iter().collect()
+}
+
+/// Returns whether a checkpoint reflects these segments, and they extend to its position.
+fn fits(checkpoint: &Checkpoint, candidates: &BTreeMap<SegmentId, SegmentFile>) -> bool {
+    if let Some(returned) = candidates.keys().find(|segment| checkpoint.overlooks(**segment)) {
+        tracing::warn!(
+            segment = returned.0,
+            "a blob segment has returned; rebuilding the blob index"
+        );
+        return false;
+    }
+    let (segment, offset) = checkpoint.position;
     match candidates.get(&segment) {
         Some(at) => offset <= at.len.next_multiple_of(SECTOR_BYTES as u64),
         // Compaction has since removed the segment, and its live records are in a newer one.

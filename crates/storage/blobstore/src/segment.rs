@@ -48,7 +48,11 @@ fn decode(bytes: &[u8]) -> Option<(u32, SegmentId, u64)> {
 }
 
 pub(crate) fn segment_path(dir: &DiskPath, segment: SegmentId) -> disk::Result<DiskPath> {
-    dir.join(&format!("{:016x}{SUFFIX}", segment.0))
+    dir.join(&segment_name(segment))
+}
+
+pub(crate) fn segment_name(segment: SegmentId) -> String {
+    format!("{:016x}{SUFFIX}", segment.0)
 }
 
 pub(crate) fn parse_segment_name(name: &str) -> Option<SegmentId> {

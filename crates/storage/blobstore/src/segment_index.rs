@@ -1,7 +1,7 @@
 //! Segment index files, which spare startup from reading the bodies.
 //!
-//! A segment's index lists its records in a sidecar file of about 2% of its size. It is written when the segment is
-//! sealed, and for the active segment when the store is closed.
+//! A segment's index lists its records in a sidecar file of about 2% of its size. It is created empty with the
+//! segment, and written when the segment is sealed or the store is closed.
 //!
 //! ```text
 //! file     magic 8 bytes | crc32c u32 | segment u64 | end u64 | records
@@ -294,6 +294,13 @@ impl IndexFiles<'_> {
         Ok(true)
     }
 
+    /// Writes the empty index of a new segment, unless the disk is full.
+    pub(crate) fn create(&self, segment: SegmentId) -> disk::Result<()> {
+        let mut index = SegmentIndex::new(segment);
+        index.mark_written(0);
+        self.write(&mut index).map(drop)
+    }
+
     /// Removes a segment's index file.
     pub(crate) fn remove(&self, segment: SegmentId) -> disk::Result<()> {
         remove_if_there(self.disk, &self.dir.join(&file_name(segment))?)
@@ -308,7 +315,10 @@ impl IndexFiles<'_> {
     ) -> disk::Result<BTreeSet<SegmentId>> {
         let mut indexed = BTreeSet::new();
         for name in names {
-            match (parse_file_name(name), unfinished(name).and_then(parse_file_name)) {
+            match (
+                parse_index_name(name),
+                unfinished(name).and_then(parse_index_name),
+            ) {
                 (Some(segment), _) if is_there(&segment) => drop(indexed.insert(segment)),
                 (None, None) => {}
                 (Some(_), _) | (None, Some(_)) => remove_if_there(self.disk, &self.dir.join(name)?)?,
@@ -322,7 +332,7 @@ fn file_name(segment: SegmentId) -> String {
     format!("{:016x}{SUFFIX}", segment.0)
 }
 
-fn parse_file_name(name: &str) -> Option<SegmentId> {
+pub(crate) fn parse_index_name(name: &str) -> Option<SegmentId> {
     let digits = name.strip_suffix(SUFFIX).filter(|digits| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok().map(SegmentId)
 }

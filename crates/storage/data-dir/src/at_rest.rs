@@ -3,6 +3,7 @@
 pub mod inventory;
 pub mod rotation;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use disk::Disk;
-use encryption::{DataKeys, EncryptedDisk, Error, MasterKeys};
+use encryption::{DataKeyNumber, DataKeys, EncryptedDisk, Error, MasterKeys};
 use host::exit::{Exit, Failure, OrExit, chain};
 use host::file_diagnostics;
 use settings::{Role, Settings};
@@ -30,6 +31,15 @@ pub struct Encryption {
     pub keys: Arc<DataKeys>,
     /// Bytes in files that still have to be re-encrypted.
     waiting_bytes: Arc<AtomicU64>,
+    /// The keys that were in use when a server opened the directory.
+    used_at_start: Option<Arc<UsedKeys>>,
+}
+
+/// The result of scanning all files while none is being created.
+struct UsedKeys {
+    by_files: BTreeSet<DataKeyNumber>,
+    newest: DataKeyNumber,
+    masters: MasterKeys,
 }
 
 /// The kind of process that opens a data directory.
@@ -71,10 +81,31 @@ impl Encryption {
             Opener::Tool => DataKeys::read(below, &masters),
         };
         let keys = keys.map_err(|error| key_failure(settings, &error))?;
-        if let (Some(keys), Opener::Server) = (&keys, opener) {
-            drop_unused_keys(data, keys, &masters);
+        let scanned = keys.as_ref().filter(|_| opener == Opener::Server);
+        let used_at_start = scanned
+            .and_then(|keys| used_keys(data, keys, masters))
+            .map(Arc::new);
+        Ok(keys.map(|keys| Self {
+            used_at_start,
+            ..Self::new(Arc::clone(disk), Arc::new(keys))
+        }))
+    }
+
+    /// Drops the data keys that no file used at startup. Call it only after all replicas have started, which shows that
+    /// no file that they need was absent then. Blocks.
+    pub fn drop_unused_keys(&self) {
+        let Some(used) = &self.used_at_start else {
+            return;
+        };
+        let is_used = |key| key >= used.newest || used.by_files.contains(&key);
+        match self.keys.remove_unused(is_used, &used.masters) {
+            Ok(0) => {}
+            Ok(count) => tracing::info!(count, "dropped unused data keys"),
+            Err(error) => tracing::warn!(
+                error = chain(&error),
+                "failed to drop unused data keys; retrying at the next start"
+            ),
         }
-        Ok(keys.map(|keys| Self::new(Arc::clone(disk), Arc::new(keys))))
     }
 
     fn new(below: Arc<dyn Disk>, keys: Arc<DataKeys>) -> Self {
@@ -82,6 +113,7 @@ impl Encryption {
             disk: EncryptedDisk::new(below, Arc::clone(&keys)),
             keys,
             waiting_bytes: Arc::default(),
+            used_at_start: None,
         }
     }
 
@@ -110,25 +142,16 @@ fn without_data_keys(line: String) -> Failure {
     )
 }
 
-/// Drops the data keys that no file uses. This is only safe at startup, when no file is being created. Tables and
-/// indexes do not count: they are rebuilt unless they use the newest key.
-fn drop_unused_keys(data: &Path, keys: &DataKeys, masters: &MasterKeys) {
-    let Ok(files) = inventory::files(data) else {
-        return;
-    };
+/// Scans the files for their keys. Tables and indexes do not count: they are rebuilt unless they use the newest key.
+fn used_keys(data: &Path, keys: &DataKeys, masters: MasterKeys) -> Option<UsedKeys> {
+    let files = inventory::files(data).ok()?;
     // An empty part may be an unmounted disk.
-    let has_files = |part: &str| files.iter().any(|file| file.part() == part);
-    if !inventory::NONEMPTY_PARTS.iter().all(|part| has_files(part)) {
-        return;
-    }
-    match keys.remove_unused(&inventory::keys(&files), masters) {
-        Ok(0) => {}
-        Ok(count) => tracing::info!(count, "dropped unused data keys"),
-        Err(error) => tracing::warn!(
-            error = chain(&error),
-            "failed to drop unused data keys; retrying at the next start"
-        ),
-    }
+    let has_files = |part: &&str| files.iter().any(|file| file.part() == *part);
+    inventory::NONEMPTY_PARTS.iter().all(has_files).then(|| UsedKeys {
+        by_files: inventory::keys(&files),
+        newest: keys.newest(),
+        masters,
+    })
 }
 
 /// Returns the subdirectory for rebuildable data encrypted with `key`. Removes everything else in `directory`, which is
@@ -338,10 +361,15 @@ mod tests {
         }
         drop(first);
         // The blob disk may be unmounted.
-        let kept = |encryption: &Encryption| format!("{:?}", encryption.keys);
+        let kept = |encryption: &Encryption| {
+            encryption.drop_unused_keys();
+            format!("{:?}", encryption.keys)
+        };
         assert_eq!(kept(&open()), "{DataKeyNumber(1), DataKeyNumber(2)}");
         fs::create_dir(node.data().join("blobs")).expect("made");
         fs::write(node.data().join("blobs/1"), "not encrypted yet").expect("written");
+        let refused_start = format!("{:?}", open().keys);
+        assert_eq!(refused_start, "{DataKeyNumber(1), DataKeyNumber(2)}");
         assert_eq!(kept(&open()), format!("{{{newest:?}}}"));
     }
 

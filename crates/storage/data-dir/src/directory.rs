@@ -168,8 +168,8 @@ impl Presence {
                 path.display()
             );
             return Err(Failure::new(Exit::Gone, line).advise(
-                "restore it or mount its disk; a server started manually before that would create an \
-                 empty one",
+                "restore it or mount its disk; if the whole directory is gone, a server started manually \
+                 before that would create an empty one",
             ));
         }
         Ok(())

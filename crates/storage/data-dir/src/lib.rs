@@ -19,6 +19,7 @@
 
 pub mod at_rest;
 pub mod blob_maintenance;
+pub mod completeness;
 mod directory;
 pub mod disk_identity;
 mod marker;

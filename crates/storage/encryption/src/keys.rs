@@ -9,7 +9,7 @@
 //! There are two identical files. Each is replaced atomically, the copy first, so that a new key is in both before
 //! anything is encrypted with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
@@ -158,11 +158,15 @@ impl DataKeys {
     ///
     /// # Errors
     /// Disk errors.
-    pub fn remove_unused(&self, used: &BTreeSet<DataKeyNumber>, masters: &MasterKeys) -> Result<usize> {
+    pub fn remove_unused(
+        &self,
+        is_used: impl Fn(DataKeyNumber) -> bool,
+        masters: &MasterKeys,
+    ) -> Result<usize> {
         let mut ring = self.ring.write();
         let newest = ring.newest().0;
         let mut keys = ring.keys.clone();
-        keys.retain(|number, _| *number == newest || used.contains(number));
+        keys.retain(|number, _| *number == newest || is_used(*number));
         let gone = ring.keys.len() - keys.len();
         if gone > 0 {
             let next = Ring::encrypt(keys, masters);
@@ -372,8 +376,12 @@ mod tests {
         for _ in 0..3 {
             keys.add(&masters).expect("added");
         }
-        let used = BTreeSet::from([DataKeyNumber(2)]);
-        assert_eq!(keys.remove_unused(&used, &masters).expect("written"), 2);
+        let used = std::collections::BTreeSet::from([DataKeyNumber(2)]);
+        assert_eq!(
+            keys.remove_unused(|key| used.contains(&key), &masters)
+                .expect("written"),
+            2
+        );
         let keys = opened(&disk, &masters).expect("read");
         let left = (1..=4).filter(|number| keys.get(DataKeyNumber(*number)).is_some());
         assert_eq!(left.collect::<Vec<_>>(), [2, 4]);

@@ -327,8 +327,10 @@ pub const TABLE: &[Row] = &[
         &[
             "admin-cli",
             "autoconfig",
+            "blobstore",
             "consensus",
             "data-dir",
+            "disk",
             "encryption",
             "host",
             "import",

@@ -46,12 +46,20 @@ pub(super) async fn recover(
     );
     restore_term(log_store, last.max(snapshot).max(applied)).await?;
     let gap = LogGap::between(snapshot.max(applied).next_index(), purged.next_index());
+    let snapshots = Arc::clone(&machine.snapshots);
+    let missing = machine
+        .blocking
+        .run(move || snapshots.missing_file(purged.is_some()));
+    let missing = missing.await??;
+    if let Some(error) = &missing {
+        tracing::error!(group = group.0, %error, "the snapshot is incomplete; only intact tables can replace it");
+    }
     match (gap, policy) {
         (None, _) => restore_blobs(log_store, machine).await?,
         (Some(gap), GapPolicy::Refuse) => return Err(Error::LogGap(gap)),
         (Some(_), GapPolicy::Skip) => skip_to(machine, purged).await?,
     }
-    if purged > snapshot || applied > last.max(snapshot) {
+    if purged > snapshot || applied > last.max(snapshot) || (missing.is_some() && applied >= snapshot) {
         tracing::warn!(
             group = group.0,
             purged_beyond_snapshot = purged > snapshot,

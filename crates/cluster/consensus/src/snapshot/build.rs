@@ -44,6 +44,8 @@ struct Base {
 impl SnapshotBuild {
     /// Fixes the position of the snapshot and decides what must be written.
     pub(crate) fn begin(store: Arc<SnapshotStore>, tables: Arc<GroupTables>) -> Result<Self, SnapshotError> {
+        // Syncing the tables on a full disk would lose them.
+        store.check_space(1)?;
         let (state, index, rows) = tables.capture_header()?;
         tables.sync()?;
         // Only after the header: a snapshot that is installed in between is then the base, and not one that it replaced.

@@ -19,6 +19,7 @@ use crate::types::LogId;
 const MANIFEST: &str = "manifest";
 /// Earlier releases write a new manifest under this name, and may have left one behind.
 const MANIFEST_NEW: &str = "manifest.new";
+const MISSING: &str = "the file is missing";
 
 /// Stores the snapshot of one replica.
 pub(crate) struct SnapshotStore {
@@ -79,7 +80,10 @@ impl SnapshotStore {
         let names = disk.list(&directory)?;
         let current = read_manifest(&*disk, &directory, formats.snapshot_version_max())?;
         let current = current.map(Arc::new);
-        let newest = names.iter().filter_map(|name| pack::parse_pack_name(name)).max();
+        let present = names.iter().filter_map(|name| pack::parse_pack_name(name));
+        let newest = present
+            .chain(current.iter().flat_map(|stored| &stored.packs).copied())
+            .max();
         let store = Self {
             disk,
             directory,
@@ -91,8 +95,28 @@ impl SnapshotStore {
             }),
             publishing: Mutex::default(),
         };
-        store.collect()?;
+        // Without a manifest, the packs are either drafts or a snapshot whose manifest is missing. The next one removes them.
+        if store.current().is_some() {
+            store.collect()?;
+        }
         Ok(store)
+    }
+
+    /// Returns the error that names a missing file of the snapshot, if there is one. A replica that never needed a
+    /// snapshot has no manifest.
+    pub(crate) fn missing_file(&self, is_needed: bool) -> Result<Option<SnapshotError>, SnapshotError> {
+        let Some(current) = self.current() else {
+            let error = SnapshotError::damaged(&self.manifest_path()?, MISSING);
+            return Ok(is_needed.then_some(error));
+        };
+        match current
+            .packs
+            .iter()
+            .try_for_each(|id| self.pack_bytes(*id).map(drop))
+        {
+            Err(error @ SnapshotError::Damaged { .. }) => Ok(Some(error)),
+            checked => checked.map(|()| None),
+        }
     }
 
     /// Removes every file from a directory that is not in use. The manifest is removed first, so that a crash leaves no
@@ -201,7 +225,11 @@ impl SnapshotStore {
     }
 
     pub(super) fn pack_bytes(&self, id: u64) -> Result<u64, SnapshotError> {
-        Ok(self.disk.open(&pack::pack_path(&self.directory, id)?)?.len()?)
+        let path = pack::pack_path(&self.directory, id)?;
+        match self.disk.open(&path) {
+            Err(disk::Error::NotFound { .. }) => Err(SnapshotError::damaged(&path, MISSING)),
+            opened => Ok(opened?.len()?),
+        }
     }
 
     /// Removes every file that no snapshot in use references.

@@ -199,6 +199,13 @@ impl Placement {
         self.groups.get(&group)?.on(self.this)
     }
 
+    /// Returns whether this node has the only replica of some group.
+    #[must_use]
+    pub fn has_only_replica(&self) -> bool {
+        let is_only = |group: &GroupReplicas| group.replicas.values().eq([&self.this]);
+        self.groups.values().any(is_only)
+    }
+
     /// Returns the groups with no replica on this node.
     pub fn elsewhere(&self) -> impl Iterator<Item = GroupId> {
         let groups = self.groups.iter();

@@ -10,6 +10,7 @@ use consensus::{NodeId, ReplicaId};
 use disk::Disk;
 use mailstore::GroupId;
 use prost::Message;
+use topology::Topology;
 
 use super::StartError;
 use super::checksummed_file::ChecksummedFile;
@@ -35,6 +36,27 @@ impl PersistedPlacement {
     /// Replaces the file atomically and durably. Blocks.
     pub(super) fn write(&self, disk: &dyn Disk) -> Result<(), StartError> {
         FILE.write(disk, &WirePlacement::from(self).encode_to_vec())
+    }
+}
+
+/// Checks that a node without the file may use the placement from its settings or its cluster. If that differs from what
+/// the disk knows, the file is missing, and the node would start empty replicas and remove the bodies of the real ones.
+pub(super) fn check_unneeded(
+    given: &Placement,
+    log: &wal::Log,
+    known: Option<&Topology>,
+) -> Result<(), StartError> {
+    let here: Vec<_> = given.here().collect();
+    let is_placed = |logged: &wal::GroupId| here.iter().any(|(_, replica)| replica.0 == logged.0);
+    let is_founding = given.epoch == PlacementEpoch::default();
+    let has_left = |known: &Topology| {
+        let listed = Placement::of(known, given.this);
+        here.iter()
+            .any(|(group, replica)| listed.replica_here(*group) != Some(*replica))
+    };
+    match log.groups().iter().all(is_placed) && !(is_founding && known.is_some_and(has_left)) {
+        true => Ok(()),
+        false => Err(FILE.corrupt("the file is missing")),
     }
 }
 

@@ -12,7 +12,7 @@ use super::Replicas;
 use super::stable_reads::catching_up;
 use crate::content::ReferencedBlobs;
 
-/// How long a scan waits for the replica to apply the entries that are committed when it starts.
+/// How long a scan waits for the replica to apply the entries that it has when the scan starts.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Replicas {
@@ -71,15 +71,19 @@ impl Replicas {
     }
 }
 
-/// Waits until the replica has applied everything known to be committed. It must have a leader that would report more.
+/// Waits until the replica has applied its whole log: the rest may be committed without its knowledge. It must be in
+/// contact with a leader that would send more.
 async fn catch_up(group: &Group<MailMachine>) -> Result<(), StoreError> {
     let status = group.status();
-    let is_led = status.role == Role::Leader || status.leader.is_some();
+    let is_led = match status.role {
+        Role::Leader => group.has_quorum_contact(),
+        _ => status.leader.is_some() && group.has_leader_contact(),
+    };
     if !status.is_running || !is_led || status.committed.is_none() {
         return Err(catching_up());
     }
     let mut watch = group.watch();
-    let applied = watch.wait_for(|now| now.applied >= status.committed);
+    let applied = watch.wait_for(|now| now.applied.map(|applied| applied.index) >= status.last_index);
     match tokio::time::timeout(APPLY_TIMEOUT, applied).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(_)) | Err(_) => Err(catching_up()),

@@ -26,11 +26,15 @@ impl Server {
         let Some(replicas) = self.storage.as_ref().map(|storage| storage.replicas.clone()) else {
             return started.cancel();
         };
-        let stop = self.tasks.stop_token();
+        let (stop, encryption) = (self.tasks.stop_token(), self.context.data.encryption().cloned());
         self.tasks.spawn(async move {
             // An interrupted start resumes at the next one.
             let starting = Box::pin(stop.run_until_cancelled_owned(Storage::start_replicas(&replicas))).await;
             if starting.transpose()?.is_some() {
+                if let Some(encryption) = encryption {
+                    let dropped = tokio::task::spawn_blocking(move || encryption.drop_unused_keys());
+                    dropped.await.or_exit(Exit::TemporaryFailure, "data keys")?;
+                }
                 started.cancel();
             }
             Ok(())

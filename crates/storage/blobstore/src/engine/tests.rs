@@ -293,7 +293,7 @@ impl CrashTest {
             return store.checkpoint();
         }
         let mut writer = store.shared.index.writer();
-        let frozen = writer.freeze(store.shared.engine.lock().position())?;
+        let frozen = writer.freeze(store.shared.engine.lock().position(), Vec::new())?;
         store.sync()?;
         for _ in 0..self.random.below(4) {
             self.batch(store)?;

@@ -1,11 +1,11 @@
 //! The checkpoint: the file that names the runs of the index, and the position in the segments that they reflect.
 //!
 //! ```text
-//! file   bytes u32 | crc32c u32 | magic 8 bytes | salt u64 | segment | offset | runs | totals
+//! file   bytes u32 | crc32c u32 | magic 8 bytes | salt u64 | segment | offset | runs | totals | segments
 //! runs   count | for each, the newest first: number | bytes | directory crc32c | count | forgotten groups
 //! ```
 //!
-//! Numbers without a type are LEB128. Earlier releases keep their whole index in a file of the same name, which begins
+//! Numbers without a type are LEB128. Release 1a5e192b omits and ignores the segments. Earlier releases keep their whole index in a file of the same name, which begins
 //! in the same way with another magic. Each version therefore discards the other's index and rebuilds its own.
 
 use disk::{Disk, DiskPath};
@@ -30,6 +30,8 @@ pub(crate) struct Checkpoint {
     pub(crate) position: Position,
     pub(super) runs: Vec<RunInfo>,
     pub(super) totals: Totals,
+    /// The segments that existed, in ascending order; empty if unknown.
+    pub(crate) segments: Vec<SegmentId>,
 }
 
 /// A checkpoint file with a valid checksum.
@@ -74,6 +76,13 @@ impl StoredCheckpoint {
 }
 
 impl Checkpoint {
+    /// Returns whether a segment precedes the position but was absent then, so that its blobs are not in the index.
+    pub(crate) fn overlooks(&self, segment: SegmentId) -> bool {
+        segment <= self.position.0
+            && !self.segments.is_empty()
+            && self.segments.binary_search(&segment).is_err()
+    }
+
     /// Durably replaces the checkpoint file.
     pub(super) fn write(&self, disk: &dyn Disk, dir: &DiskPath, salt: u64) -> disk::Result<()> {
         let mut bytes = [MAGIC, salt.to_le_bytes()].concat();
@@ -106,6 +115,8 @@ impl Checkpoint {
             put_varints(out, run.forgotten.iter().map(|group| group.0));
         }
         self.totals.encode(out);
+        put_varints(out, [self.segments.len() as u64]);
+        put_varints(out, self.segments.iter().map(|segment| segment.0));
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
@@ -121,6 +132,9 @@ impl Checkpoint {
             position: (SegmentId(reader.varint()?), reader.varint()?),
             runs: reader.list(run)?,
             totals: Totals::decode(reader)?,
+            segments: reader
+                .list(|segment| segment.varint().map(SegmentId))
+                .unwrap_or_default(),
         })
     }
 }

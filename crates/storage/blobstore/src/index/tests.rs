@@ -70,7 +70,7 @@ fn entry(time: u64) -> Blob {
 
 fn save(index: &Index, time: u64) -> Result<()> {
     let mut writer = index.writer();
-    let frozen = writer.freeze((SegmentId(time), 0))?;
+    let frozen = writer.freeze((SegmentId(time), 0), Vec::new())?;
     writer.save(frozen.unwrap())
 }
 

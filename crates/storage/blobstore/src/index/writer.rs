@@ -12,14 +12,14 @@ use super::layer::{Cursor, Layer};
 use super::run::{Run, RunFiles, RunInfo, RunWriter};
 use super::totals::Totals;
 use super::{Checkpoint, Index, Position, State, keys_after, keys_of};
-use crate::{BlobStoreOptions, Error, Result};
+use crate::{BlobStoreOptions, Error, Result, SegmentId};
 
 /// The state of the files.
 #[derive(Debug)]
 pub(super) struct Saved {
     salt: u64,
-    /// The position and totals of the checkpoint on disk.
-    checkpoint: Option<(Position, Totals)>,
+    /// What the checkpoint on disk covers.
+    checkpoint: Option<Frozen>,
     next_run: u64,
     merge: Option<Merge>,
 }
@@ -40,8 +40,9 @@ pub(crate) struct IndexWriter<'i> {
     saved: MutexGuard<'i, Saved>,
 }
 
-/// The position and totals of the index when its changes were frozen.
-pub(crate) struct Frozen(Position, Totals);
+/// The position, totals and segments of the index when its changes were frozen.
+#[derive(Debug, Clone)]
+pub(crate) struct Frozen(Position, Totals, Vec<SegmentId>);
 
 impl Index {
     /// Opens the index of a checkpoint. Without one, or if any of its runs is unusable, the index is empty.
@@ -55,7 +56,11 @@ impl Index {
             && let Some(runs) = open_runs(&files, checkpoint.runs, options.index_verified_bytes_max)?
         {
             (state.older, state.totals) = (runs.into(), checkpoint.totals.clone());
-            covered = Some((checkpoint.position, checkpoint.totals));
+            covered = Some(Frozen(
+                checkpoint.position,
+                checkpoint.totals,
+                checkpoint.segments,
+            ));
         } else {
             // An unusable checkpoint refers to locations that new records may reuse.
             Checkpoint::remove(&*files.disk, &files.dir)?;
@@ -92,7 +97,10 @@ impl Index {
 impl IndexWriter<'_> {
     /// Returns the position of the checkpoint, if there is one.
     pub(crate) fn position(&self) -> Option<Position> {
-        self.saved.checkpoint.as_ref().map(|(position, _)| *position)
+        self.saved
+            .checkpoint
+            .as_ref()
+            .map(|Frozen(position, ..)| *position)
     }
 
     pub(crate) fn run_count(&self) -> usize {
@@ -115,9 +123,9 @@ impl IndexWriter<'_> {
         }
     }
 
-    /// Freezes the recent changes, which must reflect exactly the records before `position`. Returns `None` if the
-    /// checkpoint is up to date.
-    pub(crate) fn freeze(&mut self, position: Position) -> Result<Option<Frozen>> {
+    /// Freezes the recent changes, which must reflect exactly the records of `segments` before `position`. Returns `None`
+    /// if the checkpoint is up to date.
+    pub(crate) fn freeze(&mut self, position: Position, segments: Vec<SegmentId>) -> Result<Option<Frozen>> {
         self.release_forgotten()?;
         let mut state = self.index.write();
         state.changes = 0;
@@ -126,7 +134,7 @@ impl IndexWriter<'_> {
             state.older = [frozen].into_iter().chain(state.older.iter().cloned()).collect();
         }
         let is_saved = self.position() == Some(position) && unsaved(&state.older) == 0;
-        Ok((!is_saved).then(|| Frozen(position, state.totals.clone())))
+        Ok((!is_saved).then(|| Frozen(position, state.totals.clone(), segments)))
     }
 
     /// Writes the frozen changes and a checkpoint. The records before its position must be durable. After a failure the
@@ -151,8 +159,8 @@ impl IndexWriter<'_> {
             },
         };
         let checkpoint = self.saved.checkpoint.clone();
-        let (position, totals) = checkpoint.expect("invariant: runs belong to a checkpoint");
-        self.advance(merge, self.index.changes_max, Frozen(position, totals))?;
+        let checkpoint = checkpoint.expect("invariant: runs belong to a checkpoint");
+        self.advance(merge, self.index.changes_max, checkpoint)?;
         Ok(true)
     }
 
@@ -231,14 +239,15 @@ impl IndexWriter<'_> {
     }
 
     /// Writes a checkpoint of the runs among these layers, and makes them the layers of the index.
-    fn publish(&mut self, layers: Arc<[Layer]>, Frozen(position, totals): Frozen) -> Result<()> {
+    fn publish(&mut self, layers: Arc<[Layer]>, Frozen(position, totals, segments): Frozen) -> Result<()> {
         let checkpoint = Checkpoint {
             position,
             runs: runs(&layers).map(|run| run.info.clone()).collect(),
             totals,
+            segments,
         };
         checkpoint.write(&*self.index.files.disk, &self.index.files.dir, self.saved.salt)?;
-        self.saved.checkpoint = Some((position, checkpoint.totals));
+        self.saved.checkpoint = Some(Frozen(position, checkpoint.totals, checkpoint.segments));
         // Freeing the frozen changes takes a while, so it happens after the lock is released.
         let replaced = std::mem::replace(&mut self.index.write().older, layers);
         drop(replaced);

@@ -26,6 +26,7 @@ pub(super) struct Replay {
     orphans: BTreeMap<Key, (SummaryVersion, Location)>,
     /// Further orphans are dropped, and recomputed on demand.
     orphans_max: usize,
+    accepts_missing_segments: bool,
 }
 
 impl Replay {
@@ -43,6 +44,7 @@ impl Replay {
             damaged: Vec::new(),
             orphans: BTreeMap::new(),
             orphans_max: options.index_changes_max,
+            accepts_missing_segments: options.accepts_missing_segments,
         }
     }
 
@@ -65,7 +67,7 @@ impl Replay {
         }
         let mut writer = self.index.writer();
         let mut save = || {
-            if let Some(frozen) = writer.freeze(position)? {
+            if let Some(frozen) = writer.freeze(position, self.segments.keys().copied().collect())? {
                 writer.save(frozen)?;
             }
             while writer.run_count() > RUNS_MAX && writer.merge_step()? {}
@@ -182,6 +184,13 @@ impl Replay {
         })
     }
 
+    /// Returns whether the replay continued a checkpoint without a gap, up to the segment `last`.
+    fn has_seen_every_deletion(&self, last: SegmentId) -> bool {
+        let is_present = |segment| self.segments.contains_key(&SegmentId(segment));
+        self.start
+            .is_some_and(|(first, _)| (first.0..=last.0).all(is_present))
+    }
+
     /// Drops entries that point to segments that are gone, and returns their number. Either a segment was lost, or a
     /// blob was deleted and compaction removed both its content and the record of that.
     fn drop_dangling(&self, end: Position) -> Result<u64> {
@@ -214,6 +223,9 @@ impl Replay {
                 self.index.load(key)?;
                 let mut content = blob.uses().filter(|(used, _)| blob.has_content_in(*used));
                 if content.any(|(used, _)| is_gone(used)) {
+                    if !self.accepts_missing_segments && self.has_seen_every_deletion(end.0) {
+                        return Err(Error::MissingSegments(gone));
+                    }
                     self.index.write().remove(key);
                     dropped += 1;
                 } else {

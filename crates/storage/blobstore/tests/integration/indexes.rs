@@ -80,14 +80,16 @@ fn missing_indexes_are_rebuilt() {
     fill(&store);
     disk.restart();
     drop(store);
-    let written: Vec<_> = indexes(&disk)
+    let mut written: Vec<_> = indexes(&disk)
         .into_iter()
         .map(|path| (content(&disk, &path), path))
         .collect();
-    assert!(written.len() >= 3, "one for each sealed segment");
     for (_, path) in &written {
         disk.remove(path).unwrap();
     }
+    // The index of the active segment is empty.
+    written.pop();
+    assert!(written.len() >= 3, "one for each sealed segment");
     check(&disk, "after a crash");
     let again = indexes(&disk)
         .into_iter()

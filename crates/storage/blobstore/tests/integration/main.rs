@@ -6,6 +6,7 @@ mod disk_index;
 mod faults;
 mod growth;
 mod indexes;
+mod missing_files;
 mod packed;
 mod ranges;
 mod replacing;

@@ -1,6 +1,5 @@
 //! Tests of the encrypted disk through its public API.
 
-use std::collections::BTreeSet;
 use std::sync::Barrier;
 
 use crate::support::{DiskFixture, path, whole};
@@ -104,10 +103,7 @@ fn file_is_reencrypted_during_concurrent_writes() {
         });
         assert_eq!(key_of(&fixture, &path("log")), keys.newest().0);
     }
-    assert_eq!(
-        keys.remove_unused(&BTreeSet::new(), &fixture.masters).unwrap(),
-        20
-    );
+    assert_eq!(keys.remove_unused(|_| false, &fixture.masters).unwrap(), 20);
     let bytes = whole(&fixture.mount().0, &path("log"));
     let expected = (0..rounds * records).flat_map(|number| number.to_le_bytes().repeat(100));
     assert!(bytes.into_iter().eq(expected));
@@ -122,7 +118,7 @@ fn file_with_missing_key_is_refused_and_unchanged() {
         .write_all_at(b"mail", 0)
         .unwrap();
     keys.add(&fixture.masters).unwrap();
-    keys.remove_unused(&BTreeSet::new(), &fixture.masters).unwrap();
+    keys.remove_unused(|_| false, &fixture.masters).unwrap();
     let before = whole(&fixture.disk, &path("old"));
     let refused = fixture.mount().0.open(&path("old")).unwrap_err();
     assert!(matches!(refused, Error::Io { .. }));

@@ -1,0 +1,88 @@
+//! Reports the files that keep a node from starting, and lets it start without them.
+
+use std::sync::Arc;
+
+use admin_cli::{Answer, TerminalPrompt};
+use blobstore::{BlobStore, BlobStoreOptions, Engine};
+use data_dir::completeness::{MissingPart, missing_parts};
+use data_dir::{DataDir, disk_path};
+use disk::{Disk, OverlayDisk};
+use host::exit::{Exit, Failure, OrExit};
+use host::output;
+use server::options::storage::{self as options, Reserve};
+use settings::Settings;
+use wal::Wal;
+
+use crate::arguments::RepairArguments;
+
+const LOSS: &str = "The node will serve what it has. Messages in missing blob segments are unreadable until those return. \
+                    If the end of the log is missing, its changes are lost and their UIDs are used again.";
+
+/// What a data directory lacks.
+pub(super) struct Missing(Vec<String>);
+
+/// Prints what is missing, and changes nothing.
+///
+/// # Errors
+///
+/// Fails if the node cannot do without it.
+pub(super) fn find(data: &DataDir, settings: &Settings) -> Result<Missing, Failure> {
+    let parts = missing_parts(data.path());
+    let mut lines = Vec::from_iter(parts.iter().map(ToString::to_string));
+    match open_blobs(Arc::new(OverlayDisk::new(data.disk())), settings, false) {
+        Err(error @ blobstore::Error::MissingSegments(_)) => lines.push(format!("blobs: {error}")),
+        opened => drop(opened.or_exit(Exit::Io, "blobs")?),
+    }
+    for line in &lines {
+        output::print(&format!("{line}\n"))?;
+    }
+    match parts.iter().any(|part| matches!(part, MissingPart::Id | MissingPart::Log)) {
+        true => Err(Failure::new(Exit::Data, "this cannot be repaired; nothing was changed").advise(
+            "put it back, or replace the node (`facteur node replace`), or restore a backup into an empty data \
+             directory; `facteur salvage --to DIR` exports the mail that this node can still read",
+        )),
+        false => Ok(Missing(lines)),
+    }
+}
+
+impl Missing {
+    /// Makes the engines forget the missing files, if the operator has asked for that.
+    pub(super) fn settle(
+        &self,
+        data: &DataDir,
+        settings: &Settings,
+        repair: &RepairArguments,
+    ) -> Result<(), Failure> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        if !repair.accept_missing {
+            let line =
+                "files are missing; put them back, or let the node start without them with --accept-missing";
+            return Err(Failure::new(Exit::Data, line));
+        }
+        let agreed = repair
+            .consent
+            .obtain(&mut TerminalPrompt, LOSS, Answer::Given("accept-missing"));
+        agreed.or_exit(Exit::Usage, "repair")?;
+        Wal::open(data.disk(), disk_path("log"), options::wal(settings)).or_exit(Exit::Io, "log")?;
+        let (engine, _) = open_blobs(data.disk(), settings, true).or_exit(Exit::Io, "blobs")?;
+        BlobStore::inline(engine)
+            .checkpoint()
+            .or_exit(Exit::Io, "blobs")?;
+        output::print("the node can start without the missing files\n")
+    }
+}
+
+fn open_blobs(
+    disk: Arc<dyn Disk>,
+    settings: &Settings,
+    accepts_missing_segments: bool,
+) -> blobstore::Result<(Engine, blobstore::OpenReport)> {
+    let salt = u64::from_le_bytes(host::random());
+    let options = BlobStoreOptions {
+        accepts_missing_segments,
+        ..options::blobs(settings, Reserve::of(settings, 0), salt)
+    };
+    Engine::open(disk, disk_path("blobs"), options)
+}
