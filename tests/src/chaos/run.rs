@@ -142,7 +142,8 @@ impl Chaos {
     fn is_over(&self, begin: Instant) -> bool {
         let (operations_min, faults_min) = self.options.counts_min;
         let has_enough = self.journal.acknowledged() >= operations_min && self.journal.faults() >= faults_min;
-        (has_enough && begin.elapsed() >= self.options.duration) || self.journal.count() >= self.options.operations
+        (has_enough && begin.elapsed() >= self.options.duration)
+            || self.journal.count() >= self.options.operations
     }
 
     /// Runs all clients under faults, then dumps everything.

@@ -139,5 +139,7 @@ fn defaults(data: &Path, certificates: &Certificates) -> Vec<(&'static str, &'st
 pub(crate) fn test_name() -> Option<String> {
     let thread = std::thread::current();
     let test = thread.name().filter(|name| name.contains("::"))?;
-    std::env::var_os("DEFAULT_ENGINE").is_none().then(|| test.to_owned())
+    std::env::var_os("DEFAULT_ENGINE")
+        .is_none()
+        .then(|| test.to_owned())
 }

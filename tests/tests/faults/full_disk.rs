@@ -1,27 +1,29 @@
 //! A full disk: new mail is deferred, and everything else keeps working (docs/internals/reliability.md, fault 7).
 
+use std::time::Duration;
+
+use cluster_tests::chaos::CheckedLoad;
 use cluster_tests::disk::{Disk, FileSystem};
 use cluster_tests::imap::Status;
-use cluster_tests::server::Access;
-use cluster_tests::{Imap, Program, Server, ServerOptions, mail, wait};
+use cluster_tests::server::{ACCOUNTS, Access};
+use cluster_tests::{Imap, Program, Server, ServerOptions, log, mail, wait};
 
 const MIB: u64 = 1 << 20;
 
-/// Starts a server that reserves 32 MiB of a 256 MiB disk.
-fn server_on(disk: &Disk) -> Server {
-    let options = ServerOptions::default()
+/// Returns the options of a server that reserves 32 MiB of a 256 MiB disk.
+fn options_on(disk: &Disk) -> ServerOptions {
+    ServerOptions::default()
         .data(&disk.path().join("data"))
         .set("storage", "reserve_bytes", "\"32MiB\"")
         .set("storage", "wal_segment_bytes", "\"1MiB\"")
-        .set("storage", "blob_segment_bytes", "\"4MiB\"");
-    Server::start_with(options)
+        .set("storage", "blob_segment_bytes", "\"4MiB\"")
 }
 
 /// Delivers a message over LMTP and returns swaks's transcript.
-fn deliver(access: &Access) -> String {
+fn deliver_to(access: &Access, user: &str) -> String {
     Program::new("swaks")
         .arguments(["--protocol", "LMTP", "--server", &access.lmtp.to_string()])
-        .arguments(["--from", "ada@example.net", "--to", &access.user])
+        .arguments(["--from", "ada@example.net", "--to", user])
         .run()
         .text()
 }
@@ -36,7 +38,7 @@ fn append(client: &mut Imap) -> (Status, String) {
 #[test]
 fn only_new_mail_is_rejected_until_space_is_freed() {
     let disk = Disk::make(FileSystem::Ext4, 256);
-    let server = server_on(&disk);
+    let server = Server::start_with(options_on(&disk));
     let access = server.access();
     let mut client = Imap::login(access);
     let before = mail::message("Before", "there was space");
@@ -51,7 +53,7 @@ fn only_new_mail_is_rejected_until_space_is_freed() {
         text.starts_with("[LIMIT]") || text.starts_with("[UNAVAILABLE]") || text.starts_with("[OVERQUOTA]"),
         "{text}"
     );
-    let delivery = deliver(access);
+    let delivery = deliver_to(access, &access.user);
     assert!(
         delivery.contains("<** 452") || delivery.contains("<** 451"),
         "{delivery}"
@@ -68,14 +70,14 @@ fn only_new_mail_is_rejected_until_space_is_freed() {
     wait::until("space to be noticed", || {
         Some(append(&mut client)).filter(|(status, _)| *status == Status::Ok)
     });
-    let delivery = deliver(access);
+    let delivery = deliver_to(access, &access.user);
     assert!(delivery.contains("<-  250"), "{delivery}");
 }
 
 #[test]
 fn completely_full_disk_loses_nothing() {
     let disk = Disk::make(FileSystem::Ext4, 256);
-    let mut server = server_on(&disk);
+    let mut server = Server::start_with(options_on(&disk));
     let mut client = Imap::login(server.access());
     let message = mail::message("Kept", "through it all");
     client.append_to_inbox(&message);
@@ -91,4 +93,48 @@ fn completely_full_disk_loses_nothing() {
     let dump = Imap::login(server.access()).dump("INBOX");
     assert_eq!(dump.len(), 1);
     assert!(dump.iter().all(|kept| kept.body == message));
+}
+
+/// Fills the disk under load for two seconds. The server resumes, or exits and resumes after a restart.
+/// `FACTEUR_ROUNDS` sets the number of rounds.
+fn survives_another_program(engine: &str) {
+    let rounds = std::env::var("FACTEUR_ROUNDS").map_or(2, |rounds| rounds.parse().expect("a number"));
+    let mut exits = 0;
+    for _ in 0..rounds {
+        let disk = Disk::make(FileSystem::Ext4, 256);
+        let mut server =
+            Server::start_with(options_on(&disk).set("storage", "engine", &format!("{engine:?}")));
+        let mut load = CheckedLoad::begin(std::slice::from_ref(server.access()), 4);
+        load.during(30, || {
+            let filler = disk.fill_up_to(0);
+            wait::pass(Duration::from_secs(2));
+            drop(filler);
+            wait::until("new mail to be accepted", || {
+                if !server.runs() {
+                    assert_eq!(server.ended().and_then(|status| status.code()), Some(74));
+                    server.restart();
+                    exits += 1;
+                }
+                deliver_to(server.access(), ACCOUNTS[1])
+                    .contains("<-  250 2.0.0")
+                    .then_some(())
+            });
+        });
+        if !server.runs() {
+            server.restart();
+        }
+        load.check();
+        server.stop();
+    }
+    log::info(&format!("{engine}: {exits} exits in {rounds} rounds"));
+}
+
+#[test]
+fn disk_filled_by_another_program_never_hangs_sled() {
+    survives_another_program("sled");
+}
+
+#[test]
+fn disk_filled_by_another_program_never_hangs_fjall() {
+    survives_another_program("fjall");
 }

@@ -18,6 +18,8 @@ use crate::options::storage as options;
 
 /// Identifies the current boot; see `random(4)`.
 const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
+/// With less free space, the tables are not written.
+const FLUSH_SPACE_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Opens the tables. Those that are damaged or belong to another engine or key are discarded.
 ///
@@ -62,7 +64,9 @@ fn open_on_disk<E: Engine>(
         None => Arc::new(open(directory)?),
     };
     log_rebuilds(&*engine);
-    let buffered = BufferedEngine::new(engine, BufferOptions::default());
+    let disk = context.data.disk();
+    let has_space = move || !disk.free_bytes().is_ok_and(|free| free < FLUSH_SPACE_BYTES);
+    let buffered = BufferedEngine::with_space_check(engine, BufferOptions::default(), has_space);
     let buffered = buffered.or_exit(Exit::TemporaryFailure, "failed to spawn the table writer thread")?;
     Ok(Arc::new(buffered))
 }

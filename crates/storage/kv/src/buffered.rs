@@ -64,6 +64,7 @@ struct Shared {
     options: BufferOptions,
     tables: Mutex<HashMap<TableId, Arc<BufferedTable>>>,
     signal: Arc<Signal>,
+    has_space: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl BufferedEngine {
@@ -72,11 +73,25 @@ impl BufferedEngine {
     /// # Errors
     /// Fails if the thread cannot be spawned.
     pub fn new(engine: Arc<dyn Engine>, options: BufferOptions) -> io::Result<Self> {
+        Self::with_space_check(engine, options, || true)
+    }
+
+    /// As [`BufferedEngine::new`], but batches stay in the buffer while the disk has no space, because no engine survives a
+    /// failed write. A full buffer or a checkpoint is flushed regardless.
+    ///
+    /// # Errors
+    /// Fails if the thread cannot be spawned.
+    pub fn with_space_check(
+        engine: Arc<dyn Engine>,
+        options: BufferOptions,
+        has_space: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             engine,
             options,
             tables: Mutex::default(),
             signal: Arc::default(),
+            has_space: Box::new(has_space),
         });
         let writing = Arc::clone(&shared);
         let writer = thread::Builder::new()
@@ -167,6 +182,11 @@ impl Shared {
 
     fn flush_loop(&self) {
         while self.signal.wait(self.options.interval) {
+            if !(self.has_space)() {
+                tracing::debug!("the disk is full; postponing the flush of the tables");
+                self.signal.work();
+                continue;
+            }
             for table in self.tables() {
                 // The table records the error and returns it from the next call.
                 let _ = table.flush();

@@ -29,6 +29,15 @@ const MARKER_FILE: &str = "marker";
 pub(crate) const SLED_MAGIC: &str = "facteur-shelf-2";
 pub(crate) const FJALL_MAGIC: &str = "facteur-fjall-1";
 
+/// How much must be writable for a disk not to count as full.
+const PROBE_BYTES: usize = 1024 * 1024;
+
+/// An engine's open database.
+pub(crate) trait Database: Send + Sync + 'static {
+    /// Whether it may be dropped after a failure. Otherwise its memory stays allocated until the process ends.
+    const IS_DROPPED_AFTER_FAILURE: bool;
+}
+
 /// A shard in any state, whose open database is a `D`.
 pub(crate) struct Shard<D> {
     id: ShardId,
@@ -61,7 +70,7 @@ pub(crate) struct Instance<D> {
 /// The files of the last run, opened, or the reason to discard them.
 pub(crate) type Reopened<D> = Result<Instance<D>, RebuildReason>;
 
-impl<D: Send + Sync + 'static> Shard<D> {
+impl<D: Database> Shard<D> {
     /// Opens a shard below `root`, empty unless `reopen` trusts the files in its directory.
     pub(crate) fn open(
         id: ShardId,
@@ -145,7 +154,8 @@ impl<D: Send + Sync + 'static> Shard<D> {
         })
     }
 
-    /// Advances the shard to a new, empty generation of files.
+    /// Advances the shard to a new, empty generation of files. On a full disk it fails and keeps the old ones: a rebuild
+    /// would fail too, and the next start may be able to use them.
     pub(crate) fn wipe(&self) -> Result<(), KvError> {
         let mut slot = self.slot.write();
         let generation = match &*slot {
@@ -153,6 +163,10 @@ impl<D: Send + Sync + 'static> Shard<D> {
             Slot::Lost { generation, .. } => *generation,
             Slot::Closed => return Err(KvError::Closed),
         };
+        require_space(&self.directory).map_err(|error| KvError::Open {
+            shard: self.id,
+            detail: error.to_string(),
+        })?;
         let fresh = self.open_empty(generation, RebuildReason::Wiped)?;
         drop_in_background(std::mem::replace(&mut *slot, fresh));
         Ok(())
@@ -174,7 +188,10 @@ impl<D: Send + Sync + 'static> Shard<D> {
                 cause: cause.clone(),
                 generation: failed,
             };
-            drop_in_background(std::mem::replace(&mut *slot, lost));
+            match std::mem::replace(&mut *slot, lost) {
+                failed if D::IS_DROPPED_AFTER_FAILURE => drop_in_background(failed),
+                failed => std::mem::forget(failed),
+            }
         }
         KvError::ShardLost {
             shard: self.id,
@@ -205,6 +222,25 @@ impl<D: Send + Sync + 'static> Shard<D> {
 /// Runs a call into an engine, and converts its error or panic.
 pub(crate) fn attempt<T, E: Display>(call: impl FnOnce() -> Result<T, E>) -> Result<T, LossCause> {
     guarded(call)?.map_err(|error| LossCause::Failed(error.to_string()))
+}
+
+/// Fails if the disk of a directory is full.
+pub(crate) fn require_space(directory: &Path) -> io::Result<()> {
+    let probe = directory.join("probe");
+    let written = fs::write(&probe, vec![1; PROBE_BYTES]);
+    // A leftover is overwritten by the next check.
+    drop(fs::remove_file(probe));
+    match written {
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+            ) =>
+        {
+            Err(error)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Drops an untrusted instance on a background thread: on drop an engine flushes and joins threads, which after a

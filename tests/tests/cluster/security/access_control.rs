@@ -115,7 +115,9 @@ fn idle_connections_do_not_block_handshakes() {
     // They were evicted, not left to time out.
     let node = cluster.nodes.first().expect("invariant: one node");
     wait::until("an eviction", || {
-        node.output().contains("too many pending handshakes").then_some(())
+        node.output()
+            .contains("too many pending handshakes")
+            .then_some(())
     });
     drop(silent);
 }

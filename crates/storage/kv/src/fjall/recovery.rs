@@ -53,31 +53,35 @@ pub(super) fn create(directory: &Path, generation: u64, options: &FjallOptions) 
     Ok(store)
 }
 
-/// Opens the files of the last run, however it ended, unless they are damaged.
+/// Opens the files of the last run, however it ended, unless they are damaged. Fails if a full disk may be the only
+/// obstacle.
 pub(super) fn reopen(directory: &Path, options: &FjallOptions) -> io::Result<Reopened<Store>> {
-    Ok(
-        shard::read_marker(directory, FJALL_MAGIC, Marker::parse)?.and_then(|marker| {
-            let generation = marker.generation;
-            let files = generation_directory(directory, generation);
-            if marker.unfinished_opens >= UNFINISHED_OPENS_MAX || !has_intact_manifests(&files) {
-                return Err(RebuildReason::FilesDamaged);
-            }
-            let count_opens = |unfinished_opens| {
-                let marker = Marker {
-                    generation,
-                    unfinished_opens,
-                };
-                // A full disk is no reason to discard the tables.
-                if let Err(error) = marker.write(directory) {
-                    tracing::warn!(%error, "failed to update the marker of the tables; opening them anyway");
-                }
+    let reopened = shard::read_marker(directory, FJALL_MAGIC, Marker::parse)?.and_then(|marker| {
+        let generation = marker.generation;
+        let files = generation_directory(directory, generation);
+        if marker.unfinished_opens >= UNFINISHED_OPENS_MAX || !has_intact_manifests(&files) {
+            return Err(RebuildReason::FilesDamaged);
+        }
+        let count_opens = |unfinished_opens| {
+            let marker = Marker {
+                generation,
+                unfinished_opens,
             };
-            count_opens(marker.unfinished_opens + 1);
-            let db = attempt(|| Store::reopen(&files, options)).map_err(RebuildReason::OpenFailed)?;
-            count_opens(0);
-            Ok(Instance { db, generation })
-        }),
-    )
+            // A full disk is no reason to discard the tables.
+            if let Err(error) = marker.write(directory) {
+                tracing::warn!(%error, "failed to update the marker of the tables; opening them anyway");
+            }
+        };
+        count_opens(marker.unfinished_opens + 1);
+        let opened = attempt(|| Store::reopen(&files, options));
+        count_opens(0);
+        let db = opened.map_err(RebuildReason::OpenFailed)?;
+        Ok(Instance { db, generation })
+    });
+    if let Err(RebuildReason::OpenFailed(_)) = &reopened {
+        shard::require_space(directory)?;
+    }
+    Ok(reopened)
 }
 
 /// Verifies the manifest of each tree. A damaged one could omit a file, and with it rows.

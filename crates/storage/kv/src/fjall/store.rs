@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 
 use super::FjallOptions;
 use crate::engine::TableId;
+use crate::shard;
 
 const KEYSPACE: &str = "rows";
 const BATCH_NUMBER: u8 = 0;
@@ -54,6 +55,10 @@ pub(super) struct Store {
     last_batch: Mutex<u64>,
     /// While a batch is written, the state before it.
     before_batch: Mutex<Option<Snapshot>>,
+}
+
+impl shard::Database for Store {
+    const IS_DROPPED_AFTER_FAILURE: bool = true;
 }
 
 impl Store {

@@ -15,7 +15,7 @@ use super::files;
 use super::marker::{Marker, ShutdownState};
 use crate::engine::{RebuildReason, ShardId};
 use crate::guard::message;
-use crate::shard::{Instance, Reopened, Shard, attempt, generation_directory};
+use crate::shard::{Database, Instance, Reopened, Shard, attempt, generation_directory};
 use crate::{KvError, LossCause};
 
 /// A shard in any state.
@@ -26,6 +26,11 @@ pub(super) struct SledStore {
     pub(super) tree: sled::Db,
     /// The tables whose checksums are still to be verified; `None` if none need to be.
     unverified: Option<Mutex<BTreeSet<Prefix>>>,
+}
+
+impl Database for SledStore {
+    // Dropping flushes. After a failed write that can wait forever, under a lock that all instances in the process share.
+    const IS_DROPPED_AFTER_FAILURE: bool = false;
 }
 
 /// Whether a table's checksum is verified before its rows are read.
