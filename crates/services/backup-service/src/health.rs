@@ -48,6 +48,9 @@ impl DestinationState {
 pub(crate) struct Failures {
     pub(crate) entries: Option<String>,
     pub(crate) accounts: Option<String>,
+    /// Bodies are missing from the backup, until a run of all accounts finds them.
+    pub(crate) bodies: Option<String>,
+    pub(crate) pruning: Option<&'static str>,
 }
 
 impl BackupAgent {
@@ -170,7 +173,11 @@ impl BackupAgent {
         of_destination.or_else(|| {
             self.groups.lock().iter().find_map(|(id, group)| {
                 let failures = group.failures.lock();
-                let cause = failures.entries.as_ref().or(failures.accounts.as_ref())?;
+                let causes = [&failures.entries, &failures.accounts, &failures.bodies];
+                let cause = causes
+                    .into_iter()
+                    .find_map(Option::as_deref)
+                    .or(failures.pruning)?;
                 Some(format!("the backup of group {} failed: {cause}", id.0))
             })
         })

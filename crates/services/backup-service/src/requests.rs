@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use backup::Progress;
 use mailstore::AccountId;
+use mailstore::plural::counted;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::time::Timestamp;
 
@@ -108,6 +109,7 @@ impl BackupRequests {
             .retain(|request| began < request.since || !requested.includes(request.account));
         let progress = BackupProgress {
             is_done: true,
+            failure: shortfall(&running),
             ..snapshot_progress(&running)
         };
         if self.saved.len() >= REMEMBERED_MAX {
@@ -119,6 +121,22 @@ impl BackupRequests {
             progress,
         });
     }
+}
+
+/// Describes what a finished run lacks.
+fn shortfall(progress: &Progress) -> Option<String> {
+    let bodies = lacking_bodies(progress.lacking_bodies.load(Ordering::Relaxed));
+    let accounts = progress.half_restored.load(Ordering::Relaxed);
+    bodies.or((accounts > 0).then(|| {
+        let accounts = counted(accounts, "account");
+        format!("everything was saved, but the restore of {accounts} is unfinished; `facteur backup verify` has the addresses")
+    }))
+}
+
+/// Describes this many bodies that could not be saved, if there are any.
+pub(crate) fn lacking_bodies(count: u64) -> Option<String> {
+    let messages = counted(count, "message");
+    (count > 0).then(|| format!("everything was saved except {messages} that no reachable replica has"))
 }
 
 fn snapshot_progress(progress: &Progress) -> BackupProgress {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{LogArchive, Scope};
@@ -17,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use topology::Epoch;
 
 use crate::agent::{BackupAgent, GroupBackup};
-use crate::requests::RequestedScope;
+use crate::requests::{RequestedScope, lacking_bodies};
 
 /// How often entries are read from the logs. Short enough to precede a purge, however busy a group is.
 const TAKE_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,8 +28,12 @@ pub(crate) const CONCURRENT_GROUPS_MAX: usize = 8;
 const RUN_INTERVAL: Duration = Duration::from_secs(10);
 /// Backoff after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_secs(30);
+/// Interval between runs while the backup lacks bodies, unless the configured one is shorter.
+const INCOMPLETE_INTERVAL: Duration = Duration::from_hours(1);
 /// Interval between prunes.
 const PRUNE_INTERVAL: Duration = Duration::from_hours(20);
+const PRUNING_SUSPENDED: &str =
+    "a file is missing or damaged, so expired data is not removed; `facteur backup verify` names it";
 
 /// The trigger of a run.
 enum Due {
@@ -146,6 +151,9 @@ impl BackupAgent {
             let written = archive.write(&source).await?;
             self.counters.lock().written_bytes += written;
         }
+        if let Some(lacking) = lacking_bodies(archive.take_lacking_bodies()) {
+            group.failures.lock().bodies = Some(lacking);
+        }
         if archive.is_written() {
             group.times.lock().saved = now;
         }
@@ -197,7 +205,7 @@ impl BackupAgent {
         let Some((line, last_run)) = timeline else {
             return Ok(());
         };
-        let is_time = last_run.is_none_or(|last| last <= began.before(self.options.interval));
+        let is_time = last_run.is_none_or(|last| last <= began.before(self.run_interval(group)));
         let due = match group.requests.lock().next() {
             Some(requested) => Due::Request(requested),
             None if is_time => Due::Time,
@@ -238,7 +246,15 @@ impl BackupAgent {
             "completed a backup run of all accounts of a group"
         );
         group.times.lock().run = run.ended;
+        group.failures.lock().bodies = lacking_bodies(progress.lacking_bodies.load(Ordering::Relaxed));
         self.prune_backup(&files, group).await
+    }
+
+    fn run_interval(&self, group: &GroupBackup) -> Duration {
+        match group.failures.lock().bodies.is_some() {
+            true => self.options.interval.min(INCOMPLETE_INTERVAL),
+            false => self.options.interval,
+        }
     }
 
     async fn prune_backup(&self, files: &backup::GroupFiles, group: &GroupBackup) -> backup::Result<()> {
@@ -246,7 +262,10 @@ impl BackupAgent {
         if group.times.lock().pruned <= now.before(PRUNE_INTERVAL) {
             let pruned = files.prune(&self.options.retention, now).await?;
             tracing::debug!(group = files.group().0, ?pruned, "pruned old backups");
-            group.times.lock().pruned = now;
+            group.failures.lock().pruning = pruned.is_suspended.then_some(PRUNING_SUSPENDED);
+            if !pruned.is_suspended {
+                group.times.lock().pruned = now;
+            }
         }
         let bytes = files.bytes().await?;
         group.times.lock().bytes = bytes;

@@ -149,7 +149,8 @@ impl Backups for BackupService {
                 let mut progress = sum(try_join_all(saving).await?);
                 if progress.is_done {
                     // Groups that were saved to different destinations are no backup of the cluster.
-                    progress.failure = backups.agent()?.check_destination().await.problem();
+                    let problem = backups.agent()?.check_destination().await.problem();
+                    progress.failure = problem.or(progress.failure);
                     progress.is_done = progress.failure.is_none();
                 }
                 let is_over = progress.is_done || progress.failure.is_some();
@@ -257,8 +258,14 @@ async fn others(repository: &Repository) -> backup::Result<Vec<ClusterBackups>> 
     Ok(others)
 }
 
-/// Aggregates the progress of several groups.
-fn sum(groups: Vec<BackupProgress>) -> BackupProgress {
+/// Aggregates the progress of several groups. What a finished group lacks is reported once all have finished.
+fn sum(mut groups: Vec<BackupProgress>) -> BackupProgress {
+    if groups.iter().any(|group| !group.is_done) {
+        groups
+            .iter_mut()
+            .filter(|group| group.is_done)
+            .for_each(|group| group.failure = None);
+    }
     let whole = BackupProgress {
         is_done: true,
         ..BackupProgress::default()

@@ -1,7 +1,8 @@
 //! Continuous archiving of a group's committed log entries.
 //!
 //! Entries are read from the log before it is purged, buffered briefly, and written in batches. The bodies they
-//! reference are written first, so no entry is archived without them.
+//! reference are written first. If one cannot be read, the entry is archived without it, so that later mail is not held up,
+//! and a run becomes due.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -56,6 +57,8 @@ pub struct LogArchive {
     bodies: Vec<BlobId>,
     bytes: usize,
     saved: HashSet<HashPrefix>,
+    /// Number of bodies that could not be read since [`Self::take_lacking_bodies`].
+    lacking_bodies: u64,
 }
 
 impl LogArchive {
@@ -115,6 +118,7 @@ impl LogArchive {
             bodies: Vec::new(),
             bytes: 0,
             saved: HashSet::new(),
+            lacking_bodies: 0,
         }
     }
 
@@ -226,7 +230,7 @@ impl LogArchive {
             .bodies
             .iter()
             .filter(|name| !self.saved.contains(&short(name)));
-        save_bodies(
+        let lacking = save_bodies(
             source,
             &mut packs,
             bodies.copied().collect(),
@@ -261,11 +265,18 @@ impl LogArchive {
         if self.saved.len() > SAVED_BODIES_MAX {
             self.saved.clear();
         }
-        self.saved.extend(self.bodies.drain(..).map(|name| short(&name)));
+        let saved = self.bodies.drain(..).filter(|name| !lacking.contains(name));
+        self.saved.extend(saved.map(|name| short(&name)));
+        self.lacking_bodies += lacking.len() as u64;
         self.buffer.clear();
         self.buffered_since = None;
         (self.written, self.bytes) = (self.taken, 0);
         Ok(written.bytes + bytes)
+    }
+
+    /// Returns how many bodies of written entries could not be read since the last call. Only a run saves them.
+    pub fn take_lacking_bodies(&mut self) -> u64 {
+        std::mem::take(&mut self.lacking_bodies)
     }
 
     /// Reconciles the manifest if a write may have undone another node's update.

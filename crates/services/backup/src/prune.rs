@@ -4,6 +4,8 @@
 //! for deletion), and deleted a day later, so a reader that has listed them can finish. A run never relies on a condemned
 //! pack, and checks again before it writes its record. So nothing that a run references is deleted, even when two nodes work
 //! concurrently.
+//!
+//! Nothing is deleted while a run or segment that has not expired is missing: it may return, and what it references is unknown.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -21,6 +23,7 @@ use crate::pack::{HashPrefix, Index, PACK_BYTES, short};
 use crate::repack::{Pack, Repacked};
 use crate::repository::{GroupFiles, REQUESTS_MAX};
 use crate::retention::Retention;
+use crate::{log, run};
 
 /// The grace period before a condemned pack is deleted, and the minimum age at which a pack is condemned as unused.
 const GRACE_PERIOD: Duration = Duration::from_hours(24);
@@ -69,6 +72,8 @@ pub struct Pruned {
     pub segments: u64,
     /// Packs.
     pub packs: u64,
+    /// Whether expired data was kept because a file is missing or damaged.
+    pub is_suspended: bool,
 }
 
 /// A group's runs and segments, each with its timeline.
@@ -85,6 +90,8 @@ struct Plan {
     expired: Records,
     /// The timelines needed for point-in-time recovery, each with its base run.
     windows: BTreeMap<Timeline, Option<RunName>>,
+    /// The start of the window for point-in-time recovery.
+    since: Timestamp,
 }
 
 impl Plan {
@@ -109,6 +116,8 @@ impl Plan {
     /// Returns whether point-in-time recovery needs a log file.
     fn is_needed(&self, line: Timeline, segment: &SegmentName) -> bool {
         match self.windows.get(&line) {
+            // The run that these entries follow may be absent.
+            Some(_) if segment.time > self.since => true,
             Some(base) => base.is_none_or(|base| segment.last.index > base.from.index),
             // A timeline that is newer than all listed ones has been lost, or has just begun.
             None => self.windows.keys().all(|listed| *listed < line),
@@ -173,11 +182,22 @@ impl GroupFiles {
     /// When the destination does not respond. The next call finishes the remaining work.
     pub async fn prune(&self, retention: &Retention, now: Timestamp) -> Result<Pruned> {
         let mut pruned = Pruned::default();
+        self.reconcile_manifest(retention, now).await?;
+        if let Some(file) = self.missing_record(retention, now).await? {
+            let file = self.full_name(&file);
+            tracing::warn!(
+                file,
+                "a backup file is missing; pruning nothing until it returns or expires"
+            );
+            pruned.is_suspended = true;
+            return Ok(pruned);
+        }
         let records = self.prune_records(retention, now, &mut pruned).await?;
         match self.sweep(&records, now).await {
             Ok(deleted) => pruned.packs = deleted,
             Err(error) if error.is_loss() => {
                 tracing::warn!(%error, "failed to determine which items the backup references; keeping all packs");
+                pruned.is_suspended = true;
             }
             Err(error) => return Err(error),
         }
@@ -208,6 +228,24 @@ impl GroupFiles {
             }
         }
         Ok(())
+    }
+
+    /// Returns the path of a run or log file that should exist and does not. The manifest must have been reconciled.
+    async fn missing_record(&self, retention: &Retention, now: Timestamp) -> Result<Option<String>> {
+        let catalog = self.catalog().await?;
+        let plan = self.plan(retention, now).await?;
+        let runs: BTreeSet<_> = plan.kept.runs.iter().chain(&plan.expired.runs).collect();
+        let segments: BTreeSet<_> = plan.kept.segments.iter().collect();
+        Ok(catalog.lines.iter().find_map(|(line, files)| {
+            let run = files.runs.iter().find(|run| !runs.contains(&(*line, **run)));
+            let mut needed = files
+                .segments
+                .iter()
+                .filter(|segment| plan.is_needed(*line, segment));
+            let segment = needed.find(|segment| !segments.contains(&(*line, **segment)));
+            let run = run.map(|name| run::path(*line, name));
+            run.or(segment.map(|name| log::path(*line, name)))
+        }))
     }
 
     async fn prune_records(
@@ -241,12 +279,12 @@ impl GroupFiles {
         let mut all: Vec<RunName> = runs.iter().map(|(_, run)| *run).collect();
         all.sort_unstable();
         let (mut kept, mut plan) = (retention.kept(&all), Plan::default());
+        plan.since = now.before(retention.pitr_window);
         for line in &lines {
             let of_line = runs.iter().filter(|(of, _)| of == line).map(|(_, run)| *run);
             let segments = self.segments(*line).await?;
-            let since = now.before(retention.pitr_window);
             // Only the newest timeline is appended to.
-            if lines.last() == Some(line) || segments.last().is_some_and(|last| last.time >= since) {
+            if lines.last() == Some(line) || segments.last().is_some_and(|last| last.time >= plan.since) {
                 let base = retention.base(&of_line.collect::<Vec<_>>(), now);
                 kept.extend(base);
                 plan.windows.insert(*line, base);

@@ -49,7 +49,7 @@ impl GroupFiles {
         }
         let mut rows = ItemScan::new(self, packs, referenced.clone());
         while let Some((_, item)) = rows.next().await? {
-            referenced.extend(referenced_bodies(item)?.iter().map(short));
+            referenced.extend(referenced_bodies(&decode_rows(item)?)?.iter().map(short));
         }
         if let Some(name) = rows.unread.iter().min() {
             let object = format!("item {name:032x} of group {}", self.group().0);
@@ -102,12 +102,18 @@ impl GroupFiles {
     }
 }
 
-/// Returns the bodies that an item's rows reference. May include bodies that the account exposes only elsewhere.
-pub(crate) fn referenced_bodies(item: Bytes) -> Result<BTreeSet<BlobId>> {
+/// Returns the rows in an item.
+pub(crate) fn decode_rows(item: Bytes) -> Result<MemoryRows> {
     let wire = WireRows::decode(item).map_err(|_| Error::damaged("an item", "rows"))?;
-    let (mut rows, mut bodies) = (MemoryRows::new(), BTreeSet::new());
+    let mut rows = MemoryRows::new();
     wire.add_to(&mut rows);
-    read::live_blobs(&rows, &mut |blob| {
+    Ok(rows)
+}
+
+/// Returns the bodies that an item's rows reference. May include bodies that the account exposes only elsewhere.
+pub(crate) fn referenced_bodies(rows: &MemoryRows) -> Result<BTreeSet<BlobId>> {
+    let mut bodies = BTreeSet::new();
+    read::live_blobs(rows, &mut |blob| {
         bodies.insert(blob);
     })?;
     Ok(bodies)

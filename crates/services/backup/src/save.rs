@@ -36,6 +36,10 @@ pub struct Progress {
     pub accounts: AtomicU64,
     /// Bytes of new mail read.
     pub bytes: AtomicU64,
+    /// Bodies that could not be read from any replica.
+    pub lacking_bodies: AtomicU64,
+    /// Accounts that were saved during their restore, and so lack mail.
+    pub half_restored: AtomicU64,
 }
 
 /// Which accounts a run saves.
@@ -205,6 +209,10 @@ impl Saver<'_> {
         let Some(account) = account else {
             return Ok(());
         };
+        let is_half_restored = account.is_being_restored().into();
+        self.progress
+            .half_restored
+            .fetch_add(is_half_restored, Ordering::Relaxed);
         let lost = self.bodies(bodies).await?;
         let mut items = Vec::new();
         for item in rows::chunk(rows) {
@@ -234,19 +242,20 @@ impl Saver<'_> {
             .into_iter()
             .filter(|name| !self.known.contains(name) && !self.packs.has(name))
             .collect();
-        save_bodies(self.source, &mut self.packs, lacking, self.progress).await
+        let unread = save_bodies(self.source, &mut self.packs, lacking, self.progress).await?;
+        Ok(unread.len() as u64)
     }
 }
 
-/// Reads bodies and adds them to packs. Returns how many no replica could provide.
+/// Reads bodies and adds them to packs. Returns those that no replica could provide now.
 pub(crate) async fn save_bodies(
     source: &dyn Source,
     packs: &mut PackWriter,
     names: Vec<BlobId>,
     progress: &Progress,
-) -> Result<u64> {
+) -> Result<BTreeSet<BlobId>> {
     let reads = stream::iter(names).map(|name| async move { (name, source.body(name).await) });
-    let (mut reads, mut lost) = (reads.buffered(CONCURRENT_BODIES_MAX), 0);
+    let (mut reads, mut lost) = (reads.buffered(CONCURRENT_BODIES_MAX), BTreeSet::new());
     while let Some((name, body)) = reads.next().await {
         match body {
             Ok(data) => {
@@ -254,8 +263,9 @@ pub(crate) async fn save_bodies(
                 packs.add(name, data).await?;
             }
             Err(StoreError::ContentUnavailable) => {
-                tracing::error!(blob = %name, "failed to back up a message body: no replica has it");
-                lost += 1;
+                tracing::error!(blob = %name, "failed to back up a message body: no reachable replica has it; a later run tries again");
+                progress.lacking_bodies.fetch_add(1, Ordering::Relaxed);
+                lost.insert(name);
             }
             Err(error) => return Err(error.into()),
         }

@@ -1,5 +1,6 @@
 //! Tests with an in-memory replica and repository.
 
+mod absence;
 mod aging;
 mod bucket;
 mod damage;

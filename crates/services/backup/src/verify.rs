@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::address::Address;
-use mailstore::command::{Command, Subject};
+use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::query::MailboxRef;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq};
@@ -23,7 +23,7 @@ use crate::file::{self, FileId, Frames, Kind};
 use crate::pack::{HashPrefix, short};
 use crate::prune::CONDEMNED;
 use crate::reader::GroupReader;
-use crate::references::{LOG_REFERENCES, referenced_bodies};
+use crate::references::{LOG_REFERENCES, decode_rows, referenced_bodies};
 use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX, Repository};
 use crate::save::Progress;
 use crate::state::{Accounts, GroupState, StateQuery};
@@ -104,6 +104,7 @@ impl GroupFiles {
             noticed: BTreeMap::new(),
             needed: BTreeSet::new(),
             accounts: BTreeMap::new(),
+            half_restored: BTreeMap::new(),
         };
         check.read_packs(progress).await?;
         check.read_records().await?;
@@ -145,7 +146,7 @@ struct Check {
     reader: Arc<GroupReader>,
     /// The items of which some copy can be read.
     intact: HashSet<HashPrefix>,
-    /// For items with rows: whether they, or a body that they reference, cannot be read. Most are the same in all runs.
+    /// For items with rows: whether they are half restored, or they or their bodies cannot be read. Most are the same in all runs.
     suspect_rows: HashMap<BlobId, bool>,
     /// All damage, by file.
     noticed: BTreeMap<String, Damage>,
@@ -153,6 +154,8 @@ struct Check {
     needed: BTreeSet<Damage>,
     /// The latest loss of each account.
     accounts: BTreeMap<AccountId, Fault>,
+    /// Accounts that were saved during their restore, with the latest time at which they were still incomplete.
+    half_restored: BTreeMap<Address, Option<Timestamp>>,
 }
 
 impl Check {
@@ -219,7 +222,7 @@ impl Check {
         self.needed.extend(state.damage.iter().cloned());
         for id in state.accounts() {
             if (state.is_truncated || self.is_suspect(&state, id).await?)
-                && let Some((address, messages)) = self.loss_of(&state, id).await?
+                && let Some((address, messages)) = self.loss_of(&state, id, at).await?
             {
                 self.accounts.entry(id).or_insert(Fault::Account {
                     address,
@@ -235,7 +238,7 @@ impl Check {
         !self.intact.contains(&short(item))
     }
 
-    /// Returns whether an account refers to something unreadable, which a restore may or may not need.
+    /// Returns whether an account may be half restored, or refers to something unreadable that a restore may need.
     async fn is_suspect(&mut self, state: &GroupState, id: AccountId) -> Result<bool> {
         for item in state
             .saved(id)
@@ -252,8 +255,15 @@ impl Check {
                     .await?
                     .pop()
                     .flatten();
-                let bodies = rows.and_then(|rows| referenced_bodies(rows).ok());
-                let is_suspect = bodies.is_none_or(|bodies| bodies.iter().any(|body| self.is_lost(body)));
+                let is_sound = |rows: MemoryRows| {
+                    let bodies = referenced_bodies(&rows);
+                    bodies.is_ok_and(|bodies| !bodies.iter().any(|body| self.is_lost(body)))
+                        && !read::account(&rows)
+                            .ok()
+                            .flatten()
+                            .is_some_and(|account| account.is_being_restored())
+                };
+                let is_suspect = !rows.and_then(|rows| decode_rows(rows).ok()).is_some_and(is_sound);
                 self.suspect_rows.insert(*item, is_suspect);
             }
             if self.suspect_rows.get(item) == Some(&true) {
@@ -263,8 +273,10 @@ impl Check {
         for entry in state.entries_of(&Subject::Account(id)) {
             let command = entry.entry()?.command;
             // Rows that move in from another group reference bodies that the entry does not.
-            if matches!(command, Command::Rows(_))
-                || command.new_blobs().iter().any(|body| self.is_lost(body))
+            if matches!(
+                command,
+                Command::Rows(_) | Command::Account(AccountCommand::SetRestoration(_))
+            ) || command.new_blobs().iter().any(|body| self.is_lost(body))
             {
                 return Ok(true);
             }
@@ -273,7 +285,12 @@ impl Check {
     }
 
     /// Replays an account. Returns its address and its lost messages unless it is complete throughout the period.
-    async fn loss_of(&mut self, state: &GroupState, id: AccountId) -> Result<Option<(Address, Option<u64>)>> {
+    async fn loss_of(
+        &mut self,
+        state: &GroupState,
+        id: AccountId,
+        at: Option<Timestamp>,
+    ) -> Result<Option<(Address, Option<u64>)>> {
         let mut address = state.address_of(id).cloned();
         let mut messages = match state.rows_of(state.saved(id)).await {
             Err(Error::Unrestorable(_)) => HashMap::new(),
@@ -282,7 +299,11 @@ impl Check {
         let (mut is_truncated, mut lost_messages) = (false, 0);
         match state.account(id).await {
             Ok(Some(found)) => {
-                address = read::account(&found.rows)?.map(|account| account.address);
+                let account = read::account(&found.rows)?;
+                if let Some(account) = account.as_ref().filter(|account| account.is_being_restored()) {
+                    self.half_restored.entry(account.address.clone()).or_insert(at);
+                }
+                address = account.map(|account| account.address);
                 let added = found.added.iter().map(|body| (*body, 1));
                 for (body, count) in messages_by_body(&found.rows)?.into_iter().chain(added) {
                     let most = messages.entry(body).or_default();
@@ -335,6 +356,17 @@ impl Check {
             .map(|(file, damage)| self.noticed.remove(&file).unwrap_or(damage));
         let mut faults: BTreeSet<Fault> = needed.map(Fault::File).collect();
         faults.extend(self.accounts.into_values());
+        for (address, at) in self.half_restored {
+            let damage = |detail: &str| self.reader.files.damage("lines", format!("{address} {detail}"));
+            faults.insert(match at {
+                None => Fault::File(damage(
+                    "was saved while half restored, and lacks mail; finish its restore",
+                )),
+                Some(_) => Fault::Harmless(damage(
+                    "is half restored at some earlier times; its newest state is not",
+                )),
+            });
+        }
         for mut damage in self.noticed.into_values() {
             damage.detail.push_str(" (no restore needs this file)");
             faults.insert(Fault::Harmless(damage));

@@ -39,7 +39,7 @@ pub struct BackupProgress {
     pub accounts: u64,
     /// Bytes of mail newly added to the backup.
     pub bytes: u64,
-    /// Why the last attempt failed. It will be retried.
+    /// Why the last attempt failed, or what the backup lacks. It will be retried.
     pub failure: Option<String>,
 }
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use mailstore::account::{Credentials, NewAccount, QuotaLimits, QuotaUsage};
+use mailstore::account::{Credentials, NewAccount, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::Address;
 use mailstore::command::{
     AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
@@ -76,6 +76,20 @@ fn messages_in(rows: &MemoryRows) -> UidSet {
 }
 
 impl Replica {
+    /// Records the beginning or the end of an account's restore.
+    pub(super) fn set_restored(&self, account: AccountId, is_complete: bool) {
+        let restoration = Restoration {
+            of: None,
+            is_complete,
+            partial_at: None,
+        };
+        let command = Command::Account(AccountCommand::SetRestoration(restoration));
+        self.0
+            .lock()
+            .expect("lock is not poisoned")
+            .commit(account, command, None);
+    }
+
     /// Applies an operation to an account, creating the account if needed.
     pub(super) fn act(&self, account: AccountId, act: &Operation) {
         let mut state = self.0.lock().expect("lock is not poisoned");
