@@ -120,6 +120,7 @@ fn context(
         keywords: Vec::new(),
     });
     ScriptEnvironment {
+        site_scripts: Vec::new(),
         addresses: vec![envelope.to.clone()],
         envelope,
         now: i64::try_from(Machine::timestamp().seconds()).unwrap_or(i64::MAX),

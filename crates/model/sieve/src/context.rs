@@ -8,7 +8,7 @@ use crate::tracking::TrackingKey;
 
 /// The context of one evaluation. Results must not change during the evaluation.
 ///
-/// Only the first four methods are required; the defaults provide no mailboxes, lists, includable scripts or tracking.
+/// Only four methods are required; the defaults provide no mailboxes, lists, includable scripts or tracking.
 /// An implementation that cannot answer must return an error, which aborts the evaluation so that the sender retries:
 /// continuing with a wrong result could lose mail.
 pub trait ScriptContext {
@@ -17,6 +17,16 @@ pub trait ScriptContext {
 
     /// Returns the account's addresses. Replies are sent from the first.
     fn addresses(&self) -> &[String];
+
+    /// Returns whether a user's script may name an address in `:from` (RFC 5230 §4.3, RFC 5436 §2.3).
+    fn may_send_as(&self, _address: &str) -> bool {
+        true
+    }
+
+    /// Returns whether the script at this index is the site's, which may send as any address.
+    fn is_site_script(&self, _index: usize) -> bool {
+        false
+    }
 
     /// Returns the time in seconds since 1970-01-01T00:00:00Z.
     fn now(&self) -> i64;

@@ -340,6 +340,7 @@ impl SieveFilter {
             delimiters: self.options.delimiters.clone(),
             name_style: self.options.name_style.clone(),
             shared: SharedMailboxes::new(self.options.public_account.clone()),
+            site_scripts: Vec::new(),
         })
     }
 

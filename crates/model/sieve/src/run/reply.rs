@@ -5,8 +5,9 @@ use crate::compose::Body;
 use crate::compose::notify::{Mailto, Notification};
 use crate::compose::report::Report;
 use crate::compose::vacation::Reply;
+use crate::context::Location;
 use crate::extension::Extension;
-use crate::mail::address::{mailbox_list, outbound};
+use crate::mail::address::{NamedAddress, mailbox_list, outbound};
 use crate::outcome::{MailboxChoice, Outgoing, OutgoingKind, Reject};
 use crate::program::{Mailbox, Notify, Text, Vacation};
 use crate::tracking::{TrackingEntry, TrackingKey};
@@ -83,8 +84,10 @@ impl Run<'_, '_> {
             date: self.date_now(),
             to: &envelope.from,
             address: &own,
-            // An invalid address is ignored and the reply is still sent (RFC 5230 §4.3).
-            from: from.and_then(|from| mailbox_list(&from)),
+            // An invalid or forbidden address is ignored and the reply is still sent (RFC 5230 §4.3).
+            from: from
+                .and_then(|from| mailbox_list(&from))
+                .filter(|list| list.iter().all(|from| self.may_send_as(from))),
             subject: self.some_text(vacation.subject.as_ref())?,
             body: match vacation.mime {
                 true => Body::of_entity(&text),
@@ -140,6 +143,14 @@ impl Run<'_, '_> {
         let recipient = self.context.envelope().map(|envelope| &envelope.to);
         let own = self.context.addresses().first().or(recipient);
         own.map(String::as_str).unwrap_or_default()
+    }
+
+    fn may_send_as(&self, from: &NamedAddress) -> bool {
+        let is_site_script = match self.frame.chain.last() {
+            Some((location, _)) => *location == Location::Global,
+            None => self.context.is_site_script(self.frame.script),
+        };
+        is_site_script || self.context.may_send_as(&from.address)
     }
 
     /// Returns the reason to suppress an auto-reply, if any (RFC 5230 §4.5, §4.6, RFC 3834 §2).
@@ -249,7 +260,9 @@ impl Run<'_, '_> {
         let notification = Notification {
             date: self.date_now(),
             owner: &own,
-            from: from.and_then(|from| outbound(&from)),
+            from: from
+                .and_then(|from| outbound(&from))
+                .filter(|from| self.may_send_as(from)),
             message: self.some_text(notify.message.as_ref())?,
             importance,
             mailto: &mailto,

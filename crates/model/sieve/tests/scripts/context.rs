@@ -153,6 +153,10 @@ impl ScriptContext for TestContext {
         &self.addresses
     }
 
+    fn may_send_as(&self, address: &str) -> bool {
+        address.ends_with("@example.org")
+    }
+
     fn now(&self) -> i64 {
         self.now
     }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use mailstore::address::Address;
 use mailstore::annotation::{Annotation, EntryName};
+use mailstore::domain::DomainName;
 use mailstore::flags::Keyword;
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
@@ -66,6 +68,8 @@ pub struct ScriptEnvironment {
     pub name_style: NameStyle,
     /// The mailboxes of other accounts that scripts have tested.
     pub shared: SharedMailboxes,
+    /// Whether each script is the site's. [`Self::run`] sets it.
+    pub site_scripts: Vec<bool>,
 }
 
 /// A mailbox as scripts see it.
@@ -127,6 +131,7 @@ impl ScriptEnvironment {
         if let Some(Ok(zone)) = own_zone.as_deref().map(TimeZone::get) {
             self.time_zone = zone;
         }
+        self.site_scripts = scripts.iter().map(|named| !named.is_own).collect();
         let scripts: Vec<&Script> = scripts.iter().map(|named| &*named.script).collect();
         let message = self.message.clone();
         sieve::evaluate(&scripts, &message, self, options)
@@ -168,6 +173,16 @@ impl ScriptContext for ScriptEnvironment {
 
     fn addresses(&self) -> &[String] {
         &self.addresses
+    }
+
+    fn may_send_as(&self, address: &str) -> bool {
+        // The envelope of a stored message comes from its header, which the user can write.
+        let recipient = Some(&self.envelope.to).filter(|_| self.trigger.is_none());
+        is_permitted_sender(address, &self.addresses, recipient)
+    }
+
+    fn is_site_script(&self, index: usize) -> bool {
+        self.site_scripts.get(index) == Some(&true)
     }
 
     fn now(&self) -> i64 {
@@ -280,4 +295,40 @@ impl ScriptContext for ScriptEnvironment {
 pub(super) fn domain_of(address: &str) -> Option<String> {
     let (_, domain) = address.rsplit_once('@')?;
     Some(domain.to_owned())
+}
+
+/// Returns whether an account may send as an address: one in its own domain, or one at which it receives mail. The rest of an
+/// alias's domain may be another customer's. An account without a domain is the site's.
+fn is_permitted_sender(address: &str, own: &[String], recipient: Option<&String>) -> bool {
+    let domain = |address: &str| DomainName::of(&Address::parse(address)?);
+    let Some(own_domain) = own.first().and_then(|primary| domain(primary)) else {
+        return true;
+    };
+    let is_same = |known: &String| known.to_lowercase() == address.to_lowercase();
+    domain(address) == Some(own_domain) || own.iter().chain(recipient).any(is_same)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_permitted_sender;
+
+    #[test]
+    fn user_cannot_send_as_another_customer() {
+        let own = ["ada@xn--bcher-kva.example", "ada@acme.example"].map(str::to_owned);
+        let recipient = "ada@alias.example".to_owned();
+        for (address, expected) in [
+            ("Sales@Bücher.example", true),
+            ("Ada@acme.example", true),
+            ("ada@alias.example", true),
+            ("boss@acme.example", false),
+            ("boss@sub.bücher.example", false),
+        ] {
+            assert_eq!(
+                is_permitted_sender(address, &own, Some(&recipient)),
+                expected,
+                "{address}"
+            );
+        }
+        assert!(is_permitted_sender("ada@example.org", &["ada".to_owned()], None));
+    }
 }
