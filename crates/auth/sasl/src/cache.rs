@@ -116,6 +116,7 @@ mod tests {
             hash: Some(hash(1)),
             apps: Vec::new(),
             genuine: true,
+            proven: None,
         }
     }
 

@@ -32,7 +32,10 @@ pub enum AuthError {
     #[error("malformed password hash")]
     MalformedHash,
     /// A password hash exceeds the cost limits.
-    #[error("password hash has excessive cost parameters")]
+    #[error(
+        "the cost of the password hash is out of range; the limits are 256 MiB of memory, 1 GiB of memory times \
+         passes, 64 passes, 16 lanes, bcrypt cost 14 and 1,000,000 rounds"
+    )]
     ExcessiveHashCost,
     /// The hash function rejected its parameters or failed to allocate memory.
     #[error("password hashing failed: {0}")]

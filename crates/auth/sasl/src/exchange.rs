@@ -12,12 +12,12 @@ use crate::decoy::DecoyCredentials;
 use crate::identity::PasswordLocation;
 use crate::mechanism::Mechanism;
 use crate::name::login_name;
-use crate::password::PASSWORD_BYTES_MAX;
+use crate::password::{PASSWORD_BYTES_MAX, is_lock_marker};
 use crate::password_check::{PasswordCheck, SourceCheck, Verdict};
 use crate::plain::{PlainMessage, external_user, login_user};
 use crate::scram::{Candidate, ClientFirst, ScramServer, ServerNonce, check_binding};
 use crate::secret::Secret;
-use crate::verifiers::Verifiers;
+use crate::verifiers::{ScramVerifier, Verifiers};
 
 /// Limits on client input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,8 +148,10 @@ enum State {
     Check(Claim, Option<Secret<String>>, Option<SourceCheck>),
     /// The lookup of the name in a SCRAM message.
     ScramLookUp(Claim, ClientFirst, Vec<u8>),
-    /// SCRAM's proof; the flag says whether the user exists.
-    ScramProof(Claim, ScramServer, bool),
+    /// SCRAM's proof; the flag says whether the user exists. Holds the verifier if it may be of a lock marker.
+    ScramProof(Claim, ScramServer, bool, Option<ScramVerifier>),
+    /// The result of testing a proven SCRAM verifier for lock markers.
+    MarkerCheck(Authenticated),
     /// The verification of an external credential. Holds the user named by the client.
     ExternalCredential(Option<Address>),
     /// The client's acknowledgement of the error challenge (RFC 7628 §3.2.3).
@@ -229,11 +231,14 @@ impl Exchange {
         let transition = match self.take_state() {
             State::First => self.first_message(message),
             State::LoginPassword(claim, found) => login_password(claim, &found, message),
-            State::ScramProof(claim, server, genuine) => scram_proof(claim, &server, genuine, message),
+            State::ScramProof(claim, server, genuine, suspect) => {
+                scram_proof(claim, &server, genuine, suspect, message)
+            }
             State::Refusal(failure) => Err(failure),
             State::PlainLookUp(..)
             | State::LoginLookUp(_)
             | State::Check(..)
+            | State::MarkerCheck(_)
             | State::ScramLookUp(..)
             | State::ExternalCredential(_)
             | State::Finished => Err(Failure::Malformed),
@@ -276,6 +281,7 @@ impl Exchange {
             State::First
             | State::LoginPassword(..)
             | State::Check(..)
+            | State::MarkerCheck(_)
             | State::ScramProof(..)
             | State::ExternalCredential(_)
             | State::Refusal(_)
@@ -298,7 +304,8 @@ impl Exchange {
             State::Check(claim, _, Some(check)) => {
                 Ok((State::Check(claim, None, None), Step::AskSource(check)))
             }
-            State::Check(..) => Err(Failure::Credentials),
+            State::MarkerCheck(done) if verdict.matched => Ok((State::Finished, Step::Done(done))),
+            State::Check(..) | State::MarkerCheck(_) => Err(Failure::Credentials),
             State::First
             | State::PlainLookUp(..)
             | State::LoginLookUp(_)
@@ -424,7 +431,9 @@ impl Exchange {
         binding: Vec<u8>,
         found: ResolvedVerifiers,
     ) -> Transition {
+        let is_suspect = found.verifiers.may_be_of_lock_marker();
         let own = found.verifiers.scram.ok_or(Failure::Credentials)?;
+        let suspect = is_suspect.then(|| own.clone());
         let mut apps = found.apps.into_iter().map(|app| (Some(app.number), app.scram));
         // A user without a SCRAM verifier for the main password may still have an app password.
         let app = if found.genuine { None } else { apps.next() };
@@ -432,7 +441,7 @@ impl Exchange {
         let chosen: Candidate = app.unwrap_or((None, own));
         let server = ScramServer::new(first, binding, (chosen, apps.collect()), &self.options.nonce);
         let challenge = Step::Challenge(Bytes::copy_from_slice(server.challenge()));
-        Ok((State::ScramProof(claim, server, genuine), challenge))
+        Ok((State::ScramProof(claim, server, genuine, suspect), challenge))
     }
 }
 
@@ -464,6 +473,9 @@ fn password_check(claim: Claim, found: &ResolvedVerifiers, password: Secret<Stri
         return Ok((State::Check(claim, None, None), Step::AskSource(check)));
     }
     let upgrade = found.outdated.then(|| password.clone());
+    // A marker fails like an unknown user, after the same work.
+    let is_marker = found.verifiers.may_be_of_lock_marker()
+        && stringprep::saslprep(password.expose()).is_ok_and(|prepared| is_lock_marker(&prepared, "PLAIN"));
     let check = PasswordCheck {
         name: claim.authcid.clone(),
         password,
@@ -473,12 +485,19 @@ fn password_check(claim: Claim, found: &ResolvedVerifiers, password: Secret<Stri
         } else {
             Vec::new()
         },
-        genuine: found.genuine || found.at_source,
+        genuine: (found.genuine && !is_marker) || found.at_source,
+        proven: None,
     };
     Ok((State::Check(claim, upgrade, at_source), Step::Verify(check)))
 }
 
-fn scram_proof(claim: Claim, server: &ScramServer, genuine: bool, message: &[u8]) -> Transition {
+fn scram_proof(
+    claim: Claim,
+    server: &ScramServer,
+    genuine: bool,
+    suspect: Option<ScramVerifier>,
+    message: &[u8],
+) -> Transition {
     let (last, app_password) = server.finish(message)?;
     if !genuine {
         return Err(Failure::Credentials);
@@ -488,7 +507,18 @@ fn scram_proof(claim: Claim, server: &ScramServer, genuine: bool, message: &[u8]
         app_password,
         ..claim.done()
     };
-    Ok((State::Finished, Step::Done(done)))
+    if suspect.is_none() || app_password.is_some() {
+        return Ok((State::Finished, Step::Done(done)));
+    }
+    let check = PasswordCheck {
+        name: done.authcid.clone(),
+        password: Secret::new(String::new()),
+        hash: None,
+        apps: Vec::new(),
+        genuine,
+        proven: suspect,
+    };
+    Ok((State::MarkerCheck(done), Step::Verify(check)))
 }
 
 #[cfg(test)]

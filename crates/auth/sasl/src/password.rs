@@ -20,6 +20,7 @@ use crate::secret::Secret;
 use crate::verifiers::ScramVerifier;
 use scheme::{ARGON2_TRUNC, Scheme};
 
+pub(crate) use field::COMMON_MARKERS;
 pub use field::{
     LOCKED_HASH, has_scheme_prefix, is_lock_marker, is_marker_or_hash, is_plaintext_scheme, is_tagged_hash,
     looks_like_des_hash, looks_like_digest,
@@ -31,6 +32,11 @@ pub use scheme::HASH_SCHEMES;
 const MEMORY_KIB_MAX: u32 = 1024 * 1024;
 const PASSES_MAX: u32 = 64;
 const LANES_MAX: u32 = 16;
+/// Lower limits for a hash that is to be stored, about a second for each check. A customer's help desk can store one,
+/// and every attempt to log in then occupies a thread that all customers share.
+const NEW_MEMORY_KIB_MAX: u64 = 256 * 1024;
+const NEW_MEMORY_KIB_TIMES_PASSES_MAX: u64 = 1024 * 1024;
+const NEW_BCRYPT_COST_MAX: u32 = 14;
 /// Maximum length of a stored hash.
 const HASH_BYTES_MAX: usize = 512;
 /// Maximum password length. argon2 and PBKDF2 accept any length, but no real password is longer.
@@ -121,6 +127,15 @@ impl PasswordHash {
         })
     }
 
+    /// Like [`parse`](Self::parse), with the lower cost limits for a hash that is to be stored.
+    pub fn parse_new(text: &str) -> Result<Self, AuthError> {
+        let hash = Self::parse(text)?;
+        match hash.scheme.is_cheap_enough_to_store() {
+            true => Ok(hash),
+            false => Err(AuthError::ExcessiveHashCost),
+        }
+    }
+
     /// Returns whether this is [`LOCKED_HASH`].
     pub fn is_locked(&self) -> bool {
         self.as_str() == LOCKED_HASH
@@ -135,7 +150,7 @@ impl PasswordHash {
     pub(crate) fn derive(
         password: &str,
         parameters: &HashParameters,
-        salt: &[u8; 16],
+        salt: &[u8],
     ) -> Result<Self, AuthError> {
         let password = prepare_new(password)?;
         let salt = SaltString::encode_b64(salt).map_err(|_| AuthError::MalformedHash)?;

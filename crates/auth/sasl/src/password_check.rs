@@ -8,6 +8,7 @@ use mailstore::login::AppPasswordNumber;
 use crate::app_password::{AppVerifier, matching};
 use crate::password::PasswordHash;
 use crate::secret::Secret;
+use crate::verifiers::ScramVerifier;
 
 /// A password and what it is to be checked against.
 #[derive(Clone)]
@@ -20,6 +21,8 @@ pub struct PasswordCheck {
     pub(crate) apps: Vec<AppVerifier>,
     /// False for a user that does not exist.
     pub(crate) genuine: bool,
+    /// The verifier that a SCRAM client has matched. If set, the check is only that its password is no lock marker.
+    pub(crate) proven: Option<ScramVerifier>,
 }
 
 impl fmt::Debug for PasswordCheck {
@@ -76,6 +79,9 @@ impl Verdict {
 impl PasswordCheck {
     /// Performs the check, doing the same work whether or not the user exists. Slow: run it on the bounded pool.
     pub fn run(&self) -> Verdict {
+        if let Some(proven) = &self.proven {
+            return Verdict::new(!proven.is_of_lock_marker());
+        }
         let password = self.password.expose();
         let app_password = matching(&self.apps, password);
         if app_password.is_some() {
@@ -95,7 +101,8 @@ impl PasswordCheck {
         let hash = self.hash.as_ref().map_or("", PasswordHash::as_str);
         let own = [self.name.as_str(), self.password.expose(), hash].map(str::as_bytes);
         let apps = self.apps.iter().map(|app| &app.scram.stored_key[..]);
-        for field in own.into_iter().chain(apps) {
+        let proven = self.proven.iter().map(|proven| &proven.server_key[..]);
+        for field in own.into_iter().chain(apps).chain(proven) {
             // Length-prefixed, so that no two checks hash the same bytes.
             hasher.update(&u64::try_from(field.len()).unwrap_or(u64::MAX).to_be_bytes());
             hasher.update(field);

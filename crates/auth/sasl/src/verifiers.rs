@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 use crate::codec::Reader;
 use crate::error::AuthError;
 use crate::identity::AT_SOURCE;
-use crate::password::{HashParameters, PasswordHash, Salts, prepare_new};
+use crate::password::{COMMON_MARKERS, HashParameters, PasswordHash, Salts, prepare_new};
 
 /// The record's format version.
 const VERSION: u8 = 1;
@@ -18,6 +18,9 @@ const VERSION: u8 = 1;
 const LATER_VERSION: u8 = 2;
 /// Maximum number of SCRAM iterations that a record may require of clients.
 const SCRAM_ITERATIONS_MAX: u32 = 10_000_000;
+/// Length in base64 of the 16-byte salts of builds that hashed a lock marker like a password. Salts are now one byte
+/// longer, which tells the records apart without a new format.
+const EARLIER_SALT_CHARS: usize = 22;
 
 /// The keys that SCRAM-SHA-256 stores (RFC 5802 §3).
 #[derive(Clone, PartialEq, Eq)]
@@ -44,6 +47,12 @@ impl ScramVerifier {
     /// Returns whether both verifiers have the same salt and iteration count.
     pub(crate) fn has_salt_of(&self, other: &Self) -> bool {
         (self.iterations, &self.salt) == (other.iterations, &other.salt)
+    }
+
+    /// Returns whether the keys were derived from a common lock marker. Slow: run it on the bounded pool.
+    pub(crate) fn is_of_lock_marker(&self) -> bool {
+        let mut markers = COMMON_MARKERS.split(' ');
+        markers.any(|marker| Self::derive(marker, self.iterations, &self.salt) == *self)
     }
 
     /// Derives the keys from a normalized password. Slow: run it on the bounded pool.
@@ -99,7 +108,8 @@ impl Verifiers {
             password: Some(PasswordHash::derive(
                 prepared.expose(),
                 parameters,
-                &salts.password,
+                // See `EARLIER_SALT_CHARS`.
+                &[&salts.password[..], &[0]].concat(),
             )?),
             scram: Some(ScramVerifier::derive(prepared.expose(), iterations, salt)),
         })
@@ -113,6 +123,13 @@ impl Verifiers {
             scram: password.scram().cloned(),
             password: Some(password),
         })
+    }
+
+    /// Returns whether an earlier build derived the verifiers, so that the password may be a lock marker.
+    pub(crate) fn may_be_of_lock_marker(&self) -> bool {
+        let hash = self.password.as_ref().map(PasswordHash::as_str);
+        let salt = hash.and_then(|hash| hash.strip_prefix("$argon2id$")?.rsplit('$').nth(1));
+        self.scram.is_some() && salt.is_some_and(|salt| salt.len() == EARLIER_SALT_CHARS)
     }
 
     /// Returns whether the hash is really a plaintext password, as in `{PLAIN}secret`.

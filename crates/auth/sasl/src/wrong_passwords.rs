@@ -74,6 +74,7 @@ mod tests {
             hash: Some(hash),
             apps: Vec::new(),
             genuine: true,
+            proven: None,
         }
     }
 

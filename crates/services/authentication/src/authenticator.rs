@@ -140,7 +140,13 @@ impl Authenticator {
         secret: SecretChange,
     ) -> BoxFuture<'_, Result<Credentials, StoreError>> {
         Box::pin(async move {
-            if matches!(&secret, SecretChange::Password(password) if sasl::is_marker_or_hash(password)) {
+            let is_refused = match &secret {
+                SecretChange::Password(password) => sasl::is_marker_or_hash(password),
+                SecretChange::Hash(hash) => {
+                    hash != sasl::FROM_SOURCE && PasswordHash::parse_new(hash).is_err()
+                }
+            };
+            if is_refused {
                 return Err(mailstore::Rejection::Secret.into());
             }
             if let (SecretChange::Hash(hash), SecretOwner::Account(account)) = (&secret, owner)

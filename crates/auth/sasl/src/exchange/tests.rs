@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::decoy::tests::decoy;
 use crate::password::tests::cheap;
-use crate::password::{HashParameters, Salts};
-use crate::verifiers::{ScramVerifier, hmac_sha256, sha256};
+use crate::password::{HashParameters, PasswordHash, Salts};
+use crate::verifiers::{hmac_sha256, sha256};
 
 fn verifiers() -> Verifiers {
     Verifiers::derive(
@@ -282,11 +282,67 @@ fn scram(options: ExchangeOptions, client: &Client, stored: Option<&Verifiers>) 
     let mut exchange = Exchange::new(options);
     match exchange.message(&client.first()) {
         Step::LookUp(_) => match complete_lookup(&mut exchange, stored) {
-            Step::Challenge(challenge) => exchange.message(&client.last(&challenge)),
+            Step::Challenge(challenge) => match exchange.message(&client.last(&challenge)) {
+                Step::Verify(check) => exchange.verdict(check.run()),
+                other => other,
+            },
             other => other,
         },
         other => other,
     }
+}
+
+/// Returns what builds up to 1a5e192b stored for a password.
+fn stored_by_earlier_build(password: &str) -> Verifiers {
+    Verifiers {
+        password: Some(PasswordHash::derive(password, &cheap(), &[1; 16]).unwrap()),
+        scram: Some(ScramVerifier::derive(password, NonZeroU32::MIN, &[2; 16])),
+    }
+}
+
+/// Returns whether PLAIN and SCRAM accept a password.
+fn logs_in(password: &str, stored: &Verifiers) -> [bool; 2] {
+    let client = Client {
+        password: password.to_owned(),
+        ..Client::new("n,,", b"")
+    };
+    let by_plain = plain(format!("\0user\0{password}").as_bytes(), Some(stored)).0;
+    let by_scram = scram(options(Mechanism::ScramSha256), &client, Some(stored));
+    [by_plain, by_scram].map(|step| matches!(step, Step::Done(_)))
+}
+
+#[test]
+fn lock_marker_that_an_earlier_build_stored_does_not_log_in() {
+    for marker in ["*", "!", "!!", "x", "*LK*", "NULL", "\\N", "disabled"] {
+        assert_eq!(
+            logs_in(marker, &stored_by_earlier_build(marker)),
+            [false; 2],
+            "{marker}"
+        );
+    }
+    // SASLprep maps these to the marker.
+    for typed in ["＊", "*\u{ad}"] {
+        assert_eq!(
+            logs_in(typed, &stored_by_earlier_build("*")),
+            [false; 2],
+            "{typed}"
+        );
+    }
+    let locked = "!$6$salt$hash";
+    assert!(!logs_in(locked, &stored_by_earlier_build(locked))[0]);
+}
+
+#[test]
+fn password_of_an_earlier_build_and_a_deliberate_marker_log_in() {
+    assert_eq!(logs_in("!Summer", &stored_by_earlier_build("!Summer")), [true; 2]);
+    let salts = Salts {
+        password: [1; 16],
+        scram: [2; 16],
+    };
+    let deliberate = Verifiers::import("{PLAIN}x")
+        .unwrap()
+        .hashed(&cheap(), &salts, None);
+    assert_eq!(logs_in("x", &deliberate.unwrap()), [true; 2]);
 }
 
 /// RFC 7677 §3.

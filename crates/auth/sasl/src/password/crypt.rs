@@ -172,13 +172,16 @@ fn check_yescrypt(rest: &str) -> Result<(), AuthError> {
     };
     let parameters: Params = parameters.parse().map_err(|_| AuthError::MalformedHash)?;
     let (n, r, p) = (parameters.n(), parameters.r(), parameters.p());
-    let memory_kib = n.saturating_mul(r.into()) / 8;
-    if memory_kib > u64::from(MEMORY_KIB_MAX) || p > LANES_MAX {
+    if yescrypt_memory_kib(&parameters) > u64::from(MEMORY_KIB_MAX) || p > LANES_MAX {
         return Err(AuthError::ExcessiveHashCost);
     }
     let is_usual = Params::new(Mode::Rw, n, r, p).is_ok_and(|usual| usual == parameters);
     let valid = is_usual && is_in_alphabet(salt) && hash.len() == 43 && is_in_alphabet(hash);
     valid.then_some(()).ok_or(AuthError::MalformedHash)
+}
+
+pub(super) fn yescrypt_memory_kib(parameters: &Params) -> u64 {
+    parameters.n().saturating_mul(parameters.r().into()) / 8
 }
 
 /// Returns the encoded MD5-CRYPT hash. The scheme comes from FreeBSD, and no maintained library implements it.

@@ -7,6 +7,9 @@ pub const LOCKED_HASH: &str =
 /// What shadow(5), databases, spreadsheets and administrators write in place of a password, without [`LOCK_SIGNS`].
 const MARKERS: &str = "x - np lk locked disabled nologin null (null) <null> [null] \\n nil none nan n/a \
                        0 false falsch faux #n/a #nv #n/d #name? #nom? #ref #bezug #value #wert #valeur #div/0 #num #zahl #null";
+/// The markers that a SCRAM verifier is tested for. Each costs a key derivation, so not all spellings can be.
+pub(crate) const COMMON_MARKERS: &str =
+    "* ! !! x *LK* *NP* NULL null \\N None 0 FALSE #N/A - locked disabled";
 /// What Solaris and FreeBSD put before a locked hash. Other systems use [`LOCK_SIGNS`].
 const LOCK_PREFIXES: [&str; 3] = ["*LK*", "*AL*", "*LOCKED*"];
 const LOCK_SIGNS: [char; 2] = ['!', '*'];

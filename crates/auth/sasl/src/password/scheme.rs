@@ -7,11 +7,14 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::{hmac, pbkdf2};
 use zeroize::Zeroizing;
 
-use super::crypt::Crypt;
+use super::crypt::{Crypt, yescrypt_memory_kib};
 use super::des::lanman;
 use super::digest::{HashFunction, hmac_md5_states};
 use super::value::{Value, base64, hex};
-use super::{LANES_MAX, MEMORY_KIB_MAX, PASSES_MAX, verify_argon2};
+use super::{
+    LANES_MAX, MEMORY_KIB_MAX, NEW_BCRYPT_COST_MAX, NEW_MEMORY_KIB_MAX, NEW_MEMORY_KIB_TIMES_PASSES_MAX,
+    PASSES_MAX, verify_argon2,
+};
 use crate::error::AuthError;
 use crate::verifiers::ScramVerifier;
 
@@ -145,6 +148,23 @@ impl Scheme {
         Some(text)
     }
 
+    /// Returns whether the hash is within the limits for new ones. Parsing has limited the rounds of the other schemes.
+    pub(super) fn is_cheap_enough_to_store(&self) -> bool {
+        match self {
+            Self::Argon2(text) | Self::Argon2Trunc(_, text) => check_argon2(text).is_ok_and(|cost| {
+                let memory_kib = u64::from(cost.m_cost());
+                memory_kib <= NEW_MEMORY_KIB_MAX
+                    && memory_kib * u64::from(cost.t_cost()) <= NEW_MEMORY_KIB_TIMES_PASSES_MAX
+            }),
+            Self::Crypt(Crypt::Blowfish { cost, .. }) => *cost <= NEW_BCRYPT_COST_MAX,
+            Self::Crypt(Crypt::Yescrypt(text)) => {
+                let parameters = text.split('$').nth(2).and_then(|field| field.parse().ok());
+                parameters.is_some_and(|parameters| yescrypt_memory_kib(&parameters) <= NEW_MEMORY_KIB_MAX)
+            }
+            _ => true,
+        }
+    }
+
     /// Checks a password. `user` is needed for DIGEST-MD5, whose hash includes the name. Most schemes use the raw
     /// bytes, because the software that created the hash did not normalize them.
     pub(super) fn verify(&self, user: &str, password: &str) -> bool {
@@ -204,7 +224,7 @@ impl Scheme {
     }
 }
 
-fn check_argon2(text: &str) -> Result<(), AuthError> {
+fn check_argon2(text: &str) -> Result<argon2::Params, AuthError> {
     let hash = PhcString::new(text).map_err(|_| AuthError::MalformedHash)?;
     if hash.salt.is_none() || hash.hash.is_none() {
         return Err(AuthError::MalformedHash);
@@ -213,7 +233,7 @@ fn check_argon2(text: &str) -> Result<(), AuthError> {
     let acceptable =
         cost.m_cost() <= MEMORY_KIB_MAX && cost.t_cost() <= PASSES_MAX && cost.p_cost() <= LANES_MAX;
     if acceptable {
-        Ok(())
+        Ok(cost)
     } else {
         Err(AuthError::ExcessiveHashCost)
     }

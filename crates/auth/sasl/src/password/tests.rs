@@ -218,6 +218,29 @@ fn excessive_cost_is_refused() {
 }
 
 #[test]
+fn expensive_hash_is_refused_as_new_but_a_stored_one_is_read() {
+    let argon2 = |cost: &str| LOCKED_HASH.replace("m=19456,t=2", cost);
+    let bcrypt = |cost: &str| HASHES[3].replace("$05$", cost);
+    let yescrypt = |cost: &str| HASHES[7].replace("j75", cost);
+    for hash in [
+        argon2("m=1048576,t=64"),
+        argon2("m=524288,t=1"),
+        argon2("m=65536,t=17"),
+        format!("{{ARGON2-TRUNC}}8-{}", argon2("m=1048576,t=64")),
+        bcrypt("$15$"),
+        yescrypt("jET"),
+    ] {
+        let refused = PasswordHash::parse_new(&hash).map(drop);
+        assert!(matches!(refused, Err(AuthError::ExcessiveHashCost)), "{hash}");
+        assert!(PasswordHash::parse(&hash).is_ok(), "{hash}");
+    }
+    for hash in [argon2("m=262144,t=4"), bcrypt("$14$"), yescrypt("jDT")] {
+        assert!(PasswordHash::parse_new(&hash).is_ok(), "{hash}");
+    }
+    assert!(HASHES.iter().all(|hash| PasswordHash::parse_new(hash).is_ok()));
+}
+
+#[test]
 fn invalid_new_passwords_are_refused() {
     for password in ["", "\u{ad}", "a\u{0}b", &"x".repeat(1025)] {
         assert!(
