@@ -16,6 +16,22 @@ pub struct Console<'a> {
     pub bars: bool,
 }
 
+/// Escapes the control characters in names that users have chosen, which would reorder the text around them.
+pub(crate) struct Escaping<'a>(pub(crate) &'a mut dyn Write);
+
+impl Write for Escaping<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        // Formatting and JSON output write whole characters.
+        let text = String::from_utf8_lossy(bytes);
+        self.0.write_all(audit::escape_controls(&text).as_bytes())?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
 /// Prompts the operator.
 pub trait PasswordPrompt {
     /// Shows the prompt and reads a line without echo.

@@ -69,6 +69,7 @@ mod token_arguments;
 mod views;
 
 pub use arguments::{AdminCommand, CommonArguments, Format};
+pub use audit::escape_controls;
 pub use cluster_error::ClusterError;
 pub use cluster_service::{ClusterService, Services};
 pub use completions::{CompletionsArguments, write_completions};

@@ -1,6 +1,6 @@
 //! Connects, dispatches a command and reports its outcome.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use clap::error::ErrorKind as ClapErrorKind;
@@ -12,9 +12,10 @@ use crate::commands::{
     account, acl, alias, backup, backup_health, cluster, doctor, domain, group, layout, mailbox, node, queue,
     quota, restore, session, sieve, status, token, undelete,
 };
-use crate::console::Console;
+use crate::console::{Console, Escaping};
 use crate::error::{CliError, Exit};
 use crate::remedy::Subject;
+use crate::script_arguments::ScriptCommand;
 
 /// Connects, at `socket` unless the command names another endpoint, and runs the command. Prints any error as one line.
 ///
@@ -50,7 +51,19 @@ pub async fn execute(
     services: Services<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let Err(error) = dispatch(command, services, console).await else {
+    let mut output = Escaping(console.output);
+    let mut console = Console {
+        output: match command {
+            // A script is printed exactly, so that it can be stored again.
+            AdminCommand::Sieve(ScriptCommand::Get(_)) => output.0,
+            _ => &mut output,
+        },
+        errors: &mut Escaping(console.errors),
+        input: console.input,
+        prompt: console.prompt,
+        bars: console.bars,
+    };
+    let Err(error) = dispatch(command, services, &mut console).await else {
         return Ok(());
     };
     Err(Subject::of_command(command)
@@ -100,7 +113,7 @@ fn report(outcome: Result<(), CliError>, console: &mut Console<'_>) -> Exit {
         Err(CliError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Success,
         Err(error) => {
             // If this write fails too, the exit code still reports the error.
-            let _ = writeln!(console.errors, "facteur: {}", error.line());
+            let _ = writeln!(Escaping(console.errors), "facteur: {}", error.line());
             error.exit()
         }
     }

@@ -230,6 +230,20 @@ async fn leadership_transfer_that_does_not_last_fails() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn right_to_left_override_in_a_name_is_escaped() {
+    let (node, _session) = Node::with_demo().await;
+    let (router, cluster) = (node.world.router(), FakeCluster::default());
+    let mut text = String::new();
+    for command in ["add @ NAME", "add @ NAME", "list @", "list @ -o json"] {
+        let command = command.replace('@', DEMO).replace("NAME", "a\u{202e}b");
+        let case = cases(&format!("$ account app-password {command}")).remove(0);
+        text += &run_case(&case, services(&router, &cluster)).await;
+    }
+    // In the error of the repetition, the table and the JSON.
+    assert_eq!(text.matches(r"a\u202eb").count(), 3, "{text}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn size_of_a_leaderless_group_is_unknown() {
     let cluster = FakeCluster::default();
     cluster.lose_leader(mailstore::GroupId(2));

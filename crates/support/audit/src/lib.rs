@@ -5,11 +5,27 @@
 //! Not here: the decision who may do what (`admin-access`), and the output.
 #![deny(missing_docs)]
 
+use std::borrow::Cow;
 use std::fmt::Display;
 use std::net::IpAddr;
 
 /// The target of audit events.
 pub const TARGET: &str = "facteur::audit";
+
+/// Escapes the characters beyond ASCII that control a terminal, break a line or reorder text, such as U+202E. The form
+/// `\u202e` keeps JSON valid and its values unchanged.
+#[must_use]
+pub fn escape_controls(text: &str) -> Cow<'_, str> {
+    let is_control = |c: char| matches!(c, '\u{80}'..='\u{9f}' | '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if !text.contains(is_control) {
+        return text.into();
+    }
+    let escape = |c: char| match is_control(c) {
+        true => format!("\\u{:04x}", u32::from(c)),
+        false => c.to_string(),
+    };
+    text.chars().map(escape).collect()
+}
 
 /// How an actor proved who they are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -368,3 +368,22 @@ fn stalled_reader_blocks_no_caller_and_drops_are_counted() {
         Some(LINES + 1)
     );
 }
+
+#[test]
+fn right_to_left_override_is_escaped_in_every_log() {
+    let mut options = Options::default();
+    options.audit_log.enabled = true;
+    let log = Memory::default();
+    let sink = || Sink::new(log.clone()).expect("a thread");
+    let observability = Observability::with_sinks(&options, sink(), sink()).expect("valid");
+    tracing::dispatcher::with_default(observability.dispatch(), || {
+        tracing::info!(target: audit::TARGET, detail = "a\u{202e}b");
+        tracing::warn!(cause = "a\u{202e}b", "refused");
+    });
+    observability.flush();
+    let text = log.text();
+    assert_eq!(text.matches(r"a\u202eb").count(), 2, "{text}");
+    let entry = text.lines().find(|line| line.starts_with('{')).expect("an entry");
+    let entry: serde_json::Value = serde_json::from_str(entry).expect("JSON");
+    assert_eq!(entry["detail"], "a\u{202e}b");
+}

@@ -266,6 +266,7 @@ pub const TABLE: &[Row] = &[
         "admin-cli",
         &[
             "admin-access",
+            "audit",
             "cluster-state",
             "diagnosis",
             "host",

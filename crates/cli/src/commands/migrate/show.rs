@@ -184,7 +184,7 @@ pub fn finding_line(finding: &Finding) -> String {
             c.to_string()
         }
     };
-    line.chars().map(escaped).collect()
+    admin_cli::escape_controls(&line).chars().map(escaped).collect()
 }
 
 /// Returns the JSON object of an account or a total.

@@ -25,7 +25,7 @@ impl<S: Subscriber> Layer<S> for AuditLog {
         let mut line = Fields(format!(r#"{{"log": "audit", "time": "{}""#, timestamp()));
         event.record(&mut line);
         line.0.push_str("}\n");
-        self.0.write_line(&line.0);
+        self.0.write_line(&audit::escape_controls(&line.0));
     }
 }
 
