@@ -166,7 +166,7 @@ pub(crate) fn read(bytes: &[u8], options: &FileOptions) -> Result<AccountFile, A
             .ok()
             .and_then(|account| account.secret.as_ref());
         if has_bare_hashes
-            && matches!(secret, Some(SecretChange::Password(text)) if looks_like_des_hash(text))
+            && matches!(secret, Some(SecretChange::Password(text)) if looks_like_des_hash(text.trim()))
         {
             line.account = Err(LineError::BareHash);
         }
@@ -219,7 +219,7 @@ impl Fields<'_> {
         };
         let is_joined = name.contains(|c: char| c.is_whitespace() || c.is_control() || ",;:|\"".contains(c));
         let secrets = [self.password, self.hash];
-        let is_displaced = secrets.iter().any(|secret| is_address(secret))
+        let is_displaced = secrets.iter().any(|secret| is_address(secret.trim()))
             || secrets.iter().all(|secret| secret.is_empty())
             || (!name.contains('@') && Address::for_new_account(name).is_none());
         let is_hidden = is_joined
@@ -241,7 +241,7 @@ impl Fields<'_> {
                 return Err(LineError::Inactive(address));
             }
         }
-        let alias = |text: &str| Address::for_new_account(text).ok_or(LineError::Alias);
+        let alias = |text: &str| Address::for_new_alias(text).ok_or(LineError::Alias);
         Ok(ListedAccount {
             address,
             secret: self.secret(options)?,
@@ -268,16 +268,18 @@ impl Fields<'_> {
         if is_lock_marker(text, assumed) {
             return Ok(None);
         }
-        let has_capitals = text.chars().skip(1).any(|c| c.is_ascii_uppercase());
-        let is_bare_hash = looks_like_digest(text) || (looks_like_des_hash(text) && has_capitals);
+        // Padding does not make a hash a password.
+        let trimmed = text.trim();
+        let has_capitals = trimmed.chars().skip(1).any(|c| c.is_ascii_uppercase());
+        let is_bare_hash = looks_like_digest(trimmed) || (looks_like_des_hash(trimmed) && has_capitals);
         let hash = match &options.scheme {
-            _ if is_tagged_hash(text) => text.to_owned(),
+            _ if is_tagged_hash(trimmed) => text.to_owned(),
             _ if is_bare_hash && is_plaintext_scheme(assumed) => return Err(LineError::BareHash),
             Some(scheme) => format!("{{{scheme}}}{text}"),
             None if !self.hash.is_empty() => text.to_owned(),
             None => return Ok(Some(SecretChange::password(text))),
         };
-        PasswordHash::parse(&hash)?;
+        PasswordHash::parse_new(&hash)?;
         Ok(Some(SecretChange::Hash(hash)))
     }
 }

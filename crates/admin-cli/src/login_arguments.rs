@@ -68,7 +68,7 @@ pub enum AppPasswordCommand {
         #[command(flatten)]
         account: AccountArgument,
         /// Name of the app password, e.g. the device that uses it
-        #[arg(value_parser = app_password_name)]
+        #[arg(value_parser = new_app_password_name)]
         name: AppPasswordName,
         /// Allowed protocols, comma-separated: imap, pop3, managesieve, submission (default: all)
         #[arg(long, value_name = "NAMES", value_parser = protocols)]
@@ -114,6 +114,11 @@ fn network_list(text: &str) -> Result<NetworkList, String> {
         Ok(networks) => Ok(NetworkList(networks)),
         Err(wrong) => Err(format!("invalid network: {wrong}")),
     }
+}
+
+fn new_app_password_name(text: &str) -> Result<AppPasswordName, &'static str> {
+    AppPasswordName::for_new_password(app_password_name(text)?.as_str())
+        .ok_or("the name must not have . or .. as a path segment")
 }
 
 fn app_password_name(text: &str) -> Result<AppPasswordName, &'static str> {

@@ -81,6 +81,17 @@ impl Columns {
         let value = |column: usize| record.get(column).unwrap_or_default().trim();
         let [password, hash, quota, aliases, protocols, networks] =
             self.others.map(|column| column.map(value).unwrap_or_default());
+        // Spaces inside the quotation marks are part of a password.
+        let secret = |column: Option<usize>, trimmed: &'a str| match trimmed {
+            "" => "",
+            _ => column.and_then(|column| record.get(column)).unwrap_or_default(),
+        };
+        let hash = if password.is_empty() {
+            hash
+        } else {
+            unless_null(hash)
+        };
+        let [password_column, hash_column, ..] = self.others;
         // NULL is not true: it does not disable an account, and does not say that one is active.
         let switches = self
             .switches
@@ -91,12 +102,8 @@ impl Columns {
             });
         Fields {
             address: unless_null(value(self.address)),
-            password,
-            hash: if password.is_empty() {
-                hash
-            } else {
-                unless_null(hash)
-            },
+            password: secret(password_column, password),
+            hash: secret(hash_column, hash),
             quota: unless_null(quota),
             aliases: unless_null(aliases),
             protocols: unless_null(protocols),
@@ -161,7 +168,8 @@ pub(super) fn read(text: &str, options: &FileOptions) -> Result<(Vec<Line>, Vec<
     Ok((lines, columns.ignored_columns))
 }
 
-/// Returns the records starting at line `first` (1-based), each with the number of its first line.
+/// Returns the records starting at line `first` (1-based), each with the number of its first line. Values without
+/// quotation marks are trimmed.
 fn records(text: &str, first: usize, delimiter: u8) -> impl Iterator<Item = (usize, StringRecord)> {
     let start = match first {
         1 => 0,
@@ -191,6 +199,21 @@ fn records(text: &str, first: usize, delimiter: u8) -> impl Iterator<Item = (usi
             .skip(skipped)
             .take_while(|is_empty| **is_empty)
             .count();
-        Some((first + skipped + empty, record))
+        let offset = |position: &csv::Position| usize::try_from(position.byte()).ok();
+        let written = rest.get(offset(record.position()?)?..offset(reader.position())?)?;
+        let values = record.iter().map(|value| trim_unless_quoted(value, written));
+        Some((first + skipped + empty, values.collect()))
     })
+}
+
+/// The CSV reader does not tell whether a value was quoted, so this looks for it in the record as `written`. A line break stays,
+/// because it reveals an unbalanced quotation mark.
+fn trim_unless_quoted<'a>(value: &'a str, written: &str) -> &'a str {
+    let trimmed = value.trim_matches(|c: char| c.is_whitespace() && c != '\n');
+    let is_quoted = || written.contains(&format!("\"{}\"", value.replace('"', "\"\"")));
+    if trimmed == value || is_quoted() {
+        value
+    } else {
+        trimmed
+    }
 }

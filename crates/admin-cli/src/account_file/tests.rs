@@ -64,6 +64,35 @@ fn expected() -> Vec<String> {
 }
 
 #[test]
+fn quoted_password_keeps_its_outer_spaces() {
+    let secret = |value: &str| {
+        let table = format!("address,password\n\nü@example.org,{value}\n");
+        let mut file = read(table.as_bytes(), &FileOptions::default()).unwrap();
+        match file.lines.remove(0).account.map(|account| account.secret) {
+            Ok(Some(SecretChange::Password(text))) => format!("<{}>", *text),
+            Ok(Some(SecretChange::Hash(text))) => format!("hash <{text}>"),
+            Ok(None) => "locked".to_owned(),
+            Err(error) => error.to_string(),
+        }
+    };
+    assert_eq!(secret(r#"" pa""ss ""#), r#"< pa"ss >"#);
+    assert_eq!(secret(" pass "), "<pass>");
+    assert_eq!(secret(r#""{PLAIN}pass ""#), "hash <{PLAIN}pass >");
+    assert_eq!(secret(r#"" * ""#), "locked");
+    assert_eq!(secret(r#""  ""#), "missing password");
+    assert!(secret(r#"" {SHA}2njt5THUyy/Yf96M+em2TDVtFIE= ""#).starts_with("hash"));
+    assert!(secret(r#"" 5f4dcc3b5aa765d61d8327deb882cf99 ""#).contains("without a scheme"));
+}
+
+#[test]
+fn catch_all_is_an_alias_but_no_account() {
+    let lines =
+        default_lines("address,password,aliases\n*@example.org,pass,\na@example.org,pass,*@example.org\n");
+    assert!(lines[0].contains("invalid account address"), "{}", lines[0]);
+    assert!(lines[1].contains("None *@example.org"), "{}", lines[1]);
+}
+
+#[test]
 fn csv_is_parsed() {
     assert_eq!(
         default_lines(TABLE),

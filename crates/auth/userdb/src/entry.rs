@@ -85,9 +85,9 @@ impl Entry {
             .as_ref()
             .and_then(|(kind, id)| SourceKey::new(kind, &[id, suffix.as_bytes()].concat()));
         let mut restrictions = self.restrictions.clone();
-        let address = Address::for_new_account(&address).ok_or(AuthError::InvalidName)?;
+        let address = Address::unquoted(&address).ok_or(AuthError::InvalidName)?;
         let aliases = self.aliases.iter();
-        let aliases = aliases.filter_map(|alias| Address::for_new_account(alias));
+        let aliases = aliases.filter_map(|alias| Address::unquoted(alias));
         Ok(KnownUser {
             password_at: match &self.password {
                 StoredPassword::BindDn(_) => PasswordLocation::Source,

@@ -20,6 +20,9 @@ const ACE_PREFIX: &str = "xn--";
 /// The local part of a domain's catch-all alias.
 const CATCH_ALL: &str = "*";
 
+/// The label separator of Chinese and Japanese keyboards. SASLprep maps the others to it or to `.`.
+const IDEOGRAPHIC_FULL_STOP: char = '。';
+
 /// A login name or mail address as it is stored: lower case, without surrounding whitespace.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Address(Box<str>);
@@ -30,19 +33,36 @@ impl Address {
     ///
     /// Case is folded although RFC 5321 §2.4 allows case-sensitive local parts: users type their address in either
     /// case, and two accounts that differ only in case would be a trap.
+    ///
+    /// SASLprep forbids mixing directions, so a right-to-left domain after a Latin local part becomes A-labels.
     #[must_use]
     pub fn prepared(text: &str) -> Option<Self> {
         if text.len() > ADDRESS_BYTES_MAX {
             return None;
         }
-        let lower = stringprep::saslprep(text).ok()?.to_lowercase();
-        // Some letters with a combining mark have a precomposed form only in lower case, such as `ẖ`.
-        Self::parse(&stringprep::saslprep(&lower).ok()?)
+        Self::parse(&normalised(text).or_else(|| normalised(&with_a_labels(text)?))?)
     }
 
-    /// Normalises the name of a new account. It must need no quoting as a mail address and contain at most one `@`.
+    /// Normalises the name of a new account: that of a [new alias](Self::for_new_alias), other than a catch-all.
     #[must_use]
     pub fn for_new_account(text: &str) -> Option<Self> {
+        Self::for_new_alias(text).filter(|address| address.catch_all().as_ref() != Some(address))
+    }
+
+    /// Normalises a new alias. It must be [unquoted](Self::unquoted) and fit into a URL path, and its domain must be a
+    /// host name.
+    #[must_use]
+    pub fn for_new_alias(text: &str) -> Option<Self> {
+        Self::unquoted(Self::prepared(text)?.with_ascii_dots().as_str()).filter(|Self(name)| {
+            let is_host_name = |(_, domain)| DomainName::for_new_domain(domain).is_some();
+            name.split_once('@').is_none_or(is_host_name) && !has_dot_segment(name)
+        })
+    }
+
+    /// Normalises a name that needs no quoting as a mail address and contains at most one `@`. Identity sources are
+    /// held only to this rule, because their users may already have accounts.
+    #[must_use]
+    pub fn unquoted(text: &str) -> Option<Self> {
         Self::prepared(text).filter(|Self(name)| {
             let is_valid = name.split_once('@').is_none_or(|(_, domain)| is_domain(domain));
             is_valid && !name.chars().any(|c| SPECIALS.contains(c))
@@ -123,6 +143,17 @@ impl Address {
         Self(format!("{CATCH_ALL}@{domain}").into())
     }
 
+    /// Returns the address with `.` between the labels of its domain. [`Self::prepared`] must not do this: earlier
+    /// versions stored the other separator, and the spelling determines the slot.
+    pub(crate) fn with_ascii_dots(self) -> Self {
+        match self.0.rsplit_once('@') {
+            Some((local, domain)) => {
+                Self(format!("{local}@{}", domain.replace(IDEOGRAPHIC_FULL_STOP, ".")).into())
+            }
+            None => self,
+        }
+    }
+
     /// Returns the domain with A-labels.
     pub(crate) fn ascii_domain(&self) -> Option<String> {
         let (_, domain) = self.0.rsplit_once('@')?;
@@ -145,6 +176,28 @@ pub fn to_ascii_address(address: &str) -> Option<String> {
     let (local, domain) = address.rsplit_once('@')?;
     let prepared = Address::prepared(&format!("x@{domain}")).filter(|_| local.is_ascii())?;
     Some(format!("{local}@{}", prepared.ascii_domain()?))
+}
+
+/// Returns whether an HTTP client may shorten a path that ends in this name, and so address another resource
+/// (RFC 3986 §5.2.4).
+pub(crate) fn has_dot_segment(name: &str) -> bool {
+    name.split(['/', '\\'])
+        .any(|segment| matches!(segment, "." | ".."))
+}
+
+/// Applies SASLprep and lower case.
+fn normalised(text: &str) -> Option<String> {
+    let lower = stringprep::saslprep(text).ok()?.to_lowercase();
+    // Some letters with a combining mark have a precomposed form only in lower case, such as `ẖ`.
+    Some(stringprep::saslprep(&lower).ok()?.into_owned())
+}
+
+/// Normalises each label of an address's domain on its own, and converts it to its A-label.
+fn with_a_labels(address: &str) -> Option<String> {
+    let (local, domain) = address.trim().rsplit_once('@')?;
+    let labels = domain.split(['.', IDEOGRAPHIC_FULL_STOP, '．', '｡']);
+    let labels: Option<Vec<String>> = labels.map(|label| to_a_label(&normalised(label)?)).collect();
+    Some(format!("{local}@{}", labels?.join(".")))
 }
 
 /// Converts a domain label to its A-label with Punycode (RFC 3492). The UTS 46 mapping of `idna` is not used: it
@@ -375,5 +428,48 @@ mod tests {
             assert!(Address::prepared(name).is_some(), "{name:?}");
         }
         assert!(Address::for_new_account("R&D@example.org").is_some());
+    }
+
+    #[test]
+    fn unusable_new_address_is_refused_but_an_existing_one_is_found() {
+        for name in [
+            "anna@acme.example/",
+            "anna@*.example",
+            "..",
+            ".",
+            "../a@example.org",
+        ] {
+            assert_eq!(Address::for_new_account(name), None, "{name}");
+            assert_eq!(Address::for_new_alias(name), None, "{name}");
+            assert_eq!(Address::unquoted(name).expect(name).as_str(), name);
+            assert_eq!(Address::candidates(name)[0].as_str(), name);
+        }
+    }
+
+    #[test]
+    fn catch_all_is_an_alias_but_no_account() {
+        for name in ["*@example.org", "＊@example.org"] {
+            assert_eq!(Address::for_new_account(name), None, "{name}");
+            assert_eq!(Address::for_new_alias(name), Address::parse("*@example.org"));
+        }
+    }
+
+    #[test]
+    fn right_to_left_domain_becomes_a_labels() {
+        let stored = Address::parse("info@xn--5dbqzzl.example").expect("an address");
+        assert_eq!(
+            Address::for_new_account("Info@עברית.Example"),
+            Some(stored.clone())
+        );
+        assert!(Address::candidates("info@עברית.example").contains(&stored));
+        // SASLprep has always accepted this one, so it keeps its slot.
+        assert_eq!(Address::prepared("אב@עברית.קום"), Address::parse("אב@עברית.קום"));
+    }
+
+    #[test]
+    fn ideographic_full_stop_separates_the_labels_of_a_new_address() {
+        let typed = "a@例え。テスト";
+        assert_eq!(Address::for_new_account(typed), Address::parse("a@例え.テスト"));
+        assert_eq!(Address::prepared(typed), Address::parse(typed));
     }
 }

@@ -6,6 +6,7 @@ use ipnet::IpNet;
 use zeroize::Zeroizing;
 
 use crate::account::Credentials;
+use crate::address::has_dot_segment;
 use crate::time::Timestamp;
 
 /// A set of login protocols.
@@ -130,6 +131,13 @@ impl AppPasswordName {
         let text = text.trim();
         let valid = (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control);
         valid.then(|| Self(text.to_owned()))
+    }
+
+    /// Parses the name of a new app password. It cannot be `..` or the like: an HTTP client would shorten the path that
+    /// revokes it to the one that removes the account.
+    #[must_use]
+    pub fn for_new_password(text: &str) -> Option<Self> {
+        Self::parse(text).filter(|Self(name)| !has_dot_segment(name))
     }
 
     /// Returns the name as text.
@@ -297,5 +305,14 @@ mod tests {
         for text in ["", "  ", "a\nb", &"x".repeat(101)] {
             assert_eq!(parse(text), None);
         }
+    }
+
+    #[test]
+    fn new_name_is_no_dot_segment_but_an_existing_one_parses() {
+        for text in [".", "..", " .. ", "../", "a/../.."] {
+            assert_eq!(AppPasswordName::for_new_password(text), None, "{text}");
+            assert!(AppPasswordName::parse(text).is_some(), "{text}");
+        }
+        assert!(AppPasswordName::for_new_password("home/office...").is_some());
     }
 }

@@ -75,7 +75,8 @@ pub(crate) async fn create(ports: &Guard, account: &AccountSelector, new: NewApp
             Protocols::NAMES.join(", ")
         ))
     };
-    let name = name(&new.name)?;
+    let name = AppPasswordName::for_new_password(name(&new.name)?.as_str())
+        .ok_or_else(|| Problem::invalid("`name` must not have `.` or `..` as a path segment"))?;
     let password = ports
         .app_password_add(account, name.clone(), protocols.ok_or_else(unknown)?)
         .await?;

@@ -10,6 +10,7 @@ use mailstore::AccountId;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, SecretChange};
+use sasl::{AuthError, PasswordHash};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use tokio::time::timeout;
@@ -164,7 +165,16 @@ pub(crate) fn account(text: &str) -> Result<AccountSelector, Problem> {
 
 /// Parses an address that is to be assigned.
 pub(crate) fn new_address(field: &str, text: &str) -> Result<Address, Problem> {
-    let address = Address::for_new_account(text).filter(|address| DomainName::of(address).is_some());
+    with_domain(field, Address::for_new_account(text))
+}
+
+/// Parses an alias that is to be added.
+pub(crate) fn new_alias(text: &str) -> Result<Address, Problem> {
+    with_domain("alias", Address::for_new_alias(text))
+}
+
+fn with_domain(field: &str, address: Option<Address>) -> Result<Address, Problem> {
+    let address = address.filter(|address| DomainName::of(address).is_some());
     address.ok_or_else(|| Problem::invalid(format!("`{field}` is not an address such as anna@example.org")))
 }
 
@@ -179,7 +189,29 @@ pub(crate) fn not_a_domain(field: &str) -> Problem {
 pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<SecretChange, Problem> {
     match (password, hash) {
         (Some(password), None) => Ok(SecretChange::password(password)),
-        (None, Some(hash)) => Ok(SecretChange::Hash(hash)),
+        (None, Some(hash)) => match PasswordHash::parse_new(&hash) {
+            // The storage node checks too, but cannot name the limits.
+            Err(error @ AuthError::ExcessiveHashCost) => Err(Problem::invalid(error.to_string())),
+            _ => Ok(SecretChange::Hash(hash)),
+        },
         _ => Err(Problem::invalid("give either `password` or `password_hash`")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn catch_all_is_accepted_only_as_an_alias() {
+        assert!(new_alias("*@example.org").is_ok());
+        assert!(new_address("address", "*@example.org").is_err());
+    }
+
+    #[test]
+    fn expensive_hash_is_refused_with_the_limit() {
+        let hash = sasl::LOCKED_HASH.replace("m=19456,t=2", "m=1048576,t=64");
+        let problem = secret(None, Some(hash)).map(drop).expect_err("refused");
+        assert!(format!("{problem:?}").contains("256 MiB"));
     }
 }

@@ -127,7 +127,7 @@ pub fn names(settings: &Settings) -> NameRules {
 /// Returns the normalized default domain for names without one.
 pub fn default_domain(settings: &Settings) -> Option<Arc<str>> {
     let domain = settings.identity.default_domain.as_ref()?;
-    let address = Address::for_new_account(&format!("x@{domain}"))?;
+    let address = Address::unquoted(&format!("x@{domain}"))?;
     address.as_str().split_once('@').map(|(_, domain)| domain.into())
 }
 

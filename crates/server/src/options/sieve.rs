@@ -66,7 +66,7 @@ fn vacation_sender(settings: &Settings) -> Option<VacationSender> {
         "account" => Some(VacationSender::Account),
         address => {
             let has_domain = address.contains('@') && address.trim() == address;
-            let is_valid = has_domain && Address::for_new_account(address).is_some();
+            let is_valid = has_domain && Address::unquoted(address).is_some();
             is_valid.then(|| VacationSender::Fixed(address.to_owned()))
         }
     }
