@@ -350,6 +350,7 @@ fn new_cluster_replaces_lost_cluster() {
         client.dump("INBOX"),
         metadata(&mut client),
     );
+    let id = json(&lost.nodes[0], &["account", "show", ALICE])["id"].clone();
     drop(lost);
 
     // The new cluster has different numbers of nodes and groups, and already has a backup of its own.
@@ -361,6 +362,7 @@ fn new_cluster_replaces_lost_cluster() {
     assert!(new.admin_ok(&["backup", "list"]).contains(from));
     new.admin_ok(&["backup", "verify", "--from", from]);
     assert_eq!(restore(&new, &["--all", "--from", from]), (9, 0));
+    assert_eq!(json(&new, &["account", "show", ALICE])["id"], id);
     assert_eq!(
         restore(&new, &["--all", "--from", from]),
         (0, 0),

@@ -28,6 +28,8 @@ const COLUMNS: [Column; 7] = [
     ("FAILED", Align::Right),
 ];
 
+const TOKENS_NOT_RESTORED: &str = "backup: note: API tokens are not restored; if that cluster had any, create them again with `facteur token add`";
+
 pub(crate) async fn run(
     arguments: &RestoreArguments,
     service: &dyn Backups,
@@ -41,6 +43,14 @@ pub(crate) async fn run(
             Format::Json => write_array(restored.iter().map(value), console)?,
             Format::Table => write_table(&restored, arguments.dry_run, console)?,
         }
+    }
+    // The server names the tokens that the backup lists. Earlier versions list none, and no backup those since its last run.
+    let names_tokens = restored
+        .iter()
+        .any(|step| step.address.is_none() && !step.notes.is_empty());
+    let replaces_cluster = arguments.account.is_none() && arguments.cluster.from.is_some();
+    if replaces_cluster && !names_tokens && restored.iter().any(|step| step.address.is_some()) {
+        writeln!(console.errors, "{TOKENS_NOT_RESTORED}")?;
     }
     let outcome = outcome.and_then(|()| verdict(&restored));
     let found_nothing = restored.iter().all(|step| step.address.is_none())

@@ -1,11 +1,12 @@
 //! Router calls used by backup and restore.
 
-use mailstore::account::{Credentials, NewAccount, Restoration};
+use mailstore::account::{Account, Credentials, NewAccount, Restoration};
 use mailstore::address::{Address, AddressState};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::MemberCheck;
 use mailstore::login::LoginRules;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 
 use crate::addresses::AccountCreation;
@@ -42,17 +43,24 @@ impl Router {
     }
 
     /// Creates the target account of a restore, with only INBOX. The account is unusable until the restore is marked
-    /// complete. A retry after a failure finishes creating it.
+    /// complete. A retry after a failure finishes creating it. With `keeps_id`, it gets the ID `of`, unless an account has that.
     ///
     /// # Errors
     /// [`Rejection::AddressTaken`](mailstore::Rejection::AddressTaken), or a storage error.
     pub async fn begin_restoration(
         &self,
         of: Option<AccountId>,
+        keeps_id: bool,
         mut new: NewAccount,
         login_rules: LoginRules,
     ) -> Result<AccountId, StoreError> {
-        let addition = self.prepare_creation(&new.address).await?;
+        let mut addition = self.prepare_creation(&new.address).await?;
+        if let (AccountCreation::New(account), Some(saved)) = (&mut addition, of)
+            && keeps_id
+            && self.existing_account(saved).await?.is_none()
+        {
+            *account = saved;
+        }
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
         if let Some(key) = new.credentials.source_key()
             && !self.reserve_key(&key, account).await?
@@ -67,6 +75,16 @@ impl Router {
         });
         self.complete_creation(addition, new, login_rules, Some(begun))
             .await
+    }
+
+    /// Removes an account that is being restored, with the purge time that it had in the backup. It can be repeated.
+    ///
+    /// # Errors
+    /// A rejection or a storage error.
+    pub async fn restore_removal(&self, account: &Account, purge_after: Timestamp) -> Result<(), StoreError> {
+        self.propose_account(account.id, AccountCommand::Remove { purge_after })
+            .await?;
+        self.release(&account.address, account.id).await
     }
 
     /// Returns the account that has an address, as its own or as an alias, in any spelling of the domain.

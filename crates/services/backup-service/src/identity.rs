@@ -39,7 +39,11 @@ impl BackupService {
         let listed = repository.account_named(address, at).await.map_err(store_error)?;
         let is_own = self.last_group(repository).is_some();
         let id = match (self.account_with(address).await?, listed) {
-            (Some(holder), Some(listed)) if continues(&holder, listed) && listed != holder.id => listed,
+            (Some(holder), Some(listed))
+                if continues(&holder, listed) && !(is_own && listed == holder.id) =>
+            {
+                listed
+            }
             (Some(holder), _) if is_own && is_meant(&holder, listed, at) => holder.id,
             (holder, _) => {
                 // A restored account may have an address that the backup does not know.
@@ -53,8 +57,9 @@ impl BackupService {
                 {
                     return Ok(Resolution { id, former: None });
                 }
-                // A restore resumes from its source, not from a backup of its own partial result.
-                let excluded = holder.map(|holder| holder.id);
+                // A restore resumes from its source, not from a backup of its own partial result. In another cluster's backup,
+                // the holder's ID means that source.
+                let excluded = holder.filter(|_| is_own).map(|holder| holder.id);
                 owner_in_backup(repository, address, at, listed, excluded).await?
             }
         };
@@ -128,6 +133,16 @@ pub(crate) fn continues(account: &Account, saved: AccountId) -> bool {
         || account
             .restoration
             .is_some_and(|restoration| restoration.of == Some(saved))
+}
+
+/// Returns whether an account merely has the ID of a saved one: a restore reserved the address under that ID, and was interrupted
+/// before it recorded its source. `account add` may have completed the account for another user.
+pub(crate) fn only_shares_id(account: &Account, saved: &Account) -> bool {
+    // If the saved account is a restored one, this may be its original.
+    account.id == saved.id
+        && account.created != saved.created
+        && account.restoration.is_none()
+        && saved.restoration.is_none()
 }
 
 /// Returns the error for an address that may mean several accounts.

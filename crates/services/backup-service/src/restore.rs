@@ -13,8 +13,10 @@ mod messages;
 mod origins;
 mod parts;
 mod present;
+mod removed;
 mod successor;
 mod target;
+mod tokens;
 
 use std::sync::Arc;
 
@@ -45,12 +47,12 @@ use present::{Present, partition};
 use successor::is_served;
 use target::{Target, uid_list};
 
-const REMOVED: &str = "the account has been removed; run `facteur account restore` first, or use --to";
-
 /// A restore request and its progress channel.
 pub(crate) struct Restorer {
     service: BackupService,
     repository: Repository,
+    /// Whether the backup is this cluster's.
+    is_own: bool,
     request: RestoreRequest,
     at: Option<Timestamp>,
     began: Timestamp,
@@ -67,6 +69,8 @@ struct Saved<'a> {
     group: &'a GroupState,
     /// The newest state that its clients may have seen.
     known: ClientKnowledge<'a>,
+    /// Its purge time, if it is to return as a removed account.
+    purge_after: Option<Timestamp>,
 }
 
 /// How messages enter the target account.
@@ -97,6 +101,7 @@ impl Restorer {
         Self {
             at: service.as_of(request.at),
             began: service.backups.store.steady_now(),
+            is_own: service.last_group(&repository).is_some(),
             service,
             repository,
             request,
@@ -153,6 +158,7 @@ impl Restorer {
                 true => self.known(&state, latest.as_ref()),
                 false => ClientKnowledge::Nothing,
             },
+            purge_after: None,
         };
         let wanted = match self.wanted(&state.rows, &mut target) {
             // The mailbox or message may be in the part that cannot be read.
@@ -177,7 +183,7 @@ impl Restorer {
 
     /// Returns the traces of a lost last run or log file in another cluster's backup without manifests.
     async fn unrecorded_mail(&self, group: GroupId) -> Result<Vec<Damage>, StoreError> {
-        if self.service.last_group(&self.repository).is_some() {
+        if self.is_own {
             return Ok(Vec::new());
         }
         let files = self.repository.group(group);
@@ -227,10 +233,11 @@ impl Restorer {
             mailboxes: Vec::new(),
         };
         let (router, rules) = (&self.service.router, read::login_rules(&saved.state.rows)?);
+        let keeps_id = self.keeps_id(saved, address);
         // If a concurrent restore reserves the address first, the second attempt joins in creating its account.
         for _ in 0..2 {
             match router
-                .begin_restoration(self.whole(saved.id), new.clone(), rules.clone())
+                .begin_restoration(self.whole(saved.id), keeps_id, new.clone(), rules.clone())
                 .await
             {
                 Err(StoreError::Rejected(Rejection::AddressTaken)) => {}
@@ -242,11 +249,7 @@ impl Restorer {
             }
         }
         let holder = self.service.account_with(address).await?;
-        let is_same = |holder: &Account| {
-            holder
-                .restoration
-                .is_some_and(|other| other.of == self.whole(saved.id))
-        };
+        let is_same = |holder: &Account| self.earlier_restore(holder, saved.id).is_some();
         Ok(Some(holder.filter(is_same).ok_or(Rejection::AddressTaken)?))
     }
 
@@ -300,7 +303,7 @@ impl Restorer {
         let Some(restoration) = existing.restoration else {
             return Ok(add);
         };
-        let is_same = restoration.of == self.whole(saved.id);
+        let is_same = self.earlier_restore(existing, saved.id).is_some();
         Ok(match (restoration.is_complete, restoration.partial_at) {
             (false, _) if is_same => Mode::Create,
             // Leave an account that another restore has begun to that restore.
@@ -319,9 +322,8 @@ impl Restorer {
         existing: Option<&Account>,
         wanted: Vec<WantedMailbox>,
     ) -> Result<(), StoreError> {
-        if existing.is_some_and(|existing| !is_served(existing)) {
-            target.fail(REMOVED.to_owned());
-            return Ok(());
+        if let Some(existing) = existing.filter(|existing| !is_served(existing)) {
+            return self.finish_removed(target, saved, existing).await;
         }
         let Some(id) = existing
             .filter(|_| !self.request.is_dry_run)
@@ -329,14 +331,16 @@ impl Restorer {
         else {
             return self.restore_content(target, saved, existing, wanted).await;
         };
-        let lease = RestoreLease::acquire(self, id, target).await?;
+        // Another restore may finish the account meanwhile, and remove it again.
+        let lease = match RestoreLease::acquire(self, id, target).await {
+            Err(StoreError::Rejected(Rejection::AccountNotActive)) => {
+                let existing = self.current_account(id).await?;
+                return self.finish_removed(target, saved, &existing).await;
+            }
+            lease => lease?,
+        };
         let work = Box::pin(async {
-            // Another restore may have finished the account meanwhile.
-            let existing = self
-                .service
-                .existing_account(id)
-                .await?
-                .ok_or(Rejection::NoSuchAccount)?;
+            let existing = self.current_account(id).await?;
             self.restore_content(target, saved, Some(&existing), wanted).await
         });
         lease.hold(work).await
@@ -388,20 +392,44 @@ impl Restorer {
         }
         target.is_partial |= target.step.lost + target.step.refused > 0;
         match mode {
-            Mode::Create => {
-                if self.request.mailbox.is_none() {
-                    self.add_origins(target, saved).await?;
-                    self.add_extras(target, saved).await?;
-                }
-                self.release(target, saved, index).await
-            }
+            Mode::Create => self.finish_creation(target, saved, existing, index).await,
             Mode::Complete(restored) if index < restored => Ok(()),
             Mode::Complete(restored) => {
                 self.merge_extras(target, saved).await?;
-                self.release(target, saved, restored).await
+                let restoration = self.outcome(target, saved, restored);
+                self.set_restoration(target, restoration).await
             }
             Mode::Add(_) => Ok(()),
         }
+    }
+
+    /// Restores the rest of an account that has its messages, from the state at a log index, and ends its restore.
+    async fn finish_creation(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        existing: Option<&Account>,
+        index: u64,
+    ) -> Result<(), StoreError> {
+        if self.request.mailbox.is_none() {
+            self.add_origins(target, saved).await?;
+            self.add_extras(target, saved).await?;
+        }
+        if let Some(existing) = existing.filter(|existing| existing.id != saved.id)
+            && self.keeps_id(saved, &existing.address)
+        {
+            target.note(&format!("account {} has the new ID {}", saved.id, existing.id));
+        }
+        let restoration = self.outcome(target, saved, index);
+        if let Some(purge_after) = saved.purge_after {
+            return self
+                .remove_again(target, existing, restoration, purge_after)
+                .await;
+        }
+        if !is_served(saved.account) {
+            target.note("the saved account had been removed; the restored one is not");
+        }
+        self.set_restoration(target, restoration).await
     }
 
     /// Reads the target account's content, and what an earlier restore of the same account stored there.
@@ -413,10 +441,7 @@ impl Restorer {
         mode: Mode,
     ) -> Result<(), StoreError> {
         (target.id, target.rows) = (existing.id, self.current_rows(existing.id).await?);
-        if existing
-            .restoration
-            .is_none_or(|earlier| earlier.of != self.whole(saved.id))
-        {
+        if self.earlier_restore(existing, saved.id).is_none() {
             return Ok(());
         }
         match mode {
@@ -433,8 +458,9 @@ impl Restorer {
         Ok(())
     }
 
-    /// Lets the account be served, and records whether a later restore is to complete it from the state at a log index.
-    async fn release(&self, target: &mut Target, saved: Saved<'_>, index: u64) -> Result<(), StoreError> {
+    /// Returns the state that lets the account be served, and says whether a later restore is to complete it from the state at a log
+    /// index.
+    fn outcome(&self, target: &mut Target, saved: Saved<'_>, index: u64) -> Restoration {
         let is_partial = target.is_partial && self.request.mailbox.is_none();
         let can_record = self.service.backups.store.feature_level() >= FeatureLevel::SAFEGUARDS;
         if is_partial && !saved.account.is_being_restored() {
@@ -445,11 +471,14 @@ impl Restorer {
                 }
             });
         }
-        let restoration = Restoration {
+        Restoration {
             of: self.whole(saved.id),
             is_complete: true,
             partial_at: (is_partial && can_record).then_some(index),
-        };
+        }
+    }
+
+    async fn set_restoration(&self, target: &Target, restoration: Restoration) -> Result<(), StoreError> {
         self.change(
             target,
             Command::Account(AccountCommand::SetRestoration(restoration)),

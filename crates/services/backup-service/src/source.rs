@@ -18,6 +18,9 @@ use crate::agent::BackupAgent;
 /// Accounts per page.
 const PAGE_ACCOUNTS: usize = 256;
 
+/// The group whose runs list the API tokens. Every cluster has it.
+const TOKEN_GROUP: GroupId = GroupId(1);
+
 /// Sorts after every key.
 const AFTER_ALL_KEYS: [u8; 1] = [u8::MAX];
 
@@ -92,6 +95,16 @@ impl Source for GroupSource<'_> {
 
     async fn domains(&self) -> Result<Vec<Domain>, StoreError> {
         self.agent.store.local_domains(self.group).await
+    }
+
+    fn api_token_names(&self) -> Vec<String> {
+        let topology = self.agent.replicas.topology_cache().get();
+        let Some(topology) = topology.filter(|_| self.group == TOKEN_GROUP) else {
+            return Vec::new();
+        };
+        let (tokens, now) = (topology.api_tokens.values(), self.now());
+        let valid = tokens.filter(|token| token.expires > now);
+        valid.map(|token| token.name.clone()).collect()
     }
 
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError> {

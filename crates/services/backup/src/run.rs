@@ -36,6 +36,8 @@ struct WireRun {
     /// The encoded domains that have settings.
     #[prost(bytes = "bytes", repeated, tag = "6")]
     domains: Vec<Bytes>,
+    #[prost(string, repeated, tag = "7")]
+    api_token_names: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -79,6 +81,8 @@ pub struct Run {
     pub(crate) packs: Vec<FileId>,
     /// The domains that an administrator has configured. Their indexes follow from the accounts.
     pub(crate) domains: Vec<Domain>,
+    /// See [`Source::api_token_names`](crate::Source::api_token_names).
+    pub(crate) api_token_names: Vec<String>,
 }
 
 /// An account in a run.
@@ -117,6 +121,7 @@ impl Run {
             read_all: self.read_all.0,
             packs: self.packs.concat().into(),
             domains: self.domains.iter().map(codec::encode_domain).collect(),
+            api_token_names: self.api_token_names.clone(),
         };
         file.add(&head.encode_to_vec());
         let mut frames = self.accounts.chunks(FRAME_ACCOUNTS).map(|accounts| {
@@ -146,6 +151,7 @@ impl Run {
                 .into_iter()
                 .map(|domain| codec::decode_domain(domain).ok())
                 .collect::<Option<_>>()?,
+            api_token_names: head.api_token_names,
         };
         for frame in frames {
             for account in WireAccounts::decode(frame).ok()?.accounts {

@@ -175,6 +175,7 @@ impl Saver<'_> {
             }
             return Ok(());
         }
+        self.run.api_token_names = self.source.api_token_names();
         self.run.domains = self.source.domains().await?;
         self.run.domains.retain(|domain| domain.configured.is_some());
         let mut after = None;

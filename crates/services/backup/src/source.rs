@@ -38,6 +38,11 @@ pub trait Source: Send + Sync {
     /// When the rows cannot be read.
     async fn domains(&self) -> Result<Vec<Domain>, StoreError>;
 
+    /// Returns the names of the cluster's valid API tokens, so that a restore can list them. Only one group saves them.
+    fn api_token_names(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns a consistent snapshot of the rows of an account or the header, unless `known` is the index of their last
     /// change.
     ///

@@ -226,7 +226,9 @@ impl GroupState {
         let account = match (&subject, self.wanted.accounts) {
             (Subject::Header, _) => None,
             (Subject::Domain(_), _) => match entry.entry()?.command {
-                Command::Domain(DomainCommand::Configure(_) | DomainCommand::Remove) => None,
+                Command::Domain(
+                    DomainCommand::Create(..) | DomainCommand::Configure(_) | DomainCommand::Remove,
+                ) => None,
                 _ => return Ok(()),
             },
             (Subject::Account(id), Accounts::All) => Some(*id),
@@ -279,9 +281,15 @@ impl GroupState {
             .filter(|subject| matches!(subject, Subject::Domain(_)))
         {
             for saved in self.entries_of(subject) {
-                let Command::Domain(DomainCommand::Configure(change)) = saved.entry()?.command else {
-                    domains.remove(subject);
-                    continue;
+                let change = match saved.entry()?.command {
+                    Command::Domain(DomainCommand::Create(..)) if domains.contains_key(subject) => continue,
+                    Command::Domain(DomainCommand::Create(change, _) | DomainCommand::Configure(change)) => {
+                        change
+                    }
+                    _ => {
+                        domains.remove(subject);
+                        continue;
+                    }
                 };
                 let domain = domains
                     .entry(subject.clone())
@@ -291,6 +299,12 @@ impl GroupState {
             }
         }
         Ok(domains.into_values().collect())
+    }
+
+    /// Returns the names of the cluster's API tokens at the time of the run, if this group saves them.
+    #[must_use]
+    pub fn api_token_names(&self) -> &[String] {
+        &self.run.api_token_names
     }
 
     /// Returns the newest record of an account in a run.

@@ -147,6 +147,42 @@ fn import_after_restore_brings_back_no_deleted_or_filed_mail() {
 }
 
 #[test]
+fn new_site_has_the_same_ids_and_removed_accounts_and_names_the_tokens() {
+    let scratch = Scratch::new();
+    let options = || saving_to(&scratch).set("account", "removal_retention", "\"1d\"");
+    let mut old = Server::start_with(options());
+    Imap::login(old.access()).append_to_inbox(&mail::message("First", "text"));
+    old.admin_ok(&["token", "add", "portal", "--role", "site-admin"]);
+    old.admin_ok(&["account", "remove", ALICE, "--yes"]);
+    old.admin_ok(&["backup"]);
+    let shown = |server: &Server| {
+        [ALICE, BOB].map(|address| {
+            let account = json(server, &["account", "show", address]);
+            ["id", "state", "purge_after"].map(|key| account[key].clone())
+        })
+    };
+    let (from, expected) = (cluster_of(&old), shown(&old));
+    assert!(expected[0].iter().all(Value::is_string), "{expected:?}");
+    old.kill();
+
+    let server = Server::start_process(options());
+    let restored = server.administer(&["restore", "--all", "--from", &from], "");
+    for note in [
+        "restored as a removed account",
+        "1 API token not restored",
+        ": portal;",
+    ] {
+        assert!(
+            restored.status.success() && restored.errors.contains(note),
+            "{restored}"
+        );
+    }
+    assert_eq!(shown(&server), expected);
+    server.admin_ok(&["account", "restore", ALICE]);
+    assert_eq!(Imap::login(server.access()).count("INBOX"), 1);
+}
+
+#[test]
 fn dry_run_predicts_a_refused_address() {
     let scratch = Scratch::new();
     let server = Server::start_with(saving_to(&scratch).set("account", "removal_retention", "\"1d\""));

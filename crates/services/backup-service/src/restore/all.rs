@@ -1,30 +1,35 @@
 //! Restores all missing accounts, as in a cluster that replaces a lost one.
 //!
 //! All accounts are created before any mail is restored. From then on incoming mail for them is deferred instead of
-//! bounced, and every grantee exists.
+//! bounced, and every grantee exists. Removed accounts are created last, when it is known which domains the backup has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::tables;
 use backup::{Coverage, Damage, GroupState};
 use futures::{StreamExt, TryStreamExt, stream};
-use mailstore::account::{Account, AccountState, Restoration};
+use mailstore::account::{Account, Restoration};
 use mailstore::address::Address;
+use mailstore::domain::{Domain, DomainName};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
+use parking_lot::Mutex;
 
-use super::successor::Successors;
+use super::removed::{is_former, purge_time};
+use super::successor::{Successors, is_served};
 use super::target::Target;
 use super::{Restorer, Saved};
 use crate::error::store_error;
-use crate::identity::continues;
+use crate::identity::{continues, only_shares_id};
 
 /// A pass over all accounts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pass {
-    /// Creates each account.
+    /// Takes the inventory, and creates each account that is not removed.
     Accounts,
-    /// Restores each account's content. Failures of the first pass are retried and reported.
+    /// Creates the removed accounts.
+    RemovedAccounts,
+    /// Restores each account's content. Failures of the earlier passes are retried and reported.
     Mail,
 }
 
@@ -32,7 +37,7 @@ impl Pass {
     /// Returns how many accounts are processed concurrently. All their rows are held in memory.
     fn concurrency(self) -> usize {
         match self {
-            Self::Accounts => 16,
+            Self::Accounts | Self::RemovedAccounts => 16,
             Self::Mail => 4,
         }
     }
@@ -47,37 +52,47 @@ struct SavedGroup<'a> {
     /// Mail that a lost last run or log file named, and whose accounts are unknown.
     unrecorded: Vec<Damage>,
     successors: &'a Successors,
+    inventory: &'a Mutex<Inventory>,
+}
+
+/// What the first pass finds in the backup.
+#[derive(Default)]
+struct Inventory {
+    /// The domains that have settings, or an account that is not removed. Of the others, the backup does not tell whether they exist.
+    domains: BTreeSet<DomainName>,
+    removed: BTreeSet<AccountId>,
 }
 
 impl Restorer {
     /// Restores all missing accounts. Damage does not stop the rest from being restored.
     pub(super) async fn restore_missing(&self) -> Result<(), StoreError> {
         let last_group = self.service.last_group(&self.repository);
-        let coverage = self
-            .repository
-            .coverage(self.at, last_group)
-            .await
-            .map_err(store_error)?;
-        let mut unattributed = Target::new(None, Timestamp(0), self.progress.clone());
-        coverage
-            .damage
-            .iter()
-            .chain(&coverage.unchecked_groups)
-            .for_each(|damage| unattributed.fail(damage.to_string()));
+        let coverage = self.repository.coverage(self.at, last_group).await;
+        let coverage = coverage.map_err(store_error)?;
         let mut unrecorded = BTreeMap::new();
         for id in &coverage.groups {
-            let damage = self.unrecorded_mail(*id).await?;
-            damage
-                .iter()
-                .for_each(|damage| unattributed.fail(damage.to_string()));
-            unrecorded.insert(*id, damage);
+            unrecorded.insert(*id, self.unrecorded_mail(*id).await?);
         }
+        let mut unattributed = Target::new(None, Timestamp(0), self.progress.clone());
+        let of_groups = coverage.damage.iter().chain(&coverage.unchecked_groups);
+        for damage in of_groups.chain(unrecorded.values().flatten()) {
+            unattributed.fail(damage.to_string());
+        }
+        let domains = self.saved_domains(&coverage.groups).await?;
+        let inventory = &Mutex::new(Inventory {
+            domains: domains.iter().map(|domain| domain.name.clone()).collect(),
+            ..Inventory::default()
+        });
         if !self.request.is_dry_run {
-            self.restore_domains(&coverage.groups, &mut unattributed).await?;
+            self.restore_domains(domains, &mut unattributed).await?;
         }
-        let (successors, mut is_saved) = (&self.successors().await?, false);
-        let passes = [Pass::Accounts, Pass::Mail].into_iter();
-        for pass in passes.skip(usize::from(self.request.is_dry_run)) {
+        let (successors, mut tokens, mut is_saved) = (&self.successors().await?, BTreeSet::new(), false);
+        for pass in [Pass::Accounts, Pass::RemovedAccounts, Pass::Mail] {
+            if pass == Pass::RemovedAccounts
+                && (self.request.is_dry_run || inventory.lock().removed.is_empty())
+            {
+                continue;
+            }
             for id in &coverage.groups {
                 let group = match self.saved_group(*id, pass).await {
                     Ok(Some((then, latest))) => SavedGroup {
@@ -85,6 +100,7 @@ impl Restorer {
                         latest,
                         unrecorded: unrecorded.get(id).cloned().unwrap_or_default(),
                         successors,
+                        inventory,
                     },
                     Ok(None) => continue,
                     Err(error) if error.is_loss() => {
@@ -93,7 +109,9 @@ impl Restorer {
                     }
                     Err(error) => return Err(store_error(error)),
                 };
-                let accounts = current_accounts(&coverage, *id, &group.then);
+                tokens.extend(group.then.api_token_names().iter().cloned());
+                let mut accounts = current_accounts(&coverage, *id, &group.then);
+                accounts.retain(|id| pass != Pass::RemovedAccounts || inventory.lock().removed.contains(id));
                 is_saved |= !accounts.is_empty();
                 let accounts = stream::iter(accounts).map(Ok);
                 accounts
@@ -101,15 +119,18 @@ impl Restorer {
                     .await?;
             }
         }
-        match (unattributed.has_failures(), is_saved) {
-            (true, _) => unattributed.finish(None).await,
-            (false, true) => Ok(()),
-            (false, false) => Err(Rejection::NoSuchAccount.into()),
+        if !is_saved && !unattributed.has_failures() {
+            return Err(Rejection::NoSuchAccount.into());
+        }
+        self.note_missing_tokens(tokens, &mut unattributed)?;
+        match unattributed.has_failures() || unattributed.has_notes() {
+            true => unattributed.finish(None).await,
+            false => Ok(()),
         }
     }
 
-    /// Restores the settings of domains. They come first, so that no account of a suspended domain is ever open.
-    async fn restore_domains(&self, groups: &[GroupId], report: &mut Target) -> Result<(), StoreError> {
+    /// Returns the domains that have settings.
+    async fn saved_domains(&self, groups: &[GroupId]) -> Result<Vec<Domain>, StoreError> {
         let mut saved = Vec::new();
         for id in groups {
             match self.repository.group(*id).domains_at(self.at).await {
@@ -119,6 +140,11 @@ impl Restorer {
                 Err(error) => return Err(store_error(error)),
             }
         }
+        Ok(saved)
+    }
+
+    /// Restores the settings of domains. They come first, so that no account of a suspended domain is ever open.
+    async fn restore_domains(&self, mut saved: Vec<Domain>, report: &mut Target) -> Result<(), StoreError> {
         // Of two states of one domain, the newer is restored and the other then skipped.
         saved.sort_by_key(|domain| std::cmp::Reverse(domain.configured));
         for domain in saved {
@@ -172,8 +198,8 @@ impl Restorer {
             Err(error) => Err(store_error(error)),
         };
         match (pass, outcome) {
-            (Pass::Accounts, _) if target.step.address.is_none() => Ok(()),
-            (Pass::Accounts, _) => target.report_progress().await,
+            (Pass::Accounts | Pass::RemovedAccounts, _) if target.step.address.is_none() => Ok(()),
+            (Pass::Accounts | Pass::RemovedAccounts, _) => target.report_progress().await,
             (Pass::Mail, Ok(false)) => Ok(()),
             (Pass::Mail, Err(StoreError::Rejected(Rejection::AddressTaken))) => {
                 target.step.skipped = std::mem::take(&mut target.step.waiting);
@@ -195,26 +221,24 @@ impl Restorer {
     ) -> Result<bool, StoreError> {
         let account = &tables::account(&state.rows)?;
         (target.step.address, target.step.as_of) = (Some(account.address.clone()), state.as_of);
-        if matches!(account.state, AccountState::Removed { .. }) {
-            return Ok(false);
+        let purge_after = purge_time(account);
+        if pass == Pass::Accounts {
+            group.inventory.lock().add(account);
+            if purge_after.is_some() || self.request.is_dry_run {
+                return Ok(false);
+            }
         }
         let wanted = match pass {
-            Pass::Accounts => Vec::new(),
+            Pass::Accounts | Pass::RemovedAccounts => Vec::new(),
             Pass::Mail => self.wanted(&state.rows, target)?,
         };
-        // The same account may exist under another address.
-        let same = self.service.existing_account(account.id).await?;
-        if same.is_some_and(|same| same.address != account.address) {
-            return Ok(false);
-        }
         let holder = self.service.account_with(&account.address).await?;
-        if let Some(successor) = group.successors.get(&account.id)
-            && !holder
-                .as_ref()
-                .is_some_and(|holder| continues(holder, account.id))
+        if !holder
+            .as_ref()
+            .is_some_and(|holder| continues(holder, account.id))
+            && let Some(is_reported) = self.omit(target, group, account).await?
         {
-            report_successor(target, account, successor);
-            return Ok(true);
+            return Ok(is_reported);
         }
         let latest = match &group.latest {
             // An unreadable newest state is treated as unknown, which is safe.
@@ -227,21 +251,73 @@ impl Restorer {
             state,
             group: &group.then,
             known: self.known(state, latest.as_ref()),
+            purge_after,
         };
         let existing = match holder {
-            Some(existing) if lacks_mail(&existing, account.id)? => Some(existing),
+            Some(existing) if self.lacks_mail(&existing, account)? => Some(existing),
             Some(_) => return Ok(false),
             None => self.create_account(saved, &account.address).await?,
         };
         match (pass, existing) {
             (Pass::Mail, existing) => self.restore(target, saved, existing.as_ref(), wanted).await?,
-            (Pass::Accounts, Some(existing)) if existing.is_being_restored() => {
+            (_, Some(existing)) if existing.is_being_restored() && is_served(&existing) => {
                 target.id = existing.id;
                 self.add_aliases(target, saved).await?;
             }
-            (Pass::Accounts, _) => {}
+            (Pass::Accounts | Pass::RemovedAccounts, _) => {}
         }
         Ok(true)
+    }
+
+    /// Decides on a saved account that does not have its address here. Returns `None` if it is to be created, and otherwise whether
+    /// the reason has been added to the report.
+    async fn omit(
+        &self,
+        target: &mut Target,
+        group: &SavedGroup<'_>,
+        saved: &Account,
+    ) -> Result<Option<bool>, StoreError> {
+        // The same account may exist under another address, or have lost its address through a removal.
+        let same = self.service.existing_account(saved.id).await?;
+        let is_elsewhere = |same: &Account| {
+            same.address != saved.address || is_former(same) || !(is_served(same) || is_served(saved))
+        };
+        let successor = match same {
+            Some(same) if is_elsewhere(&same) => match self.earlier_restore(&same, saved.id) {
+                Some(earlier) => Some((same.address, earlier)),
+                None => return Ok(Some(false)),
+            },
+            // Its creation was interrupted before it got the address.
+            Some(same) if same.is_being_restored() && is_served(&same) => None,
+            Some(_) | None => group.successors.get(&saved.id).cloned(),
+        };
+        if let Some(successor) = &successor {
+            report_successor(target, saved, successor);
+            return Ok(Some(true));
+        }
+        let has_domain = |name: &DomainName| group.inventory.lock().domains.contains(name);
+        Ok(self.report_left_out(target, saved, has_domain).then_some(true))
+    }
+
+    /// Returns whether the account at a saved account's address is an unfinished or partial restore of it.
+    ///
+    /// # Errors
+    /// [`Rejection::AddressTaken`] if it is unrelated.
+    fn lacks_mail(&self, existing: &Account, saved: &Account) -> Result<bool, StoreError> {
+        match self.earlier_restore(existing, saved.id) {
+            Some(earlier) => Ok(!earlier.is_complete || earlier.partial_at.is_some()),
+            None if existing.id == saved.id && !only_shares_id(existing, saved) => Ok(false),
+            None => Err(Rejection::AddressTaken.into()),
+        }
+    }
+}
+
+impl Inventory {
+    fn add(&mut self, account: &Account) {
+        match is_served(account) {
+            true => self.domains.extend(DomainName::of(&account.address)),
+            false => self.removed.extend([account.id]),
+        }
     }
 }
 
@@ -267,19 +343,4 @@ fn current_accounts(coverage: &Coverage, group: GroupId, state: &GroupState) -> 
     let mut accounts = state.accounts();
     accounts.retain(|account| !coverage.is_superseded(group, *account));
     accounts
-}
-
-/// Returns whether the account at a saved account's address is an unfinished or partial restore of it.
-///
-/// # Errors
-/// [`Rejection::AddressTaken`] if it is unrelated.
-fn lacks_mail(existing: &Account, saved: AccountId) -> Result<bool, StoreError> {
-    match existing
-        .restoration
-        .filter(|restoration| restoration.of == Some(saved))
-    {
-        Some(restoration) => Ok(!restoration.is_complete || restoration.partial_at.is_some()),
-        None if existing.id == saved => Ok(false),
-        None => Err(Rejection::AddressTaken.into()),
-    }
 }

@@ -7,7 +7,7 @@ use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::annotation::Annotate;
 use mailstore::backend::{BackendAssignment, BackendChange, BackendState};
-use mailstore::command::{AccountCommand, Command, MailboxCommand};
+use mailstore::command::{AccountCommand, Command, Entry, MailboxCommand, Subject};
 use mailstore::import::ImportCommand;
 use mailstore::login::{LoginChange, NewAppPassword};
 use mailstore::mailbox::SpecialUse;
@@ -16,8 +16,8 @@ use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptCommand};
 use mailstore::virtual_mailbox::SearchChange;
 use mailstore::{AccountId, StoreError, TableError};
-use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
+use mailstore_engine::{apply, read};
 
 use super::counterparts::Counterparts;
 
@@ -91,13 +91,39 @@ pub(super) fn parts_of(
                 .map(|backend| ("home".to_owned(), Part::Commands(steps_to(&backend)))),
         );
     }
-    if account.state == AccountState::Suspended && !info.is_suspended_by_domain {
+    if is_suspended_itself(rows)? {
         parts.push(change(
             "suspension".to_owned(),
             Command::Account(AccountCommand::SetSuspended(true)),
         ));
     }
     Ok(parts)
+}
+
+/// Returns whether an account is suspended regardless of its domain; for a removed one, whether it will be when it is brought back.
+fn is_suspended_itself(rows: &MemoryRows) -> Result<bool, StoreError> {
+    let mut info = tables::account_info(rows)?;
+    if matches!(info.account.state, AccountState::Removed { .. }) {
+        let (mut rows, account) = (rows.clone(), info.account.id);
+        // An account of a removed domain must get an address first.
+        let commands = [
+            AccountCommand::SetAddress(info.account.address),
+            AccountCommand::Restore,
+        ];
+        for (command, index) in commands.into_iter().zip([u64::MAX - 1, u64::MAX]) {
+            let entry = Entry {
+                subject: Subject::Account(account),
+                request: None,
+                time: info.account.created,
+                command: Command::Account(command),
+                inline_blobs: Vec::new(),
+                policy: None,
+            };
+            apply(&mut rows, index, &entry)?;
+        }
+        info = tables::account_info(&rows)?;
+    }
+    Ok(info.account.state == AccountState::Suspended && !info.is_suspended_by_domain)
 }
 
 fn change(what: String, command: Command) -> (String, Part) {

@@ -6,22 +6,42 @@ use futures::TryStreamExt;
 use mailstore::account::{Account, AccountState, Restoration};
 use mailstore::address::Address;
 use mailstore::ports::{AccountSelector, Administration};
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 
 use super::counterparts::shares_message;
 use super::{Restorer, Saved};
 use crate::error::store_error;
-use crate::identity::{ambiguous, continues};
+use crate::identity::{ambiguous, continues, only_shares_id};
 
 /// The accounts that earlier restores created, by the ID of the saved one.
 pub(super) type Successors = BTreeMap<AccountId, (Address, Restoration)>;
 
 impl Restorer {
+    /// Returns the state of an earlier restore of the same request into an account, if there was one.
+    pub(super) fn earlier_restore(&self, existing: &Account, saved: AccountId) -> Option<Restoration> {
+        self.restoration_from_backup(existing)
+            .filter(|earlier| earlier.of == self.whole(saved))
+    }
+
+    /// Returns the restore state of an account, unless this backup cannot be its source. Only an account of another cluster keeps
+    /// its ID, so in this cluster's backup that ID means the restored account.
+    fn restoration_from_backup(&self, account: &Account) -> Option<Restoration> {
+        account
+            .restoration
+            .filter(|restoration| !(self.is_own && restoration.of == Some(account.id)))
+    }
+
+    /// Returns whether an account that is created under this address is to have the saved one's ID. A copy must not, because the
+    /// saved account's rights in other mailboxes follow its ID.
+    pub(super) fn keeps_id(&self, saved: Saved<'_>, address: &Address) -> bool {
+        !self.is_own && self.request.mailbox.is_none() && *address == saved.account.address
+    }
+
     /// Lists all accounts, because only an address or an ID leads to one, and a successor may have neither of the saved one.
     pub(super) async fn successors(&self) -> Result<Successors, StoreError> {
         let accounts = self.service.router.account_list().await?;
         let successors = accounts.try_filter_map(|info| {
-            let restoration = info.account.restoration;
+            let restoration = self.restoration_from_backup(&info.account);
             let successor = restoration
                 .and_then(|restoration| Some((restoration.of?, (info.account.address, restoration))));
             std::future::ready(Ok(successor))
@@ -66,7 +86,7 @@ impl Restorer {
             .restoration
             .filter(|restoration| restoration.of.is_none())
         {
-            _ if continues(existing, saved.id) => true,
+            _ if continues(existing, saved.id) => !only_shares_id(existing, saved.account),
             Some(excerpt) if !excerpt.is_complete && existing.usage.messages == 0 => true,
             Some(_) => shares_message(&saved.state.rows, &self.current_rows(existing.id).await?)?,
             None => false,
@@ -94,6 +114,12 @@ impl Restorer {
             .await
             .map_err(store_error)?;
         self.successor_at(address.as_ref(), id).await
+    }
+
+    /// Returns an account that must exist, as it is now.
+    pub(super) async fn current_account(&self, id: AccountId) -> Result<Account, StoreError> {
+        let existing = self.service.existing_account(id).await?;
+        Ok(existing.ok_or(Rejection::NoSuchAccount)?)
     }
 
     async fn successor_at(

@@ -90,6 +90,10 @@ impl Target {
         !self.failures.is_empty()
     }
 
+    pub(super) fn has_notes(&self) -> bool {
+        !self.notes.is_empty()
+    }
+
     /// Lists something that a restore of this kind changes or leaves out by design.
     pub(super) fn note(&mut self, note: &str) {
         if self.notes.iter().all(|other| other != note) {

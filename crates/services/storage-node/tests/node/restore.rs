@@ -3,8 +3,10 @@
 mod domains;
 mod history;
 mod identity;
+mod removed;
 mod repeated;
 mod rows;
+mod same_site;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -12,6 +14,7 @@ use std::time::Duration;
 
 use backup::{BackupLocation, Destination, Retention};
 use futures::TryStreamExt;
+use mailstore::account::Account;
 use mailstore::command::MessageCommand;
 use mailstore::flags::SystemFlag;
 use mailstore::ports::backup::{
@@ -156,6 +159,16 @@ impl Site {
             .account_remove(&by_address(address), Some(Duration::ZERO))
             .await
             .expect("purged");
+    }
+
+    async fn account(&self, id: AccountId) -> Option<Account> {
+        let info = self.world.router().account_show(&AccountSelector::Id(id)).await;
+        info.ok().map(|info| info.account)
+    }
+
+    async fn holder(&self, of: &str) -> Option<AccountId> {
+        let holder = self.world.router().address_holder(&address(of)).await;
+        holder.expect("a response")
     }
 
     /// Returns the mailbox of each message of an account.

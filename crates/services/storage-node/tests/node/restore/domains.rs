@@ -11,7 +11,7 @@ use crate::domains::{configure, domain};
 use crate::support::{DEMO, address, by_address, inbox};
 
 /// Stands in for the leader of the topology, which these sites do not run.
-fn mark_indexed(site: &Site) {
+pub(super) fn mark_indexed(site: &Site) {
     let known = site.world.first_running().replicas.topology_cache();
     let topology = Topology::clone(&known.get().expect("a topology"));
     known.learn(Topology {
@@ -58,6 +58,10 @@ async fn domains_return_with_their_settings_unless_configured_since() {
         .domain_remove(&domain("example.com"))
         .await
         .expect("removed");
+    router
+        .domain_add(&domain("example.edu"), alias)
+        .await
+        .expect("added");
     old.back_up().await;
 
     assert_eq!(new.stored_by(all_accounts()).await, 1);

@@ -22,10 +22,10 @@ async fn assert_refused(site: &Site, request: RestoreRequest, candidates: [Accou
     );
 }
 
-async fn rename(site: &Site, from: &str, to: &str) {
+pub(super) async fn rename(site: &Site, from: &str, to: &str) {
     site.world
         .router()
-        .account_rename(&by_address(from), address(to))
+        .account_rename(&by_address(from), address(to), false)
         .await
         .expect("renamed");
 }
@@ -210,11 +210,8 @@ async fn repeated_restore_does_not_recreate_a_renamed_account() {
         "{steps:?}"
     );
     for selector in [by_address(BOSS), AccountSelector::Id(saved)] {
-        let error = site
-            .restore(account_to(selector, None))
-            .await
-            .expect_err("refused");
-        assert!(error.to_string().contains(&format!("--to {OTHER}")), "{error}");
+        let steps = site.restore(account_to(selector, None)).await.expect("restored");
+        assert_eq!((&steps[0].address, steps[0].present), (&Some(address(OTHER)), 1));
     }
     let steps = site
         .restore(RestoreRequest {
@@ -230,4 +227,6 @@ async fn repeated_restore_does_not_recreate_a_renamed_account() {
             .await,
         1
     );
+    assert_eq!(site.holder(OTHER).await, Some(saved));
+    assert_ne!(site.holder(BOSS).await, Some(saved));
 }

@@ -21,7 +21,7 @@ use crate::support::{DEMO, by_address};
 
 const SEEDS: u64 = 12;
 
-/// How the rows of one kind are compared. Mailboxes and accounts get new IDs, so those are compared by name.
+/// How the rows of one kind are compared. Mailboxes get new IDs, so those are compared by name.
 enum Rule {
     /// Keys and values are equal.
     Equal,
