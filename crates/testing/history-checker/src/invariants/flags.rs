@@ -105,7 +105,8 @@ fn check(round: &Round<'_>, key: Key, message: &Message<'_>, flag: &str, finding
             ..operation(span, Effect::See(there))
         });
     }
-    // Translate the session order from record indexes to operation indexes.
+    // Translate the session order from record indexes to operation indexes. A write that may have failed need not come first.
+    by_record.retain(|_, at| operations.get(*at).is_some_and(|earlier| earlier.required));
     for operation in &mut operations {
         operation.after = operation.after.and_then(|record| by_record.get(&record).copied());
     }
@@ -283,6 +284,22 @@ mod tests {
         };
         assert_eq!(pipelined(""), NONE);
         assert_eq!(pipelined("\\Seen"), [28]);
+    }
+
+    #[test]
+    fn pipelined_write_with_unknown_outcome_need_not_apply() {
+        let mut sample = sample();
+        sample.store(1, FlagChange::Add, "\\Seen");
+        sample.fetch_all(&[(1, "")]);
+        let first = sample.records.len() - 2;
+        for record in sample.records.iter_mut().skip(first) {
+            (record.t_invoke, record.t_complete) = (200, 300);
+            record.untagged.iter_mut().for_each(|response| response.at = 290);
+        }
+        let refused = &mut sample.records[first];
+        (refused.outcome, refused.resp_code) = (crate::Outcome::No, Some("UNAVAILABLE".to_owned()));
+        refused.untagged.clear();
+        assert_eq!(sample.verdict(), NONE);
     }
 
     #[test]
