@@ -289,7 +289,7 @@ pub struct RepairArguments {
     /// `drop-affected` drops the affected groups (use if other nodes have replicas)
     #[arg(long, value_enum, value_name = "POLICY")]
     pub apply: Option<RepairPolicy>,
-    /// Let the node start without its missing files; messages in them are unreadable until they return
+    /// Let the node start without its missing blob segments; the messages in them become unreadable
     #[arg(long)]
     pub accept_missing: bool,
     #[command(flatten)]

@@ -160,7 +160,7 @@ async fn start(
         marker.check()?;
     }
     if settings.server.roles.contains(&settings::Role::Storage) {
-        data_dir::completeness::check(&settings.server.data_dir)?;
+        data_dir::completeness::check(&settings.server.data_dir, &[])?;
     }
     let context = ProcessContext::open(settings, inputs.build)?;
     let socket = compose::listeners::admin_socket(&context);

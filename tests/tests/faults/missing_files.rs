@@ -194,3 +194,21 @@ fn segment_that_was_given_up_is_read_when_it_returns() {
     });
     site.put_back(&segment);
 }
+
+#[test]
+fn log_without_its_end_continues_only_under_a_new_uidvalidity() {
+    let mut site = Site::new("sled", false, false);
+    site.take_away(&[Path::new("log/synced")]);
+    let salvage = ["salvage", "--to", &site.scratch.join("mail").to_string_lossy()].map(str::to_owned);
+    for command in [
+        &salvage.each_ref().map(String::as_str)[..],
+        &["repair", "--accept-missing"],
+    ] {
+        let refused = site.server.administer(command, "");
+        assert_eq!(refused.status.code(), Some(65), "{refused}");
+    }
+    site.server.try_restart().expect_err("nothing has changed");
+    site.server.admin_ok(&["recover", "--confirm", "node-1"]);
+    site.server.restart();
+    site.assert_whole("after the recovery");
+}

@@ -2,6 +2,7 @@
 
 use admin_cli::{Answer, TerminalPrompt};
 use data_dir::DataDir;
+use data_dir::completeness::{self, MissingPart};
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use mailstore::plural::counted;
@@ -22,7 +23,8 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let settings = last_node::alone(configured.clone());
     let runtime = server::runtime(&settings)?;
     let data = DataDir::existing(&settings)?;
-    data_dir::completeness::check(data.path())?;
+    // A recovery expects that the end of the log is lost.
+    completeness::check(data.path(), &[MissingPart::Watermark])?;
     let context = ProcessContext::of(settings, data, build)?;
     let placement = last_node::placement(&context.data, &configured)?;
     check_complete(&placement)?;

@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use data_dir::DataDir;
+use data_dir::completeness;
 use futures::TryStreamExt;
 use host::exit::{Exit, Failure, OrExit};
 use import::{FileTarget, Layout, Mode};
@@ -38,6 +39,10 @@ pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Bu
     let configured = commands::load(arguments, None)?;
     let settings = without_snapshots_or_reserve(last_node::alone(configured.clone()));
     let data = DataDir::existing(&settings)?;
+    let missing = completeness::missing_parts(data.path());
+    for part in &missing {
+        host::output::print(&format!("{part}\n"))?;
+    }
     let placement = last_node::placement(&data, &configured)?;
     let runtime = server::runtime(&settings)?;
     check_destination(&salvage.to)?;
@@ -50,6 +55,12 @@ pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Bu
         });
     let removed = fs::remove_dir_all(&scratch).or_exit(Exit::Io, scratch.display());
     summary?.finish()?;
+    if !missing.is_empty() {
+        return Err(Failure::new(
+            Exit::Data,
+            "the data directory is incomplete, so the result may lack mail",
+        ));
+    }
     removed
 }
 

@@ -36,6 +36,8 @@ pub fn alone(mut settings: Settings) -> Settings {
 pub fn placement(data: &DataDir, configured: &Settings) -> Result<Placement, Failure> {
     let mut kept = replicas::persisted_placement(&*data.disk()).or_exit(Exit::Software, "cannot start")?;
     if kept.is_none() && disk_identity::has_bootstrapped(data) {
+        // With another number of groups, no account would be found.
+        disk_identity::keep_group_count(configured, data)?;
         kept = StaticTopology::of(configured)?.placement()?;
     }
     kept.ok_or_else(|| Failure::new(Exit::Data, "no storage node has run in this data directory"))

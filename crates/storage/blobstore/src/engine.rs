@@ -334,6 +334,7 @@ impl SegmentCreation<'_> {
         self.disk.sync_dir(self.dir)?;
         let Self { disk, dir, salt } = *self;
         IndexFiles { disk, dir, salt }.create(id)?;
+        crate::recovery::record_newest(disk, dir, id)?;
         Ok(ActiveSegment {
             id,
             file,

@@ -70,7 +70,7 @@ pub enum Error {
         /// Its version.
         version: u32,
     },
-    /// Segments that held blobs are missing, and the options forbid starting without them. No blob has been forgotten.
+    /// Segments that held blobs are missing or cut short, and the options forbid starting without them. No blob has been forgotten.
     #[error("{}", describe_missing(.0))]
     MissingSegments(Vec<SegmentId>),
     /// The store has been closed.
@@ -103,8 +103,8 @@ impl Error {
 fn describe_missing(segments: &[SegmentId]) -> String {
     let first = segment_name(segments.first().copied().unwrap_or_default());
     match segments.len() {
-        0 | 1 => format!("the segment {first} is missing"),
-        count => format!("{count} segments are missing, the first is {first}"),
+        0 | 1 => format!("the segment {first} is missing or cut short"),
+        count => format!("{count} segments are missing or cut short, the first is {first}"),
     }
 }
 

@@ -4,13 +4,13 @@
 //! those, which means only the newest segment unless files are missing. Without a usable checkpoint that is
 //! everything; memory stays bounded, because checkpoints are written on the way.
 //!
-//! Every segment has an index file from its creation until just before its removal, so an index file without a segment
-//! shows that the segment is missing. A checkpoint names the segments that it reflects, so one that returns is read.
+//! A checkpoint names the segments that it reflects, so a segment that returns after an absence is read.
 
+mod missing;
 mod replay;
 mod tail;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -20,10 +20,11 @@ use crate::engine::{ActiveSegment, SegmentCreation, write_zeros};
 use crate::index::{Checkpoint, Index, RunFiles, StoredCheckpoint};
 use crate::scan::Scanner;
 use crate::segment::{HeaderScan, SEGMENT_HEADER_BYTES, parse_segment_name, scan_header, segment_path};
-use crate::segment_index::{IndexFiles, SegmentListing, parse_index_name};
+use crate::segment_index::{IndexFiles, SegmentListing};
 use crate::segments::{SegmentUse, Segments};
 use crate::write_buffer::BufferedFile;
 use crate::{BlobId, BlobStoreOptions, Engine, Error, GroupId, Result, SegmentId};
+pub(crate) use missing::record_newest;
 use replay::Replay;
 use tail::Tail;
 
@@ -93,7 +94,12 @@ impl Engine {
             .unwrap_or(options.salt);
         let stored = stored.filter(|stored| stored.salt == salt);
         let checkpoint = stored.and_then(|stored| stored.checkpoint);
-        let missing = missing_segments(&names, &candidates, checkpoint.as_ref());
+        let files = IndexFiles {
+            disk: &**disk,
+            dir,
+            salt,
+        };
+        let (missing, truncated) = missing::find((&files, &names), &candidates, checkpoint.as_ref())?;
         if !missing.is_empty() && !options.accepts_missing_segments {
             return Err(Error::MissingSegments(missing));
         }
@@ -105,22 +111,17 @@ impl Engine {
         };
         if let Some(last) = missing
             .last()
-            .filter(|last| Some(*last) > candidates.keys().next_back())
+            .filter(|last| Some(*last) >= candidates.keys().next_back())
         {
             // The missing segment may return, so its name is not used again.
             let next = creation.create(SegmentId(last.0 + 1), 0)?.id;
             let (len, header) = (SEGMENT_HEADER_BYTES, HeaderScan::Valid { salt });
             candidates.insert(next, SegmentFile { len, header });
         }
-        let files = IndexFiles {
-            disk: &**disk,
-            dir,
-            salt,
-        };
         let indexed = files.remove_stale(&names, |segment| candidates.contains_key(segment))?;
         // A killed process may have created the newest segment without syncing the directory.
         disk.sync_dir(dir)?;
-        let truncated = truncated_ranges(&candidates, &indexed, &files)?;
+        // A checkpoint would still list the blobs that truncated segments have lost.
         let checkpoint =
             checkpoint.filter(|checkpoint| truncated.is_empty() && fits(checkpoint, &candidates));
         let runs = RunFiles::new(Arc::clone(disk), dir.clone());
@@ -156,35 +157,6 @@ impl Engine {
         engine.register_active();
         Ok((engine, report))
     }
-}
-
-/// Returns what sealed segments have lost at their ends. A checkpoint would still list the blobs that were there.
-fn truncated_ranges(
-    candidates: &BTreeMap<SegmentId, SegmentFile>,
-    indexed: &BTreeSet<SegmentId>,
-    files: &IndexFiles<'_>,
-) -> Result<Vec<DamagedRange>> {
-    let mut ranges = Vec::new();
-    let sealed = candidates.iter().rev().skip(1);
-    for (&segment, file) in sealed.filter(|(segment, _)| indexed.contains(segment)) {
-        let (offset, len) = (file.len, files.truncated_bytes(segment, file.len)?);
-        ranges.extend((len > 0).then_some(DamagedRange { segment, offset, len }));
-    }
-    Ok(ranges)
-}
-
-/// Returns the segments that an index file or the checkpoint's position proves to be missing, in ascending order.
-fn missing_segments(
-    names: &[String],
-    candidates: &BTreeMap<SegmentId, SegmentFile>,
-    checkpoint: Option<&Checkpoint>,
-) -> Vec<SegmentId> {
-    let reached = checkpoint.map(|checkpoint| checkpoint.position.0);
-    let reached = reached.filter(|reached| Some(reached) > candidates.keys().next_back());
-    let indexed = names.iter().filter_map(|name| parse_index_name(name));
-    let mut missing: BTreeSet<_> = indexed.chain(reached).collect();
-    missing.retain(|segment| !candidates.contains_key(segment));
-    missing.into_iter().collect()
 }
 
 /// Returns whether a checkpoint reflects these segments, and they extend to its position.

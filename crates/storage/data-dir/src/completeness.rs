@@ -60,13 +60,16 @@ pub fn missing_parts(data: &Path) -> Vec<MissingPart> {
     broken.map(|(part, ..)| part).collect()
 }
 
-/// Checks that the directory lacks no part.
+/// Checks that the directory lacks no part other than the `tolerated` ones.
 ///
 /// # Errors
 ///
 /// Names the missing parts.
-pub fn check(data: &Path) -> Result<(), Failure> {
-    let missing = Vec::from_iter(missing_parts(data).iter().map(ToString::to_string));
+pub fn check(data: &Path, tolerated: &[MissingPart]) -> Result<(), Failure> {
+    let parts = missing_parts(data)
+        .into_iter()
+        .filter(|part| !tolerated.contains(part));
+    let missing = Vec::from_iter(parts.map(|part| part.to_string()));
     if missing.is_empty() {
         return Ok(());
     }

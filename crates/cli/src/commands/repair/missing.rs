@@ -11,12 +11,11 @@ use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use server::options::storage::{self as options, Reserve};
 use settings::Settings;
-use wal::Wal;
 
 use crate::arguments::RepairArguments;
 
-const LOSS: &str = "The node will serve what it has. Messages in missing blob segments are unreadable until those return. \
-                    If the end of the log is missing, its changes are lost and their UIDs are used again.";
+const LOSS: &str = "The messages in these segments will be unreadable. A missing segment that returns later is read again, \
+                    but the end of one that was cut short is not.";
 
 /// What a data directory lacks.
 pub(super) struct Missing(Vec<String>);
@@ -36,17 +35,22 @@ pub(super) fn find(data: &DataDir, settings: &Settings) -> Result<Missing, Failu
     for line in &lines {
         output::print(&format!("{line}\n"))?;
     }
-    match parts.iter().any(|part| matches!(part, MissingPart::Id | MissingPart::Log)) {
-        true => Err(Failure::new(Exit::Data, "this cannot be repaired; nothing was changed").advise(
+    let remedy = match parts.as_slice() {
+        [] => return Ok(Missing(lines)),
+        [MissingPart::Watermark] => {
+            "put it back, or replace the node (`facteur node replace`); a standalone server can continue with what it has, \
+             under new UIDVALIDITY values, after `facteur recover`"
+        }
+        _ => {
             "put it back, or replace the node (`facteur node replace`), or restore a backup into an empty data \
-             directory; `facteur salvage --to DIR` exports the mail that this node can still read",
-        )),
-        false => Ok(Missing(lines)),
-    }
+             directory; `facteur salvage --to DIR` exports the mail that this node can still read"
+        }
+    };
+    Err(Failure::new(Exit::Data, "this cannot be repaired; nothing was changed").advise(remedy))
 }
 
 impl Missing {
-    /// Makes the engines forget the missing files, if the operator has asked for that.
+    /// Makes the blob store forget the missing segments, if the operator has asked for that.
     pub(super) fn settle(
         &self,
         data: &DataDir,
@@ -65,7 +69,6 @@ impl Missing {
             .consent
             .obtain(&mut TerminalPrompt, LOSS, Answer::Given("accept-missing"));
         agreed.or_exit(Exit::Usage, "repair")?;
-        Wal::open(data.disk(), disk_path("log"), options::wal(settings)).or_exit(Exit::Io, "log")?;
         let (engine, _) = open_blobs(data.disk(), settings, true).or_exit(Exit::Io, "blobs")?;
         BlobStore::inline(engine)
             .checkpoint()

@@ -52,6 +52,7 @@ impl Replicas {
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
             | Command::AddApiToken(_)
+            | Command::RevokeDomain(_)
             | Command::RevokeApiToken(_) => return self.change_topology(command).await,
         }
         let deadline = Instant::now() + CATCH_UP_TIME_MAX;

@@ -1,8 +1,10 @@
 //! Moving slots between groups while their accounts accept writes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::CallCost;
+use disk::DiskPath;
 use mailstore::command::{AccountCommand, AddressCommand, Command, MessageCommand, Subject};
 use mailstore::query::MailboxRef;
 use mailstore::slots::{MoveId, SlotCommand, SlotStep};
@@ -187,9 +189,19 @@ async fn frozen_source_recovers_without_target() {
     for node in [2, 3] {
         let replicas = stage.replicas(node).expect("the node is running");
         let mut placement = Placement::clone(&replicas.placement());
+        let lost = placement.replica_here(to).expect("a replica of the target");
         placement.groups.remove(&to);
         stage.world.cut_power(&name(node)).await;
-        stage.world.machine_mut(&name(node)).initial_placement = Some(placement);
+        let machine = stage.world.machine_mut(&name(node));
+        machine.initial_placement = Some(placement);
+        let (disk, directory) = (machine.disk.clone(), DiskPath::new("wal").expect("a path"));
+        let removal = wal::Record {
+            group: wal::GroupId(lost.0),
+            operation: wal::Operation::Remove,
+        };
+        wal::Wal::open(Arc::new(disk), directory, machine.options.wal.clone())
+            .and_then(|mut log| log.write_batch(&[removal]))
+            .expect("the log forgets the replica");
         stage.world.boot(&name(node)).await.expect("the node boots");
     }
     let begun = stage.now();

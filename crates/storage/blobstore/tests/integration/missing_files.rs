@@ -108,3 +108,36 @@ fn segment_is_missed_even_without_its_index() {
         assert!(!check(false, &both, true));
     }
 }
+
+#[test]
+fn newest_segment_is_missed_even_without_any_index() {
+    for is_killed in [false, true] {
+        let names = filled(is_killed).0.mount().list(&dir()).unwrap();
+        let newest = names.iter().filter(|name| name.ends_with("blobs")).max().unwrap();
+        let gone = Vec::from_iter(
+            names
+                .iter()
+                .filter(|name| name.contains("index") || *name == newest),
+        );
+        assert!(check(is_killed, &gone, false));
+        assert!(!check(is_killed, &gone, true));
+    }
+}
+
+#[test]
+fn segment_that_is_cut_short_is_refused() {
+    let names = filled(false).0.mount().list(&dir()).unwrap();
+    for name in names.iter().filter(|name| name.ends_with("blobs")) {
+        let (disk, _) = filled(false);
+        disk.open(&dir().join(name).unwrap())
+            .unwrap()
+            .set_len(20_000)
+            .unwrap();
+        let options = BlobStoreOptions {
+            accepts_missing_segments: false,
+            ..options()
+        };
+        let opened = Engine::open(Arc::new(disk.mount()), dir(), options);
+        assert!(matches!(opened, Err(Error::MissingSegments(_))), "{name}");
+    }
+}
