@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::commands::rename::RenameArguments;
 use clap::{Args, Subcommand, ValueEnum};
 use mailstore::address::Address;
 use mailstore::mailbox::SpecialUse;
@@ -157,13 +158,7 @@ pub enum AccountCommand {
     /// Allow a suspended account to log in again
     Resume(AccountArgument),
     /// Change an account's login address and release the old one
-    Rename {
-        #[command(flatten)]
-        account: AccountArgument,
-        /// New login address
-        #[arg(value_parser = new_address)]
-        address: Address,
-    },
+    Rename(RenameArguments),
     /// Remove an account; it can be restored until its data is purged
     Remove {
         #[command(flatten)]
@@ -189,7 +184,7 @@ pub enum AliasCommand {
         #[command(flatten)]
         account: AccountArgument,
         /// Alias address; '*@example.org' is a catch-all for the domain
-        #[arg(value_name = "ADDRESS", value_parser = new_address)]
+        #[arg(value_name = "ADDRESS", value_parser = new_alias)]
         alias: Address,
     },
     /// List the aliases of one account or of all accounts
@@ -462,11 +457,16 @@ fn address(text: &str) -> Result<Address, &'static str> {
     Address::parse(text).ok_or("invalid address")
 }
 
-/// Parses an address for a new account or alias.
+/// Parses an address for a new account.
 pub(crate) fn new_address(text: &str) -> Result<Address, &'static str> {
-    Address::for_new_account(text).ok_or(
-        "invalid account address: it may contain at most one @, and no spaces, quotes, brackets, commas, \
-         colons or backslashes",
+    Address::for_new_account(new_alias(text)?.as_str())
+        .ok_or("*@DOMAIN is a catch-all, not an account; add it with `facteur alias add`")
+}
+
+fn new_alias(text: &str) -> Result<Address, &'static str> {
+    Address::for_new_alias(text).ok_or(
+        "invalid account address: it may contain at most one @, which a host name must follow, and no spaces, \
+         quotes, brackets, commas, colons, backslashes or the path segments . and ..",
     )
 }
 

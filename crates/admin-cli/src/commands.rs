@@ -20,7 +20,7 @@ pub(crate) mod node;
 pub(crate) mod queue;
 mod quorum;
 pub(crate) mod quota;
-mod rename;
+pub(crate) mod rename;
 pub(crate) mod restore;
 pub(crate) mod session;
 pub(crate) mod sieve;

@@ -392,7 +392,8 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
     match rejection {
         Rejection::NoSuchAccount | Rejection::NoSuchAddress => Exit::NoUser,
         Rejection::Domain(DomainError::Missing) => Exit::NoHost,
-        Rejection::Domain(DomainError::InUse | DomainError::IsAlias | DomainError::Suspended) => Exit::Data,
+        Rejection::Domain(DomainError::InUse | DomainError::IsAlias | DomainError::Suspended)
+        | Rejection::Border(_) => Exit::Data,
         Rejection::AccountExists
         | Rejection::AddressTaken
         | Rejection::MailboxExists

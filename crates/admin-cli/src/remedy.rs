@@ -103,7 +103,9 @@ impl<'a> Subject<'a> {
             | AccountCommand::Restore(account)
             | AccountCommand::AppPassword(AppPasswordCommand::List(account)) => Self::of(account),
             AccountCommand::Allow(arguments) => Self::of(&arguments.account),
-            AccountCommand::Rename { account, address } => Self::of(account).with_address(address),
+            AccountCommand::Rename(arguments) => {
+                Self::of(&arguments.account).with_address(&arguments.address)
+            }
             AccountCommand::AppPassword(
                 AppPasswordCommand::Add { account, name, .. } | AppPasswordCommand::Remove { account, name },
             ) => Self::of(account).with_item(name.as_str()),

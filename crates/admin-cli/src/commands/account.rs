@@ -90,9 +90,7 @@ pub(crate) async fn run(
         AccountCommand::Resume(argument) => {
             suspend(&argument.account, false, format, (service, console)).await
         }
-        AccountCommand::Rename { account, address } => {
-            rename::run(&account.account, address, format, service, console).await
-        }
+        AccountCommand::Rename(arguments) => rename::run(arguments, format, service, console).await,
         AccountCommand::Remove {
             account,
             keep,
@@ -143,7 +141,7 @@ async fn restore(
 /// Converts an error, adding the reason if the service rejected a password hash.
 pub(super) fn explain_secret_error(error: StoreError, secret: &SecretChange) -> CliError {
     if let (StoreError::Rejected(Rejection::Secret), SecretChange::Hash(hash)) = (&error, secret)
-        && let Err(fault) = PasswordHash::parse(hash)
+        && let Err(fault) = PasswordHash::parse_new(hash)
     {
         return CliError::Hash(fault);
     }

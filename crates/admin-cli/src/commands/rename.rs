@@ -1,5 +1,6 @@
 //! `facteur account rename`.
 
+use clap::Args;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, AclEntry, Administration};
@@ -7,21 +8,35 @@ use mailstore::query::AccountInfo;
 use mailstore::rights::Rights;
 
 use super::{confirm, named};
-use crate::arguments::Format;
+use crate::arguments::{AccountArgument, Format, new_address};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::views::AccountView;
 
+#[derive(Clone, Debug, Args)]
+pub struct RenameArguments {
+    #[command(flatten)]
+    pub account: AccountArgument,
+    /// New login address
+    #[arg(value_parser = new_address)]
+    pub address: Address,
+    /// In another domain, keep the aliases outside it and the grants to `anyone` and to domains
+    #[arg(long)]
+    pub keep_aliases: bool,
+}
+
 pub(super) async fn run(
-    account: &AccountSelector,
-    address: &Address,
+    arguments: &RenameArguments,
     format: Format,
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let (account, address) = (&arguments.account.account, &arguments.address);
     // The rename reports any error itself.
     let before = service.account_show(account).await.ok();
-    service.account_rename(account, address.clone()).await?;
+    service
+        .account_rename(account, address.clone(), arguments.keep_aliases)
+        .await?;
     if let Some(before) = before.filter(|old| DomainName::of(&old.account.address) != DomainName::of(address))
     {
         for warning in effects_of_new_domain(&before, address, service).await {

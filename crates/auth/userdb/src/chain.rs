@@ -216,6 +216,7 @@ mod tests {
 
     fn account(credentials: Credentials) -> Account {
         Account {
+            marks: mailstore::border::AccountMarks::default(),
             id: AccountId([1; 16]),
             address: imap("ann@example.org").name,
             state: AccountState::Active,

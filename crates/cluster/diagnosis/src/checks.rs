@@ -4,6 +4,7 @@ pub(crate) mod backups;
 mod certificates;
 mod consistency;
 mod disks;
+mod domains;
 mod nodes;
 pub(crate) mod processes;
 pub(crate) mod redundancy;
@@ -14,7 +15,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 13] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 14] = [
         consistency::disagreements,
         nodes::leaderless_groups,
         consistency::diverged_replicas,
@@ -26,6 +27,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         nodes::differing_settings,
         certificates::problems,
         backups::problems,
+        domains::leftovers,
         redundancy::missing_voters,
         processes::missing_reports,
     ];

@@ -11,6 +11,7 @@ use std::ops::ControlFlow;
 use mailstore::account::{Account, AccountState, NewAccount};
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendChange, BackendServer};
+use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
 use mailstore::domain::{DomainPolicy, MemberCheck};
 use mailstore::ids::ModSeq;
@@ -48,9 +49,9 @@ pub(crate) fn addresses_of(info: &AccountInfo) -> impl Iterator<Item = (&Address
         .source_key
         .iter()
         .map(|key| (key.as_address(), AddressState::Reserved));
-    std::iter::once((&info.account.address, AddressState::Active))
-        .chain(aliases)
-        .chain(key)
+    let has_address = !info.account.marks.has(AccountMarks::FORMER);
+    let own = has_address.then_some((&info.account.address, AddressState::Active));
+    own.into_iter().chain(aliases).chain(key)
 }
 
 /// Returns the state that the address record should have, if the account has the address.
@@ -114,18 +115,26 @@ impl Router {
         let Some(record) = self.address_record(address).await? else {
             return Ok(AccountCreation::New(AccountId(self.random())));
         };
-        if record.state != AddressState::Reserved {
-            return Err(Rejection::AddressTaken.into());
+        match self.is_unfinished(&record).await? {
+            true => Ok(AccountCreation::Resumed(record.account)),
+            false => Err(Rejection::AddressTaken.into()),
         }
-        match self.record_owner(&record).await? {
-            None => Ok(AccountCreation::Resumed(record.account)),
-            // Earlier versions also left addresses reserved during a rename. Never hand an account that has been used
-            // to a new user.
-            Some(info) if info.account.address == *address && is_unused(&info) => {
-                Ok(AccountCreation::Resumed(record.account))
-            }
-            Some(_) => Err(Rejection::AddressTaken.into()),
+    }
+
+    /// Returns whether a record belongs to a creation that is running or was interrupted.
+    pub(crate) async fn is_unfinished(&self, record: &AddressRecord) -> Result<bool, StoreError> {
+        // Earlier versions also left addresses reserved during a rename. Never hand an account that has been used to a new user.
+        let is_new = |info: AccountInfo| info.account.address == record.address && is_unused(&info);
+        Ok(record.state == AddressState::Reserved && self.record_owner(record).await?.is_none_or(is_new))
+    }
+
+    /// Returns a new account id. With an idempotency key, its first half is a hash of the address and the key.
+    pub(crate) fn new_account_id(&self, address: &Address, key: Option<&str>) -> AccountId {
+        let mut account = AccountId(self.random());
+        if let Some(key) = key {
+            account.0[..KEYED_ID_BYTES].copy_from_slice(&key_mark(address, key));
         }
+        account
     }
 
     /// Like [`prepare_creation`](Self::prepare_creation), but breaks with the account that an earlier call with this key
@@ -135,14 +144,12 @@ impl Router {
         address: &Address,
         key: &str,
     ) -> Result<ControlFlow<AccountId, AccountCreation>, StoreError> {
-        let hash = blake3::hash(format!("{address}\0{key}").as_bytes());
-        let mark = &hash.as_bytes()[..KEYED_ID_BYTES];
+        let mark = &key_mark(address, key);
         match self.prepare_creation(address).await {
-            Ok(AccountCreation::New(mut account)) => {
-                account.0[..KEYED_ID_BYTES].copy_from_slice(mark);
+            Ok(AccountCreation::New(_)) => {
+                let account = self.new_account_id(address, Some(key));
                 Ok(ControlFlow::Continue(AccountCreation::New(account)))
             }
-            // The id of an interrupted call is fixed. If another key chose it, a later repetition is refused.
             Ok(resumed) => Ok(ControlFlow::Continue(resumed)),
             Err(taken @ StoreError::Rejected(Rejection::AddressTaken)) => {
                 let record = self.address_record(address).await?;
@@ -168,9 +175,25 @@ impl Router {
         first: Option<AccountCommand>,
     ) -> Result<AccountId, StoreError> {
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
-        let (address, credentials, limits) = (new.address.clone(), new.credentials.clone(), new.limits);
+        let address = new.address.clone();
         self.propose_address(&address, AddressCommand::Reserve { account })
             .await?;
+        self.create_unreachable(prepare_creation, new, login_rules, first)
+            .await?;
+        self.take_address(&address, account, AddressState::Active).await?;
+        Ok(account)
+    }
+
+    /// Creates the account for a reserved address.
+    pub(crate) async fn create_unreachable(
+        &self,
+        prepare_creation: AccountCreation,
+        new: NewAccount,
+        login_rules: LoginRules,
+        first: Option<AccountCommand>,
+    ) -> Result<(), StoreError> {
+        let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
+        let (address, credentials, limits) = (new.address.clone(), new.credentials.clone(), new.limits);
         let check = match first {
             // Lost mail comes back whatever the domain allows today.
             Some(AccountCommand::SetRestoration(_)) => MemberCheck::Nothing,
@@ -206,9 +229,7 @@ impl Router {
             self.propose_account(account, command).await?;
         }
         self.adopt_policy(&address, account, DomainPolicy::default())
-            .await?;
-        self.take_address(&address, account, AddressState::Active).await?;
-        Ok(account)
+            .await
     }
 
     /// Releases an address for reuse if its owner is past the retention period. Fails if another account owns it under
@@ -317,6 +338,12 @@ impl Router {
             None => Ok(()),
         }
     }
+}
+
+/// Returns the part of an account id that an idempotency key determines.
+pub(crate) fn key_mark(address: &Address, key: &str) -> [u8; KEYED_ID_BYTES] {
+    let hash = blake3::hash(format!("{address}\0{key}").as_bytes());
+    hash.as_bytes().first_chunk().copied().unwrap_or_default()
 }
 
 fn is_removed(account: &Account) -> bool {

@@ -9,8 +9,9 @@ use futures::StreamExt;
 use mailstore::account::{AccountState, NewAccount, QuotaLimits};
 use mailstore::address::{Address, AddressState};
 use mailstore::backend::BackendChange;
+use mailstore::border::{AccountMarks, Agent, BorderError};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
-use mailstore::domain::{DomainName, DomainPolicy, MemberCheck};
+use mailstore::domain::MemberCheck;
 use mailstore::ids::{MailboxId, SessionId};
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::mailbox::SpecialUse;
@@ -27,7 +28,7 @@ use mailstore::undelete::{DeletedMail, DeletedQuery, UndeleteCommand};
 use mailstore::{AccountId, GroupId, Rejection, Reply, StoreError};
 use zeroize::Zeroizing;
 
-use crate::addresses::{AccountCreation, addresses_of, passthrough_command};
+use crate::addresses::{AccountCreation, addresses_of, key_mark, passthrough_command};
 use crate::retry::is_no_response;
 use crate::router::Router;
 
@@ -75,9 +76,10 @@ impl Administration for Router {
             login_rules,
             idempotency_key,
         } = add;
-        let addition = match idempotency_key {
+        let key = idempotency_key.as_deref();
+        let addition = match key {
             None => self.prepare_creation(&address).await?,
-            Some(key) => match self.prepare_keyed_creation(&address, &key).await? {
+            Some(key) => match self.prepare_keyed_creation(&address, key).await? {
                 ControlFlow::Break(existing) => return Ok(existing),
                 ControlFlow::Continue(addition) => addition,
             },
@@ -100,7 +102,21 @@ impl Administration for Router {
             limits,
             mailboxes: self.account_defaults().mailboxes.clone(),
         };
-        self.complete_creation(addition, new, login_rules, backend).await
+        // A repetition of a request continues its creation.
+        let is_repeated =
+            |earlier: AccountId| key.is_some_and(|key| earlier.0.starts_with(&key_mark(&new.address, key)));
+        let accounts = match addition {
+            _ if !self.keeps_borders(&new.address).await? => None,
+            AccountCreation::New(account) => Some((account, None)),
+            AccountCreation::Resumed(earlier) if is_repeated(earlier) => None,
+            AccountCreation::Resumed(earlier) => {
+                Some((self.new_account_id(&new.address, key), Some(earlier)))
+            }
+        };
+        match accounts {
+            Some(accounts) => self.create_exclusively(accounts, new, login_rules, backend).await,
+            None => self.complete_creation(addition, new, login_rules, backend).await,
+        }
     }
 
     async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
@@ -136,57 +152,32 @@ impl Administration for Router {
         let account = self.select(account).await?;
         let owner = SecretOwner::Account(account);
         let credentials = self.derive(account, owner, &secret).await?;
-        self.propose_account(account, AccountCommand::SetCredentials(credentials))
-            .await?;
-        Ok(())
+        self.propose_as_agent(account, AccountCommand::SetCredentials(credentials))
+            .await
     }
 
     async fn account_suspend(&self, account: &AccountSelector, suspended: bool) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        self.propose_account(account, AccountCommand::SetSuspended(suspended))
-            .await?;
-        Ok(())
+        self.propose_as_agent(account, AccountCommand::SetSuspended(suspended))
+            .await
     }
 
-    async fn account_rename(&self, selector: &AccountSelector, address: Address) -> Result<(), StoreError> {
-        let account = self.select(selector).await?;
-        let before = self.account_show(&AccountSelector::Id(account)).await?;
-        self.reclaim_address(&address, Some(account)).await?;
-        let is_elsewhere = |former: &Address| DomainName::of(former) != DomainName::of(&address);
-        let changes_domain = is_elsewhere(&before.account.address);
-        let moves = changes_domain && !matches!(before.account.state, AccountState::Removed { .. });
-        if moves {
-            self.admit(&address, (account, before.account.limits), MemberCheck::Limits)
-                .await?;
+    async fn account_rename(
+        &self,
+        selector: &AccountSelector,
+        address: Address,
+        keeps_links: bool,
+    ) -> Result<(), StoreError> {
+        let before = self.account_show(selector).await?;
+        self.check_not_imposed(&before, true).await?;
+        if !keeps_links {
+            self.check_crossing(&before, &address, &[]).await?;
         }
-        let taken = self.take_address(&address, account, AddressState::Active).await;
-        if moves && matches!(taken, Err(StoreError::Rejected(_))) {
-            self.release(&address, account).await?;
+        let set_by_source = self.values_from_source(&before).await?.address;
+        if set_by_source.is_some_and(|set| !Address::candidates(address.as_str()).contains(&set)) {
+            return Err(BorderError::SetBySource.into());
         }
-        taken?;
-        self.propose_account(account, AccountCommand::SetAddress(address.clone()))
-            .await?;
-        // A concurrent reconciliation may have released it before the account recorded it.
-        self.take_address(&address, account, AddressState::Active).await?;
-        let policy = match changes_domain {
-            true => DomainPolicy::default(),
-            false => before.domain_policy,
-        };
-        self.adopt_policy(&address, account, policy).await?;
-        // If an earlier attempt got this far, only the selector still has the old address.
-        let called = match selector {
-            AccountSelector::Address(called) => Some(called),
-            AccountSelector::Id(_) => None,
-        };
-        for former in [Some(&before.account.address), called].into_iter().flatten() {
-            if is_elsewhere(former) {
-                self.release(former, account).await?;
-            }
-            if *former != address && !before.aliases.contains(former) {
-                self.release_address(former, account).await?;
-            }
-        }
-        Ok(())
+        self.rename(selector, before, address).await
     }
 
     async fn alias_add(&self, account: &AccountSelector, alias: Address) -> Result<(), StoreError> {
@@ -214,7 +205,7 @@ impl Administration for Router {
         let retention = retention.unwrap_or(self.account_defaults().retention);
         let millis = u64::try_from(retention.as_millis()).unwrap_or(u64::MAX);
         let purge_after = Timestamp(self.now().0.saturating_add(millis));
-        self.propose_account(account, AccountCommand::Remove { purge_after })
+        self.propose_as_agent(account, AccountCommand::Remove { purge_after })
             .await?;
         // The group's leader may have purged it already.
         let Some(info) = self.existing_account(account).await? else {
@@ -224,7 +215,11 @@ impl Administration for Router {
         if retention.is_zero() {
             self.purge(&info).await?;
         }
-        Ok(purge_after)
+        match info.account.state {
+            // A customer does not change the time that an earlier removal has set.
+            AccountState::Removed { purge_after } => Ok(purge_after),
+            AccountState::Active | AccountState::Suspended => Ok(purge_after),
+        }
     }
 
     async fn account_restore(&self, account: &AccountSelector) -> Result<(), StoreError> {
@@ -233,16 +228,21 @@ impl Administration for Router {
         if self.is_past_retention(&info.account) {
             return Err(Rejection::NoSuchAccount.into());
         }
+        if info.account.marks.has(AccountMarks::FORMER) {
+            return Err(BorderError::Former.into());
+        }
+        self.check_not_imposed(&info, false).await?;
         // After the retention period, a removed account's addresses are released before its data is purged.
         for (address, _) in addresses_of(&info) {
             self.take_address(address, account, AddressState::Reserved)
                 .await?;
         }
         let address = &info.account.address;
-        self.admit(address, (account, info.account.limits), MemberCheck::Limits)
+        let limits = info.account.limits.covering(&info.account.usage);
+        self.admit(address, (account, limits), MemberCheck::Limits)
             .await?;
         self.adopt_policy(address, account, info.domain_policy).await?;
-        self.propose_account(account, AccountCommand::Restore).await?;
+        self.propose_as_agent(account, AccountCommand::Restore).await?;
         for (address, state) in addresses_of(&info) {
             self.take_address(address, account, state).await?;
         }
@@ -262,10 +262,27 @@ impl Administration for Router {
         account: &AccountSelector,
         limits: QuotaLimits,
     ) -> Result<(), StoreError> {
-        let account = self.account_show(account).await?.account;
-        self.assign_quota(&account, limits, MemberCheck::Limits).await?;
+        let info = self.account_show(account).await?;
+        let (account, size) = (&info.account, |limits: QuotaLimits| {
+            limits.storage_bytes.unwrap_or(u64::MAX)
+        });
+        if limits.storage_bytes != account.limits.storage_bytes {
+            let set_by_source = self.values_from_source(&info).await?.quota_bytes;
+            if set_by_source.is_some_and(|bytes| bytes != limits.storage_bytes.unwrap_or(0)) {
+                return Err(BorderError::SetBySource.into());
+            }
+        }
+        let is_reduction = size(limits) < size(account.limits);
+        if !is_reduction {
+            self.assign_quota(account, limits, MemberCheck::Limits).await?;
+        }
         self.propose_account(account.id, AccountCommand::SetLimits(limits))
             .await?;
+        // Only now is it known how much the account has stored under the old quota.
+        if is_reduction && let Some(now) = self.existing_account(account.id).await? {
+            self.assign_quota(&now.account, now.account.limits, MemberCheck::Nothing)
+                .await?;
+        }
         Ok(())
     }
 
@@ -280,6 +297,16 @@ impl Administration for Router {
         name: AppPasswordName,
         protocols: Protocols,
     ) -> Result<Zeroizing<String>, StoreError> {
+        if self.agent == Agent::Owner
+            && self
+                .account_show(account)
+                .await?
+                .account
+                .marks
+                .has(AccountMarks::TEMPORARY_PASSWORD)
+        {
+            return Err(BorderError::TemporaryPassword.into());
+        }
         self.add_app_password(account, name, protocols).await
     }
 

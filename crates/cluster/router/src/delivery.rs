@@ -270,6 +270,7 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::ImapSieveQueueFull
         | Rejection::BeingRestored
         | Rejection::ImpliedMessageLimit
+        | Rejection::Border(_)
         | Rejection::Domain(_)
         | Rejection::SlotMoving
         | Rejection::WrongGroup

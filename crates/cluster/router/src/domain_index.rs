@@ -124,7 +124,14 @@ impl Router {
         check: MemberCheck,
     ) -> Result<(), StoreError> {
         match Member::of(account) {
-            Some(_) => self.admit(&account.address, (account.id, limits), check).await,
+            Some(_) => {
+                self.admit(
+                    &account.address,
+                    (account.id, limits.covering(&account.usage)),
+                    check,
+                )
+                .await
+            }
             None => Ok(()),
         }
     }

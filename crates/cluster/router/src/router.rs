@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use mailstore::account::QuotaLimits;
 use mailstore::backend::DefaultBackends;
+use mailstore::border::Agent;
 use mailstore::ids::{RequestId, SessionId};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
@@ -30,6 +31,7 @@ use crate::refusal_log::RefusalLog;
 use crate::request_limiter::{RequestLimiter, RequestLimits};
 use crate::retry::RetryPolicy;
 use crate::spool::{Spool, SpoolOptions};
+use crate::topology_access::TopologyAccess;
 
 /// Defaults for new accounts, and the retention of removed ones.
 #[derive(Clone, Debug)]
@@ -65,6 +67,10 @@ pub struct RouterOptions {
 #[derive(Clone)]
 pub struct Router {
     inner: Arc<Inner>,
+    /// On whose behalf it makes administrative calls.
+    pub(crate) agent: Agent,
+    /// The topology, which holds the API tokens.
+    pub(crate) topology: Option<Arc<TopologyAccess>>,
 }
 
 /// The storage nodes, named as in the layout.
@@ -136,6 +142,8 @@ impl Router {
         };
         Self {
             inner: Arc::new(inner),
+            agent: Agent::default(),
+            topology: None,
         }
     }
 

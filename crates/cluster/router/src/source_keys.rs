@@ -1,6 +1,7 @@
 //! Finds the account of a user of an identity source by their stable ID, and follows changes of their address.
 
 use mailstore::address::{Address, AddressState};
+use mailstore::border::{AccountMarks, BorderError};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::source_key::SourceKey;
@@ -43,7 +44,8 @@ impl Router {
         }
     }
 
-    /// Gives an account its user's new address, unless another account has it. Returns the address that the account has then.
+    /// Gives an account its user's new address, unless another account has it or the rename would carry more than the
+    /// `aliases` of the source into another domain. Returns the address that the account has then.
     ///
     /// # Errors
     /// A storage error.
@@ -52,11 +54,18 @@ impl Router {
         account: AccountId,
         old: &Address,
         new: &Address,
+        aliases: &[Address],
     ) -> Result<Address, StoreError> {
-        match self
-            .account_rename(&AccountSelector::Id(account), new.clone())
-            .await
-        {
+        let selector = AccountSelector::Id(account);
+        let renamed = async {
+            let before = self.account_show(&selector).await?;
+            if before.account.marks.has(AccountMarks::FORMER) {
+                return Err(BorderError::Former.into());
+            }
+            self.check_crossing(&before, new, aliases).await?;
+            self.rename(&selector, before, new.clone()).await
+        };
+        match Box::pin(renamed).await {
             Ok(()) => {
                 tracing::info!(%account, "renamed an account whose address has changed in the identity source");
                 Ok(new.clone())

@@ -28,7 +28,14 @@ impl TenantAdministration for Router {
         if let Some(target) = &settings.alias_of {
             self.check_alias_target(target).await?;
         }
-        self.configure(DomainChange::of_all(name.clone(), settings))
+        let change = DomainChange::of_all(name.clone(), settings);
+        if self.look_up_domain(name).await?.keeps_borders {
+            let attempt = u64::from_le_bytes(self.random());
+            return self
+                .propose_domain(name, DomainCommand::Create(change, attempt))
+                .await;
+        }
+        self.configure(change)
             .await?
             .try_for_each(|_| future::ok(()))
             .await
@@ -68,6 +75,9 @@ impl TenantAdministration for Router {
 
     async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError> {
         self.check_unused(&self.domain_show(name).await?).await?;
+        if self.look_up_domain(name).await?.keeps_borders {
+            Box::pin(self.release_domain(name)).await?;
+        }
         self.propose_domain(name, DomainCommand::Remove).await
     }
 

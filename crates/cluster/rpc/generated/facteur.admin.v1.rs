@@ -227,6 +227,9 @@ pub struct AccountRenameRequest {
     pub account: ::core::option::Option<Selector>,
     #[prost(string, tag = "2")]
     pub address: ::prost::alloc::string::String,
+    /// Keeps aliases in other domains and domain-wide grants. Otherwise they prevent a rename into another domain.
+    #[prost(bool, tag = "3")]
+    pub keep_aliases: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountRemoveRequest {

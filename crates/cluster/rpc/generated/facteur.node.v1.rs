@@ -481,6 +481,30 @@ pub struct DomainResponse {
     pub complete: bool,
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub encoded_domain: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Whether every node supports feature level 11.
+    #[prost(bool, tag = "4")]
+    pub keeps_borders: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountsNamingRequest {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountsNamingResponse {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub accounts: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// What an identity source determines for an account.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SourceValuesResponse {
+    #[prost(string, optional, tag = "1")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    /// Zero for no limit.
+    #[prost(uint64, optional, tag = "2")]
+    pub quota_bytes: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainMembersRequest {
@@ -861,6 +885,15 @@ pub mod node_admin {
         super::AccountRequest,
         crate::call::Streamed<super::EncodedResponse>,
     > = Method::new("/facteur.node.v1.NodeAdmin/AclEntries");
+    /// These two require feature level 11.
+    pub const ACCOUNTS_NAMING: Method<
+        super::AccountsNamingRequest,
+        super::AccountsNamingResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/AccountsNaming");
+    pub const SOURCE_VALUES: Method<
+        super::AccountRequest,
+        super::SourceValuesResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/SourceValues");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupStatusRequest {
@@ -1235,6 +1268,9 @@ pub struct ProcessReport {
     /// The external services that it is configured to use.
     #[prost(message, repeated, tag = "11")]
     pub services: ::prost::alloc::vec::Vec<ServiceReport>,
+    /// Domains that do not exist, but that a token or an account of its groups still names.
+    #[prost(string, repeated, tag = "12")]
+    pub leftover_domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The last complete backup of the groups that a node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

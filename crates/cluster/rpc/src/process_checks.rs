@@ -40,6 +40,8 @@ pub struct ProcessReport {
     pub disk_free_bytes: Option<u64>,
     /// `None` unless it is a storage node with a backup destination.
     pub last_backup: Option<LastBackup>,
+    /// Domains that do not exist, but that a token or an account of its groups still names.
+    pub leftover_domains: Vec<String>,
     /// The external services that it is configured to use.
     pub services: Vec<ServiceReport>,
 }
@@ -134,7 +136,7 @@ calls! {
 messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
-        disk_free_bytes, last_backup, services,
+        disk_free_bytes, last_backup, services, leftover_domains,
     };
     LastBackup => LastBackup { age => age_seconds as Seconds, is_overdue };
     ServiceReport => ServiceReport { check, problem };

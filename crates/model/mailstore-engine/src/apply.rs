@@ -12,6 +12,7 @@ mod account;
 mod address;
 mod annotation;
 mod append;
+mod border;
 mod copy_move;
 mod domain;
 mod expunge;

@@ -32,7 +32,7 @@ pub use account::{
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
-pub use domain::{domain, domain_members};
+pub use domain::{domain, domain_members, named_domains};
 pub use expiry::expired_mailboxes;
 pub(crate) use expiry::{first_messages, saved_before};
 pub(crate) use imapsieve_event::has_other_imapsieve_script;

@@ -151,6 +151,9 @@ pub struct Account {
     /// Absent unless the account was created from a backup.
     #[prost(message, optional, tag = "241")]
     pub restoration: ::core::option::Option<Restoration>,
+    /// The bits of `AccountMarks`. From feature level 11 on.
+    #[prost(uint32, tag = "280")]
+    pub marks: u32,
 }
 /// The state of an account that was created from a backup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -362,7 +365,7 @@ pub struct SetDomainPolicy {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DomainCommand {
-    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<domain_command::Kind>,
 }
 /// Nested message and enum types in `DomainCommand`.
@@ -377,7 +380,50 @@ pub mod domain_command {
         ChangeMembers(super::MemberChange),
         #[prost(uint64, tag = "4")]
         MarkPolicyApplied(u64),
+        /// From feature level 11 on.
+        #[prost(message, tag = "5")]
+        Create(super::DomainCreation),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainCreation {
+    #[prost(message, optional, tag = "1")]
+    pub change: ::core::option::Option<DomainChange>,
+    #[prost(fixed64, tag = "2")]
+    pub attempt: u64,
+}
+/// A change of an account that depends on who makes it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BorderCommand {
+    #[prost(oneof = "border_command::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    pub kind: ::core::option::Option<border_command::Kind>,
+}
+/// Nested message and enum types in `BorderCommand`.
+pub mod border_command {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(bool, tag = "1")]
+        SetSuspended(bool),
+        /// The earliest time of the purge.
+        #[prost(uint64, tag = "2")]
+        Remove(u64),
+        #[prost(message, tag = "3")]
+        Restore(super::Unit),
+        #[prost(bytes, tag = "4")]
+        SetPassword(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "5")]
+        SetTemporaryPassword(::prost::bytes::Bytes),
+        /// The id of the domain.
+        #[prost(bytes, tag = "6")]
+        ReleaseDomain(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressTakeOver {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub from: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub account: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainChange {
@@ -705,6 +751,11 @@ pub enum Rejection {
     DomainSuspended = 265,
     TooManyAccounts = 266,
     TooMuchAssigned = 267,
+    ImposedBySite = 280,
+    CrossesBorder = 281,
+    FormerAccount = 282,
+    SetBySource = 283,
+    TemporaryPassword = 284,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -773,6 +824,11 @@ impl Rejection {
             Self::DomainSuspended => "REJECTION_DOMAIN_SUSPENDED",
             Self::TooManyAccounts => "REJECTION_TOO_MANY_ACCOUNTS",
             Self::TooMuchAssigned => "REJECTION_TOO_MUCH_ASSIGNED",
+            Self::ImposedBySite => "REJECTION_IMPOSED_BY_SITE",
+            Self::CrossesBorder => "REJECTION_CROSSES_BORDER",
+            Self::FormerAccount => "REJECTION_FORMER_ACCOUNT",
+            Self::SetBySource => "REJECTION_SET_BY_SOURCE",
+            Self::TemporaryPassword => "REJECTION_TEMPORARY_PASSWORD",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -838,6 +894,11 @@ impl Rejection {
             "REJECTION_DOMAIN_SUSPENDED" => Some(Self::DomainSuspended),
             "REJECTION_TOO_MANY_ACCOUNTS" => Some(Self::TooManyAccounts),
             "REJECTION_TOO_MUCH_ASSIGNED" => Some(Self::TooMuchAssigned),
+            "REJECTION_IMPOSED_BY_SITE" => Some(Self::ImposedBySite),
+            "REJECTION_CROSSES_BORDER" => Some(Self::CrossesBorder),
+            "REJECTION_FORMER_ACCOUNT" => Some(Self::FormerAccount),
+            "REJECTION_SET_BY_SOURCE" => Some(Self::SetBySource),
+            "REJECTION_TEMPORARY_PASSWORD" => Some(Self::TemporaryPassword),
             _ => None,
         }
     }
@@ -2356,7 +2417,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -2492,6 +2553,11 @@ pub mod command {
         /// The user who gives up all rights in the account.
         #[prost(bytes, tag = "262")]
         AccountDropShares(::prost::bytes::Bytes),
+        /// From feature level 11 on.
+        #[prost(message, tag = "280")]
+        AccountBorder(super::BorderCommand),
+        #[prost(message, tag = "281")]
+        AddressTakeOver(super::AddressTakeOver),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3472,6 +3538,9 @@ pub struct ProfileRow {
     /// Absent unless it was ever given its domain's policy. From feature level 9 on.
     #[prost(message, optional, tag = "260")]
     pub domain_policy: ::core::option::Option<DomainPolicy>,
+    /// The bits of `AccountMarks`. From feature level 11 on.
+    #[prost(uint32, tag = "280")]
+    pub marks: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainRow {
@@ -3479,6 +3548,9 @@ pub struct DomainRow {
     pub domain: ::core::option::Option<Domain>,
     #[prost(uint64, tag = "2")]
     pub index: u64,
+    /// The attempt that created it, if any. From feature level 11 on.
+    #[prost(fixed64, optional, tag = "3")]
+    pub creation: ::core::option::Option<u64>,
 }
 /// An account in the index of its domain.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

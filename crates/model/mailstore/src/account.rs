@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::address::Address;
 use crate::backend::{BackendAssignment, BackendServer};
+use crate::border::AccountMarks;
 use crate::error::StoreError;
 use crate::ids::{AccountId, ModSeq, UidValidity};
 use crate::limits::{IMPLIED_MESSAGES_MIN, QUOTA_BYTES_PER_MESSAGE};
@@ -69,6 +70,15 @@ impl QuotaLimits {
             storage_bytes: self.storage_bytes.or(other.storage_bytes),
             messages: self.messages.or(other.messages),
             mailboxes: self.mailboxes.or(other.mailboxes),
+        }
+    }
+
+    /// Returns the limits as they count for a domain: an account that is over its storage quota counts with what it uses.
+    #[must_use]
+    pub fn covering(self, usage: &QuotaUsage) -> Self {
+        Self {
+            storage_bytes: self.storage_bytes.map(|limit| limit.max(usage.storage_bytes)),
+            ..self
         }
     }
 
@@ -142,6 +152,8 @@ pub struct Account {
     pub backend: Option<BackendAssignment>,
     /// The restore state, if the account was created from a backup.
     pub restoration: Option<Restoration>,
+    /// Who did what to it.
+    pub marks: AccountMarks,
 }
 
 /// The state of an account that was created from a backup.

@@ -10,6 +10,7 @@
 mod account;
 mod annotation;
 mod backend;
+mod border;
 mod delivery;
 mod domain;
 mod entry;

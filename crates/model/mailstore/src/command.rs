@@ -14,6 +14,7 @@ use crate::address::Address;
 use crate::annotation::Annotate;
 use crate::backend::BackendChange;
 use crate::body_key::BodyKey;
+use crate::border::BorderCommand;
 use crate::domain::{DomainCommand, DomainId, DomainPolicy};
 use crate::fallback::Fallback;
 use crate::flags::{FlagOperation, NamedFlags};
@@ -220,6 +221,13 @@ pub enum AddressCommand {
         /// The account that receives its mail.
         account: AccountId,
     },
+    /// Reserves an address that is free, or still reserved for an unfinished creation, which then cannot complete.
+    TakeOver {
+        /// The account of that creation.
+        from: AccountId,
+        /// The account to reserve it for.
+        account: AccountId,
+    },
     /// Releases the address if it belongs to that account.
     Release {
         /// The account that it belongs to.
@@ -276,6 +284,8 @@ pub enum AccountCommand {
     SetDomainPolicy(DomainId, DomainPolicy),
     /// Removes all rights that are granted to this user, at their request. Negative rights stay.
     DropShares(AccountId),
+    /// A change that depends on who makes it.
+    Border(BorderCommand),
 }
 
 /// Commands on the mailbox tree.

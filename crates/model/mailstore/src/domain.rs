@@ -35,7 +35,7 @@ impl DomainName {
     /// Parses the name of a domain that may exist, in any spelling.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let address = Address::prepared(&format!("x@{}", text.trim()))?;
+        let address = Address::prepared(&format!("x@{}", text.trim()))?.with_ascii_dots();
         Self::of(&address).filter(|_| !text.contains('@'))
     }
 
@@ -268,7 +268,7 @@ impl DomainPolicy {
 pub struct Member {
     /// The account.
     pub account: AccountId,
-    /// Its storage quota in bytes; `None` for unlimited.
+    /// Its storage quota in bytes, or its usage if that is larger; `None` for unlimited.
     pub storage_bytes: Option<u64>,
 }
 
@@ -278,7 +278,7 @@ impl Member {
     pub fn of(account: &Account) -> Option<(DomainName, Self)> {
         let member = Self {
             account: account.id,
-            storage_bytes: account.limits.storage_bytes,
+            storage_bytes: account.limits.covering(&account.usage).storage_bytes,
         };
         let is_removed = matches!(account.state, AccountState::Removed { .. });
         DomainName::of(&account.address)
@@ -292,6 +292,8 @@ impl Member {
 pub enum DomainCommand {
     /// Changes settings, and creates the domain if it is missing.
     Configure(DomainChange),
+    /// Creates the domain. It fails if the domain exists, unless an attempt with the same random number created it.
+    Create(DomainChange, u64),
     /// Deletes a domain that has no accounts.
     Remove,
     /// Changes the index, and creates the domain with its first account.
@@ -331,6 +333,8 @@ pub struct DomainLookup {
     pub is_supported: bool,
     /// Whether the accounts from before that have been indexed.
     pub is_complete: bool,
+    /// Whether every node supports the [borders](crate::border).
+    pub keeps_borders: bool,
     /// The domain, if it exists.
     pub domain: Option<Domain>,
 }
@@ -383,6 +387,17 @@ mod tests {
             DomainName::of(&address).expect("a domain").as_str(),
             "xn--bcher-kva.example"
         );
+    }
+
+    #[test]
+    fn unicode_domain_is_converted_label_by_label() {
+        for (typed, expected) in [
+            ("עברית.example", "xn--5dbqzzl.example"),
+            ("例え。テスト", "xn--r8jz45g.xn--zckzah"),
+            ("例え｡テスト", "xn--r8jz45g.xn--zckzah"),
+        ] {
+            assert_eq!(DomainName::for_new_domain(typed).expect(typed).as_str(), expected);
+        }
     }
 
     #[test]

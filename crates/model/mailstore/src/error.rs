@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::border::BorderError;
 use crate::domain::DomainError;
 use crate::ids::GroupId;
 use crate::login::AppPasswordError;
@@ -164,6 +165,9 @@ pub enum Rejection {
     /// A domain refuses the change.
     #[error(transparent)]
     Domain(#[from] DomainError),
+    /// The change would cross a border between customers, or undo what the site has imposed.
+    #[error(transparent)]
+    Border(#[from] BorderError),
 }
 
 /// Why a call through a port failed.
@@ -322,6 +326,7 @@ impl Rejection {
             | Self::OverQuota
             | Self::ImpliedMessageLimit
             | Self::Domain(_)
+            | Self::Border(_)
             | Self::TooManyKeywords
             | Self::TooManyMailboxes
             | Self::TooManyMessages

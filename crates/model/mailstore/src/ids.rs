@@ -8,7 +8,7 @@ use crate::time::Timestamp;
 /// Number of slots that addresses and accounts hash to; fixed for the life of a cluster.
 pub const SLOT_COUNT: u16 = 16_384;
 
-/// Identifies an account: 128 random bits, chosen by the leader that creates it and never reused.
+/// Identifies an account: 128 random bits, chosen at its creation. Only a restore of that account uses them again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId(pub [u8; 16]);
 

@@ -13,6 +13,7 @@ pub mod address;
 pub mod annotation;
 pub mod backend;
 pub mod body_key;
+pub mod border;
 pub mod codec;
 pub mod command;
 pub mod domain;

@@ -108,7 +108,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -157,6 +157,9 @@ pub mod command {
         /// The token's name. Written from feature level 10 on.
         #[prost(string, tag = "18")]
         RevokeApiToken(::prost::alloc::string::String),
+        /// The domain that all tokens lose. Written from feature level 11 on.
+        #[prost(string, tag = "19")]
+        RevokeDomain(::prost::alloc::string::String),
         #[prost(message, tag = "20")]
         BeginSlotMove(super::BeginSlotMove),
         #[prost(uint64, tag = "21")]

@@ -108,6 +108,12 @@ impl Topology {
         }
     }
 
+    pub(crate) fn revoke_domain(&mut self, name: &DomainName) {
+        // A token without domains would have all of them.
+        Arc::make_mut(&mut self.api_tokens)
+            .retain(|_, token| !(token.domains.remove(name) && token.domains.is_empty()));
+    }
+
     pub(crate) fn revoke_api_token(&mut self, name: &str) -> Result<(), Rejection> {
         let before = self.api_tokens.len();
         Arc::make_mut(&mut self.api_tokens).retain(|_, known| known.name != name);

@@ -6,6 +6,7 @@
 mod api_tokens;
 
 use bytes::Bytes;
+use mailstore::domain::DomainName;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 use mailstore::{GroupId, Slot};
@@ -354,6 +355,7 @@ impl From<&Command> for proto::Command {
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
             Command::SetLacksScram(lacks_scram) => Kind::SetLacksScram(*lacks_scram),
             Command::AddApiToken(token) => Kind::AddApiToken(token.into()),
+            Command::RevokeDomain(name) => Kind::RevokeDomain(name.to_string()),
             Command::RevokeApiToken(name) => Kind::RevokeApiToken(name.clone()),
             Command::AdmitNode(name) => Kind::LetIn(name.clone()),
         };
@@ -399,6 +401,9 @@ impl TryFrom<proto::Command> for Command {
             Kind::Begin(_) => Self::Begin,
             Kind::OutliveOthers(last) => Self::ForceSingleNode(NodeId(last)),
             Kind::AddApiToken(token) => Self::AddApiToken(token.try_into()?),
+            Kind::RevokeDomain(name) => {
+                Self::RevokeDomain(DomainName::parse(&name).ok_or(DecodeError::Field("domain"))?)
+            }
             Kind::RevokeApiToken(name) => Self::RevokeApiToken(name),
             Kind::LetIn(name) => Self::AdmitNode(name),
         })

@@ -1,6 +1,7 @@
 //! Commands that change the topology, and their replies.
 
 use mailstore::GroupId;
+use mailstore::domain::DomainName;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 
@@ -76,6 +77,8 @@ pub enum Command {
     AddApiToken(ApiToken),
     /// Removes the token with this name.
     RevokeApiToken(String),
+    /// Takes a domain away from all tokens, and removes those that have no other.
+    RevokeDomain(DomainName),
 }
 
 impl Command {
@@ -86,6 +89,7 @@ impl Command {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
+            Self::RevokeDomain(_) => FeatureLevel::BORDERS,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

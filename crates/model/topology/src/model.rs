@@ -57,8 +57,10 @@ impl FeatureLevel {
     pub const TENANTS: Self = Self(9);
     /// Adds API tokens and self-service logins.
     pub const REST_API: Self = Self(10);
+    /// Adds the borders between customers: marks on accounts, exclusive creations, and the end of all that names a removed domain.
+    pub const BORDERS: Self = Self(11);
     /// The highest level that this version supports.
-    pub const NEWEST: Self = Self::REST_API;
+    pub const NEWEST: Self = Self::BORDERS;
 }
 
 /// The nodes, groups and slots of a cluster.

@@ -44,6 +44,10 @@ pub(crate) struct NewAccount {
 pub(crate) struct NewAddress {
     #[schema(example = "anna.berg@example.org")]
     address: String,
+    /// In another domain, keeps the aliases outside it and the grants to `anyone` and to domains, which otherwise prevent the
+    /// rename. The token needs the domains of all aliases.
+    #[serde(default)]
+    keep_aliases: bool,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -193,7 +197,9 @@ pub(crate) async fn rename_account(
     Body(new): Body<NewAddress>,
 ) -> Result<StatusCode, Problem> {
     let address = input::new_address("address", &new.address)?;
-    ports.account_rename(&path.selector()?, address).await?;
+    ports
+        .account_rename(&path.selector()?, address, new.keep_aliases)
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -223,7 +229,7 @@ pub(crate) async fn add_alias(
     Admin(ports): Admin,
     Path(path): Path<AliasPath>,
 ) -> Result<StatusCode, Problem> {
-    let alias = input::new_address("alias", &path.alias)?;
+    let alias = input::new_alias(&path.alias)?;
     let account = changeable(&ports, input::account(&path.account)?).await?;
     ports.alias_add(&account, alias).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use mailstore::border::BorderError;
 use mailstore::domain::DomainError;
 use mailstore::login::AppPasswordError;
 use mailstore::{Rejection, StoreError};
@@ -114,6 +115,12 @@ impl From<Rejection> for Problem {
             | Rejection::Domain(DomainError::TooManyAccounts | DomainError::TooMuchAssigned) => {
                 (conflict, "limit_reached")
             }
+            Rejection::Border(BorderError::ImposedBySite) => (StatusCode::FORBIDDEN, "forbidden"),
+            Rejection::Border(BorderError::TemporaryPassword) => {
+                (StatusCode::FORBIDDEN, "temporary_password")
+            }
+            Rejection::Border(BorderError::Crosses) => (conflict, "crosses_border"),
+            Rejection::Border(BorderError::SetBySource) => (conflict, "set_by_source"),
             Rejection::Secret | Rejection::Name(_) => return Self::invalid(rejection.to_string()),
             _ => (conflict, "conflict"),
         };

@@ -89,7 +89,7 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
             "The value is too long",
         ),
         Rejection::TooManyAnnotations => (ResponseCode::MetadataTooMany, "No room for more annotations"),
-        Rejection::NotPermitted => (
+        Rejection::NotPermitted | Rejection::Border(_) => (
             ResponseCode::NoPerm,
             "The owner of the mailbox does not permit this",
         ),

@@ -129,6 +129,7 @@ impl Status {
             | Rejection::ImapSieveQueueFull
             | Rejection::BeingRestored
             | Rejection::ImpliedMessageLimit
+            | Rejection::Border(_)
             | Rejection::Domain(_)
             | Rejection::SlotMoving
             | Rejection::WrongGroup

@@ -3,6 +3,7 @@
 
 use mailstore::account::{NewAccount, QuotaUsage};
 use mailstore::command::{AccountCommand, AddressCommand, Command, MailboxCommand, MessageCommand};
+use mailstore::domain::DomainCommand;
 use mailstore::flags::FlagOperation;
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
@@ -43,6 +44,9 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
 fn required_level(command: &Command) -> FeatureLevel {
     match command {
         _ if has_fallbacks(command.without_context()) => FeatureLevel::SAFEGUARDS,
+        Command::Account(AccountCommand::Border(_))
+        | Command::Address(AddressCommand::TakeOver { .. })
+        | Command::Domain(DomainCommand::Create(..)) => FeatureLevel::BORDERS,
         Command::Domain(_)
         | Command::Account(AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_)) => {
             FeatureLevel::TENANTS

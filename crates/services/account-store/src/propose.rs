@@ -171,7 +171,7 @@ fn check_readable(entry: &Entry) -> Result<(), StoreError> {
 fn grows(command: &Command) -> bool {
     match command {
         Command::Address(command) => match command {
-            AddressCommand::Reserve { .. } => true,
+            AddressCommand::Reserve { .. } | AddressCommand::TakeOver { .. } => true,
             AddressCommand::Activate { .. }
             | AddressCommand::ActivateAlias { .. }
             | AddressCommand::Release { .. } => false,
@@ -257,6 +257,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::AddBodyKey(_)
         | AccountCommand::SetDomainPolicy(..)
         | AccountCommand::DropShares(_)
+        | AccountCommand::Border(_)
         | AccountCommand::ChangeLogin(_) => false,
     }
 }

@@ -45,14 +45,14 @@ type Items<T> = BoxStream<Result<T, StoreError>>;
 /// Implements the ports for [`Guard`]. A row is a method's signature, its [`Call`], and optionally the method of
 /// `Permit` that handles the result.
 macro_rules! guarded {
-    ($(impl $port:ident by $field:ident {
+    ($(impl $port:ident by $field:tt {
         $(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = $call:expr $(, then $finish:ident)?;)+
     })+) => {
         $(#[async_trait::async_trait]
         impl $port for Guard {
             $(async fn $name(&self, $($argument: $type),*) -> Result<$result, StoreError> {
                 let permit = self.admit(stringify!($name), $call).await?;
-                let result = self.ports.$field.$name($($argument),*).await;
+                let result = guarded!(@port self, $field).$name($($argument),*).await;
                 guarded!(@finish permit, result $(, $finish)?)
             })+
         })+
@@ -74,6 +74,8 @@ macro_rules! guarded {
             ),)+)+]
         }
     };
+    (@port $guard:ident, administration) => { $guard.administration };
+    (@port $guard:ident, $field:ident) => { $guard.ports.$field };
     (@finish $permit:ident, $result:ident) => { $permit.finish($result) };
     (@finish $permit:ident, $result:ident, $finish:ident) => { $permit.$finish($result) };
 }
@@ -88,8 +90,8 @@ guarded! {
             = logged(Support, Account(account)).or_owner();
         fn account_suspend(account: &AccountSelector, suspended: bool) -> ()
             = logged(Provision, Account(account)).with(if suspended { "suspend" } else { "resume" });
-        fn account_rename(account: &AccountSelector, address: Address) -> ()
-            = logged(Provision, Account(account)).and(New(&address)).with(&address);
+        fn account_rename(account: &AccountSelector, address: Address, keeps_links: bool) -> ()
+            = renaming(account, &address, keeps_links);
         // A shorter retention would destroy mail at once.
         fn account_remove(account: &AccountSelector, retention: Option<Duration>) -> Timestamp
             = logged(if retention.is_some() { Site } else { Provision }, Account(account))
@@ -210,6 +212,7 @@ fn quiet(need: Need, target: Target<'_>) -> Call<'_> {
         target,
         other: None,
         is_self_service: false,
+        needs_aliases: false,
         is_audited: false,
         detail: None,
     }
@@ -241,6 +244,21 @@ impl<'a> Call<'a> {
     fn with_any(mut self, detail: Option<impl Display>) -> Self {
         self.detail = detail.map(|detail| detail.to_string());
         self
+    }
+}
+
+/// Only a caller who controls all of its aliases may take them into another domain.
+fn renaming<'a>(account: &'a AccountSelector, address: &'a Address, keeps_links: bool) -> Call<'a> {
+    let suffix = if keeps_links {
+        ", keeping its aliases and grants"
+    } else {
+        ""
+    };
+    Call {
+        needs_aliases: keeps_links,
+        ..logged(Provision, Account(account))
+            .and(New(address))
+            .with(format!("{address}{suffix}"))
     }
 }
 

@@ -8,6 +8,7 @@ use audit::{Actor, Entry, Outcome};
 use futures::StreamExt;
 use mailstore::StoreError;
 use mailstore::address::Address;
+use mailstore::border::Agent;
 use mailstore::domain::Domain;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic};
@@ -20,7 +21,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The unguarded ports of a storage node, with the site's policy.
 pub struct Ports {
-    pub(crate) administration: Arc<dyn Administration>,
+    administration: Box<dyn Fn(Agent) -> Arc<dyn Administration> + Send + Sync>,
     pub(crate) import: Arc<dyn Import>,
     pub(crate) export: Arc<dyn Export>,
     pub(crate) backups: Arc<dyn Backups>,
@@ -28,21 +29,22 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Wraps the ports. `privileged` are the addresses of accounts that reach the mail of others, such as master users.
-    pub fn new(
-        store: Arc<impl Administration + Import + Export + 'static>,
+    /// Wraps the ports, which `store` returns for each agent. `privileged` are the addresses of accounts that reach the mail of
+    /// others, such as master users.
+    pub fn new<S: Administration + Import + Export + 'static>(
+        store: impl Fn(Agent) -> S + Send + Sync + 'static,
         backups: Arc<dyn Backups>,
         privileged: BTreeSet<Address>,
     ) -> Self {
-        let administration: Arc<dyn Administration> = Arc::clone(&store) as _;
+        let site = Arc::new(store(Agent::Site));
         Self {
             policy: Policy {
-                directory: Box::new(Arc::clone(&administration)),
+                directory: Box::new(Arc::clone(&site) as Arc<dyn Administration>),
                 privileged,
             },
-            administration,
-            import: Arc::clone(&store) as _,
-            export: store,
+            administration: Box::new(move |agent| Arc::new(store(agent))),
+            import: Arc::clone(&site) as _,
+            export: site,
             backups,
         }
     }
@@ -52,6 +54,7 @@ impl Ports {
     pub fn guard(self: &Arc<Self>, actor: Actor, authority: Authority) -> Guard {
         Guard {
             ports: Arc::clone(self),
+            administration: (self.administration)(authority.agent()),
             actor,
             authority,
         }
@@ -63,6 +66,7 @@ impl Ports {
 #[derive(Clone)]
 pub struct Guard {
     pub(crate) ports: Arc<Ports>,
+    pub(crate) administration: Arc<dyn Administration>,
     actor: Actor,
     authority: Authority,
 }

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use mailstore::address::Address;
+use mailstore::border::{AccountMarks, Agent};
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
-use mailstore::{AccountId, StoreError};
+use mailstore::query::AccountInfo;
+use mailstore::{AccountId, Rejection, StoreError};
 use topology::{AdminRole, ApiToken};
 
 /// What a caller has proved to be.
@@ -56,6 +58,8 @@ pub(crate) struct Call<'a> {
     pub(crate) other: Option<Target<'a>>,
     /// Whether the owner of the target may make the call.
     pub(crate) is_self_service: bool,
+    /// Whether all aliases of the target must be allowed too.
+    pub(crate) needs_aliases: bool,
     /// Whether it is logged even if it is allowed.
     pub(crate) is_audited: bool,
     pub(crate) detail: Option<String>,
@@ -64,7 +68,10 @@ pub(crate) struct Call<'a> {
 /// The lookups that decisions depend on.
 #[async_trait]
 pub(crate) trait Directory: Send + Sync {
+    /// Fails for an account of a removed domain, which is not the account of that domain's next customer.
     async fn login_address(&self, account: &AccountSelector) -> Result<Address, StoreError>;
+
+    async fn aliases(&self, account: &AccountSelector) -> Result<BTreeSet<Address>, StoreError>;
 
     /// Returns the login address of the account that has `address`.
     async fn holder(&self, address: &Address) -> Result<Address, StoreError>;
@@ -75,15 +82,26 @@ pub(crate) trait Directory: Send + Sync {
 #[async_trait]
 impl Directory for std::sync::Arc<dyn Administration> {
     async fn login_address(&self, account: &AccountSelector) -> Result<Address, StoreError> {
-        Ok(self.account_show(account).await?.account.address)
+        current_address(self.account_show(account).await?)
+    }
+
+    async fn aliases(&self, account: &AccountSelector) -> Result<BTreeSet<Address>, StoreError> {
+        Ok(self.account_show(account).await?.aliases)
     }
 
     async fn holder(&self, address: &Address) -> Result<Address, StoreError> {
-        Ok(self.address_owner(address).await?.account.address)
+        current_address(self.address_owner(address).await?)
     }
 
     async fn require_domain(&self, name: &DomainName) -> Result<(), StoreError> {
         self.domain_show(name).await.map(drop)
+    }
+}
+
+fn current_address(info: AccountInfo) -> Result<Address, StoreError> {
+    match info.account.marks.has(AccountMarks::FORMER) {
+        true => Err(Rejection::NoSuchAccount.into()),
+        false => Ok(info.account.address),
     }
 }
 
@@ -102,6 +120,16 @@ impl Authority {
     #[must_use]
     pub fn of(token: &ApiToken) -> Self {
         Self::Admin(token.role, token.domains.clone())
+    }
+
+    /// Returns on whose behalf the caller acts.
+    pub(crate) fn agent(&self) -> Agent {
+        match self {
+            Self::Owner(_) => Agent::Owner,
+            Self::Admin(AdminRole::HelpDesk, _) => Agent::HelpDesk,
+            Self::Admin(..) if self.covers(None) => Agent::Site,
+            Self::Admin(..) => Agent::Customer,
+        }
     }
 
     /// Returns whether a domain is in scope. `None` stands for the whole site, which includes names without a domain.
@@ -150,6 +178,11 @@ impl Policy {
                 for target in targets.into_iter().flatten() {
                     if let Some(owner) = self.look_up(target).await? {
                         self.check_name(authority, call.need, Target::Held(&owner))?;
+                    }
+                }
+                if let (true, Target::Account(account)) = (call.needs_aliases, call.target) {
+                    for alias in self.directory.aliases(account).await? {
+                        self.check_name(authority, call.need, Target::Held(&alias))?;
                     }
                 }
                 Ok(())

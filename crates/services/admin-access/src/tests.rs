@@ -48,6 +48,10 @@ impl Directory for Storage {
         }
     }
 
+    async fn aliases(&self, _: &AccountSelector) -> Result<BTreeSet<Address>, StoreError> {
+        Ok(BTreeSet::new())
+    }
+
     async fn holder(&self, address: &Address) -> Result<Address, StoreError> {
         match address.as_str().split_once('@') {
             Some(("foreign", _)) => Ok(Address::sample(OTHER)),
@@ -65,11 +69,7 @@ impl Directory for Storage {
 }
 
 fn guard(authority: Authority) -> Guard {
-    let mut ports = Ports::new(
-        Arc::new(Storage),
-        Arc::new(Storage),
-        [Address::sample(STAFF)].into(),
-    );
+    let mut ports = Ports::new(|_| Storage, Arc::new(Storage), [Address::sample(STAFF)].into());
     ports.policy.directory = Box::new(Storage);
     let actor = Actor {
         name: "portal".to_owned(),
@@ -175,11 +175,11 @@ async fn id_or_alias_does_not_cross_the_border() {
     );
     assert_eq!(admin.alias_add(&own, Address::sample(OTHER)).await, Err(DENIED));
     assert_eq!(
-        admin.account_rename(&own, Address::sample(OTHER)).await,
+        admin.account_rename(&own, Address::sample(OTHER), false).await,
         Err(DENIED)
     );
     assert_eq!(
-        admin.account_rename(&own, address("without-domain")).await,
+        admin.account_rename(&own, address("without-domain"), false).await,
         Err(DENIED)
     );
     assert_eq!(admin.session_list(None).await, Err(DENIED));

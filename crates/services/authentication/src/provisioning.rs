@@ -8,7 +8,9 @@ use account_store::{AccountStore, tables};
 use futures::future::BoxFuture;
 use mailstore::account::{Account, Credentials, QuotaLimits};
 use mailstore::address::{Address, AddressRecord, AddressState};
+use mailstore::border::SourceValues;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::source_key::SourceKey;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -22,6 +24,8 @@ pub(crate) const SOURCE_TIMEOUT: StoreError = StoreError::limit("identity source
 /// The error when a user's address belongs to the account of another user. It is temporary: an operator has to decide.
 pub(crate) const OTHER_OWNER: StoreError =
     StoreError::limit("the account belongs to another user of the identity source");
+/// A domain in which no user has an address (RFC 2606).
+const NO_DOMAIN: &str = "facteur.invalid";
 /// Maximum number of aliases by which the owner of an account is looked for.
 const ALIAS_LOOKUPS_MAX: usize = 16;
 
@@ -201,7 +205,7 @@ impl Provisioner {
         }
         let router = self.store.router()?;
         let address = router
-            .follow_address(account.id, &account.address, &profile.address)
+            .follow_address(account.id, &account.address, &profile.address, &profile.aliases)
             .await?;
         if address != account.address && profile.aliases.contains(&account.address) {
             router
@@ -263,11 +267,56 @@ impl Provisioner {
         address: &Address,
         account: Option<&Account>,
     ) -> Result<Option<UserProfile>, StoreError> {
-        let query = IdentityQuery::for_mail(address.clone());
-        Ok(self
-            .look_up_in_sources(&query, account)
+        let find = async |address: &Address, account| {
+            let query = IdentityQuery::for_mail(address.clone());
+            let found = self.look_up_in_sources(&query, account).await?;
+            Ok::<_, StoreError>(found.and_then(|user| user.profile))
+        };
+        let Some(profile) = find(address, account).await? else {
+            return Ok(None);
+        };
+        let is_tied =
+            profile.key.is_some() && profile.key == account.and_then(|own| own.credentials.source_key());
+        let domain = DomainName::of(address);
+        if is_tied
+            || domain.is_none()
+            || domain == DomainName::of(&profile.address)
+            || profile.aliases.contains(address)
+        {
+            return Ok(Some(profile));
+        }
+        // Either the source maps this address to the user on purpose, or it ignores the domain, as the filter `(uid=%n)` does.
+        let Some(anywhere) = DomainName::parse(NO_DOMAIN).and_then(|name| name.address_for(address)) else {
+            return Ok(None);
+        };
+        let ignores_domain = find(&anywhere, None)
             .await?
-            .and_then(|user| user.profile))
+            .is_some_and(|found| found.address == profile.address);
+        if ignores_domain {
+            tracing::debug!(%address, "ignoring a user of another domain whom the identity source finds by the local part");
+        }
+        Ok(Some(profile).filter(|_| !ignores_domain))
+    }
+
+    /// Returns what the source determines for a locally led account.
+    ///
+    /// # Errors
+    /// If the source or storage is unavailable.
+    pub async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
+        let account = self.store.read_account(account, tables::account).await?;
+        if !sasl::are_at_source(&account.credentials) {
+            return Ok(SourceValues::default());
+        }
+        let found = Box::pin(self.find_recipient(&account.address, Some(&account))).await?;
+        let own = found.filter(|profile| !profile.conflicts_with(&account));
+        Ok(own.map_or_else(SourceValues::default, |profile| SourceValues {
+            quota_bytes: profile.quota_bytes,
+            // Only the key leads back to a renamed account.
+            address: profile
+                .key
+                .and(account.credentials.source_key())
+                .map(|_| profile.address),
+        }))
     }
 
     /// Checks that the account's owner is still in their identity source. Mail is accepted while the source is

@@ -19,7 +19,7 @@ pub struct AccountIdentity {
     pub address: Address,
     pub(crate) id: AccountId,
     pub(crate) cluster: Option<ClusterId>,
-    /// A restore gives an account a new ID.
+    /// A restore may give an account a new ID.
     pub(crate) restored_from: Option<AccountId>,
     pub(crate) created: SystemTime,
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::stream::try_unfold;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::account::Credentials;
+use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
@@ -59,7 +60,11 @@ impl NodeAdmin for Node {
         let restored = match (&subject, &command) {
             (
                 Subject::Account(account),
-                Command::Account(AccountCommand::SetRestoration(_) | AccountCommand::Restore),
+                Command::Account(
+                    AccountCommand::SetRestoration(_)
+                    | AccountCommand::Restore
+                    | AccountCommand::Border(BorderCommand::Restore),
+                ),
             ) => Some(*account),
             _ => None,
         };

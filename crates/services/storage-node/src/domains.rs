@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::{TryStreamExt, future};
+use mailstore::border::SourceValues;
 use mailstore::command::Subject;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
@@ -31,6 +32,7 @@ impl NodeTenants for Node {
             domain: domain.await?,
             is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
             is_complete,
+            keeps_borders: self.store.feature_level() >= FeatureLevel::BORDERS,
         })
     }
 
@@ -57,10 +59,19 @@ impl NodeTenants for Node {
     async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
         self.store.acl_entries(account).await
     }
+
+    async fn accounts_naming(&self, group: GroupId, name: &DomainName) -> Result<Vec<AccountId>, StoreError> {
+        self.store.replication().read_barrier(group).await?;
+        Ok(self.named_domains(group).await?.remove(name).unwrap_or_default())
+    }
+
+    async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
+        self.authenticator.provisioner().source_values(account).await
+    }
 }
 
 impl Node {
-    fn has_domain_index(&self) -> bool {
+    pub(crate) fn has_domain_index(&self) -> bool {
         let topology = self.store.replication().known_topology();
         self.store.feature_level() >= FeatureLevel::TENANTS
             && topology.is_none_or(|known| known.has_domain_index)

@@ -18,6 +18,7 @@ mod export;
 mod group_schedule;
 mod inbound;
 mod leadership;
+mod leftovers;
 mod login;
 mod mail;
 mod mail_log;

@@ -115,6 +115,7 @@ impl Node {
             stop.run_until_cancelled(Box::pin(self.scan_accounts_in_turns(&router))),
             stop.run_until_cancelled(Box::pin(self.sweep_in_turns())),
             stop.run_until_cancelled(Box::pin(self.apply_pending_policies(&router))),
+            stop.run_until_cancelled(Box::pin(self.report_leftovers(&router))),
             self.backups.run(&stop),
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),

@@ -1,5 +1,6 @@
 //! The storage node: a store and the services that stand on it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,9 +8,11 @@ use account_store::{AccountLimit, AccountStore, StoreParts};
 use authentication::Authenticator;
 use backup_service::{BackupOptions, BackupStats, NodeBackups};
 use delivery::{AllQueuesDue, DeliveryFilter, DeliveryParts, DeliveryService, SpamFilter};
+use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
+use parking_lot::Mutex;
 use replicas::{Content, Environment, Replicas, Replication};
 use sasl::{ExternalVerifiers, IdentitySource};
 use search::{SearchService, TextIndexes};
@@ -64,6 +67,7 @@ pub struct Node {
     pub(crate) counters: Arc<MaintenanceCounters>,
     pub(crate) options: Arc<NodeOptions>,
     pub(crate) started: Timestamp,
+    pub(crate) leftovers: Arc<Mutex<BTreeSet<DomainName>>>,
 }
 
 impl Node {
@@ -103,6 +107,7 @@ impl Node {
             backups: NodeBackups::new(store.clone()),
             store,
             queues_due: parts.events.queues_due,
+            leftovers: Arc::default(),
             counters: Arc::default(),
             options: Arc::new(options),
             started,

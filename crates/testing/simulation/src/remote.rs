@@ -9,6 +9,7 @@ use mailstore::account::Credentials;
 use mailstore::address::{Address, AddressRecord};
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::backend::BackendServer;
+use mailstore::border::SourceValues;
 use mailstore::command::{Command, Subject};
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::event::Event;
@@ -261,4 +262,6 @@ forward! {
     fn domains(group: GroupId) -> Vec<Domain> = call;
     fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member> = call;
     fn acl_entries(account: AccountId) -> Vec<AclEntry> = call;
+    fn accounts_naming(group: GroupId, name: &DomainName) -> Vec<AccountId> = call;
+    fn source_values(account: AccountId) -> SourceValues = call;
 }

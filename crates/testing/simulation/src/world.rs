@@ -392,7 +392,7 @@ impl World {
         let nodes = self.nodes.iter().filter_map(|name| {
             let node: Arc<dyn StorageNode> = match self.nodes.len() {
                 // A single process, like the embedded server.
-                1 => Arc::new(self.running.get(name)?.node.clone()),
+                1 if !self.has_topology => Arc::new(self.running.get(name)?.node.clone()),
                 _ => {
                     let remote = RemoteNode::new(&self.network, proxy, name, process.clone());
                     Arc::new(remote.with_mutation(self.machine(name).mutation, &attempts))

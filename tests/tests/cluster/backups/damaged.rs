@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use cluster_tests::imap::Fetched;
 use cluster_tests::server::{ACCOUNTS, PASSWORD};
-use cluster_tests::{Imap, Scratch, Server, damage, mail, wait};
+use cluster_tests::{Imap, Scratch, Server, damage, mail};
 use serde_json::Value;
 
 use super::{ALICE, BOB, await_saved, expunge, json, numbers, saving_to, without_uids};
@@ -80,8 +79,6 @@ impl Recovery {
         for account in ACCOUNTS {
             self.server.admin_ok(&["account", "remove", account, "--yes"]);
         }
-        // The next restore gives the same IDs, and its UIDVALIDITY and MODSEQ values advance only with each second.
-        wait::pass(Duration::from_secs(1));
     }
 }
 

@@ -2,8 +2,10 @@
 
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::Address;
+use mailstore::border::AccountMarks;
 use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
+use mailstore::login::AppPasswordName;
 use mailstore::ports::{AccountAdd, AccountSelector, SecretChange};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
@@ -34,6 +36,32 @@ impl Format<Address, String> for NewAddress {
 
     fn decode(text: String, _: &'static str) -> Result<Address, DecodeError> {
         Address::for_new_account(&text).ok_or(DecodeError::Invalid("address"))
+    }
+}
+
+/// An address that is to become an alias.
+pub(super) struct NewAlias;
+
+impl Format<Address, String> for NewAlias {
+    fn encode(address: Address) -> String {
+        address.into_wire()
+    }
+
+    fn decode(text: String, _: &'static str) -> Result<Address, DecodeError> {
+        Address::for_new_alias(&text).ok_or(DecodeError::Invalid("address"))
+    }
+}
+
+/// The name of an app password that is to be added.
+pub(super) struct NewAppPasswordName;
+
+impl Format<AppPasswordName, String> for NewAppPasswordName {
+    fn encode(name: AppPasswordName) -> String {
+        name.into_wire()
+    }
+
+    fn decode(text: String, _: &'static str) -> Result<AppPasswordName, DecodeError> {
+        AppPasswordName::for_new_password(&text).ok_or(DecodeError::Invalid("app password name"))
     }
 }
 
@@ -140,6 +168,7 @@ impl Wire<proto::Account> for AccountInfo {
 
     fn from_wire(wire: proto::Account) -> Result<Self, DecodeError> {
         let account = Account {
+            marks: AccountMarks::default(),
             state: state(wire.state(), wire.purge_after)?,
             id: Wire::from_wire(wire.id)?,
             address: Wire::from_wire(wire.address)?,

@@ -21,7 +21,7 @@ use mailstore::{AccountId, GroupId, MailboxId, SessionId, StoreError};
 use zeroize::Zeroizing;
 
 use super::AdminClient;
-use super::accounts::NewAddress;
+use super::accounts::{NewAddress, NewAlias, NewAppPasswordName};
 use crate::call::{Collected, Items, calls};
 use crate::generated::admin as proto;
 use crate::wire::{OrDefault, Required, Seconds, messages, wrappers};
@@ -39,8 +39,9 @@ calls! {
         = admin::ACCOUNT_SET_SECRET(AccountSetSecretRequest { account, secret as Required }) for Admin via calls;
     fn account_suspend(account: &AccountSelector, suspended: bool) -> ()
         = admin::ACCOUNT_SUSPEND(AccountSuspendRequest { account, suspended }) for Admin via calls;
-    fn account_rename(account: &AccountSelector, address: Address) -> ()
-        = admin::ACCOUNT_RENAME(AccountRenameRequest { account, address as NewAddress }) for Admin via calls;
+    fn account_rename(account: &AccountSelector, address: Address, keeps_links: bool) -> ()
+        = admin::ACCOUNT_RENAME(AccountRenameRequest { account, address as NewAddress, keeps_links => keep_aliases })
+        for Admin via calls;
     fn account_remove(account: &AccountSelector, retention: Option<Duration>) -> Timestamp
         = admin::ACCOUNT_REMOVE(AccountRemoveRequest { account, retention => retention_seconds as Option<Seconds> })
         for Admin via calls;
@@ -56,12 +57,12 @@ calls! {
         = admin::ACCOUNT_ALLOW(AccountAllowRequest { account, login_rules as Required }) for Admin via calls;
 
     fn app_password_add(account: &AccountSelector, name: AppPasswordName, protocols: Protocols) -> Zeroizing<String>
-        = admin::APP_PASSWORD_ADD(AppPasswordAddRequest { account, name, protocols }) for Admin via calls;
+        = admin::APP_PASSWORD_ADD(AppPasswordAddRequest { account, name as NewAppPasswordName, protocols }) for Admin via calls;
     fn app_password_remove(account: &AccountSelector, name: &AppPasswordName) -> ()
         = admin::APP_PASSWORD_REMOVE(AppPasswordRemoveRequest { account, name }) for Admin via calls;
 
     fn alias_add(account: &AccountSelector, alias: Address) -> ()
-        = admin::ALIAS_ADD(AliasAddRequest { account, alias as NewAddress }) for Admin via calls;
+        = admin::ALIAS_ADD(AliasAddRequest { account, alias as NewAlias }) for Admin via calls;
     fn address_owner(address: &Address) -> AccountInfo
         = admin::ADDRESS_OWNER(AddressOwnerRequest { address }) for Admin via calls;
     fn alias_remove(alias: &Address) -> ()

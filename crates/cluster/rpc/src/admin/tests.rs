@@ -200,6 +200,25 @@ async fn login_rules_and_app_passwords_round_trip() {
 }
 
 #[tokio::test]
+async fn unusable_new_names_are_refused() {
+    let served = Fixture::start();
+    let client = &served.client;
+    let dots = mailstore::login::AppPasswordName::parse("..").expect("a name");
+    let added = client
+        .app_password_add(&demo(), dots, mailstore::login::Protocols::ALL)
+        .await;
+    assert!(added.is_err());
+    assert!(
+        client
+            .alias_add(&demo(), address("a@example.org/"))
+            .await
+            .is_err()
+    );
+    assert!(served.recorder.take().await.is_empty());
+    served.finish().await;
+}
+
+#[tokio::test]
 async fn alias_changes_round_trip() {
     let served = Fixture::start();
     let (client, alias) = (&served.client, address("*@bücher.example"));
@@ -218,7 +237,7 @@ async fn rejections_round_trip() {
     let served = Fixture::start();
     let renamed = served
         .client
-        .account_rename(&demo(), address("new@example.org"))
+        .account_rename(&demo(), address("new@example.org"), false)
         .await;
     assert_eq!(renamed, Err(Rejection::AddressTaken.into()));
     served

@@ -1,5 +1,6 @@
 //! A node's port for domains and mailbox rights.
 
+use mailstore::border::SourceValues;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::ports::{AclEntry, NodeTenants};
 use mailstore::{AccountId, GroupId};
@@ -20,13 +21,21 @@ calls! {
         = node_admin::DOMAIN_MEMBERS(DomainMembersRequest { name, first, limit }) for AuditedAdmin via requests;
     fn acl_entries(account: AccountId) -> Vec<AclEntry> as Collected
         = node_admin::ACL_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
+    fn accounts_naming(group: GroupId, name: &DomainName) -> Vec<AccountId>
+        = node_admin::ACCOUNTS_NAMING(AccountsNamingRequest { group, name }) for AuditedAdmin via slow;
+    fn source_values(account: AccountId) -> SourceValues
+        = node_admin::SOURCE_VALUES(AccountRequest { account }) for AuditedAdmin via slow;
 }
 
 messages! {
-    DomainLookup => DomainResponse { is_supported => supported, is_complete => complete, domain => encoded_domain };
+    DomainLookup => DomainResponse {
+        is_supported => supported, is_complete => complete, keeps_borders, domain => encoded_domain,
+    };
+    SourceValues => SourceValuesResponse { address, quota_bytes };
     Member => DomainMember { account, storage_bytes };
 }
 
 wrappers! {
+    AccountsNamingResponse { accounts: Vec<bytes::Bytes> };
     DomainMembersResponse { members: Vec<proto::DomainMember> };
 }

@@ -1,7 +1,7 @@
 //! Commands on account-level state.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, login, mailbox, rights};
+use super::{Abort, border, login, mailbox, rights};
 use crate::layout::row::{Counters, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys, key};
 use crate::read;
@@ -10,6 +10,7 @@ use mailstore::account::{AccountState, NewAccount, QuotaUsage};
 use mailstore::address::Address;
 use mailstore::backend::BackendAssignment;
 use mailstore::body_key::{BodyKey, BodyKeyNumber};
+use mailstore::border::{AccountMarks, BorderError};
 use mailstore::command::AccountCommand;
 use mailstore::domain::{DomainError, DomainId, DomainName, DomainPolicy};
 use mailstore::error::Rejection;
@@ -70,6 +71,7 @@ pub(super) fn workspace_for<'a>(
         backend: None,
         restoration: None,
         domain_policy: DomainPolicy::default(),
+        marks: AccountMarks::default(),
     };
     Workspace::create(rows, counters, profile)
 }
@@ -83,7 +85,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
                 return Err(Rejection::AccountExists.into());
             }
         }
-        AccountCommand::SetCredentials(credentials) => work.profile.credentials = credentials.clone(),
+        AccountCommand::SetCredentials(credentials) => {
+            work.profile.credentials = credentials.clone();
+            work.profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, false);
+        }
         AccountCommand::UpgradeCredentials { credentials, version } => {
             // The password is unchanged, so sessions and caches stay valid: no version bump and no event.
             if work.profile.credentials_version == *version {
@@ -97,19 +102,14 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
                 set_domain_policy(work, DomainPolicy::default());
             }
             work.profile.address = address.clone();
+            work.profile.marks.set(AccountMarks::FORMER, false);
             remove_alias(work, address)?;
         }
         AccountCommand::AddAlias(alias) => add_alias(work, alias)?,
         AccountCommand::RemoveAlias(alias) => remove_alias(work, alias)?,
         AccountCommand::SetLimits(limits) => work.profile.limits = *limits,
-        AccountCommand::Remove { purge_after } => {
-            remove(&mut work.profile, *purge_after);
-            rights::notify_all(work, false)?;
-        }
-        AccountCommand::Restore => {
-            restore(&mut work.profile)?;
-            rights::notify_all(work, true)?;
-        }
+        AccountCommand::Remove { purge_after } => remove(work, *purge_after)?,
+        AccountCommand::Restore => restore(work)?,
         AccountCommand::Purge => purge(work)?,
         AccountCommand::RenewUidValidity => mailbox::renew_uid_validity(work)?,
         AccountCommand::ChangeBackend(change) => {
@@ -122,6 +122,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::AddBodyKey(new) => add_body_key(work, new)?,
         AccountCommand::SetDomainPolicy(domain, policy) => follow_domain(work, *domain, *policy),
         AccountCommand::DropShares(user) => rights::drop_shares(work, *user)?,
+        AccountCommand::Border(command) => border::run(work, command)?,
     }
     let ends_sessions = work.profile.credentials != before.credentials
         || work.profile.state != before.state
@@ -209,7 +210,7 @@ fn set_state(profile: &mut Profile, is_suspended: bool) {
     };
 }
 
-fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Rejection> {
+pub(super) fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Rejection> {
     if matches!(profile.state, AccountState::Removed { .. }) {
         return Err(Rejection::AccountState);
     }
@@ -217,20 +218,29 @@ fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Rejection> {
         return Err(DomainError::Suspended.into());
     }
     set_state(profile, suspended);
+    profile.marks.set(AccountMarks::SUSPENDED_BY_CUSTOMER, false);
     Ok(())
 }
 
-fn remove(profile: &mut Profile, purge_after: Timestamp) {
+pub(super) fn remove(work: &mut Workspace<'_>, purge_after: Timestamp) -> Result<(), Abort> {
+    let profile = &mut work.profile;
     profile.suspended = profile.is_suspended_itself();
     profile.state = AccountState::Removed { purge_after };
+    profile.marks.set(AccountMarks::REMOVED_BY_CUSTOMER, false);
+    rights::notify_all(work, false)
 }
 
-fn restore(profile: &mut Profile) -> Result<(), Rejection> {
+pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    let profile = &mut work.profile;
     if !matches!(profile.state, AccountState::Removed { .. }) {
-        return Err(Rejection::AccountState);
+        return Err(Rejection::AccountState.into());
+    }
+    if profile.marks.has(AccountMarks::FORMER) {
+        return Err(Rejection::from(BorderError::Former).into());
     }
     set_state(profile, profile.suspended);
-    Ok(())
+    profile.marks.set(AccountMarks::REMOVED_BY_CUSTOMER, false);
+    rights::notify_all(work, true)
 }
 
 fn purge(work: &mut Workspace<'_>) -> Result<(), Rejection> {

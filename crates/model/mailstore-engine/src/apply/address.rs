@@ -62,6 +62,12 @@ fn changed(
                 state: AddressState::Reserved,
             })),
         },
+        AddressCommand::TakeOver { from, account } => {
+            let is_open =
+                |record: &AddressRecord| record.account == *from && record.state == AddressState::Reserved;
+            let reserve = AddressCommand::Reserve { account: *account };
+            changed(address, record.filter(|record| !is_open(record)), &reserve)
+        }
         AddressCommand::Activate { account } => activate(record, *account, AddressState::Active),
         AddressCommand::ActivateAlias { account } => activate(record, *account, AddressState::Alias),
         AddressCommand::Release { account } => match owned_by(*account) {

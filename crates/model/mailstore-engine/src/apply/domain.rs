@@ -26,8 +26,23 @@ pub(super) fn apply(
     if row.as_ref().is_some_and(|row| index <= row.index) {
         return Ok(Applied::without_events(Err(Rejection::OutcomeUnknown)));
     }
+    let creation = match (command, &row) {
+        (DomainCommand::Create(_, attempt), None) => Some(*attempt),
+        (DomainCommand::Create(_, attempt), Some(row)) if row.creation != Some(*attempt) => {
+            return Ok(Applied::without_events(Err(DomainError::Exists.into())));
+        }
+        (_, row) => row.as_ref().and_then(|row| row.creation),
+    };
     match changed(rows, time, row.map(|row| row.domain), command) {
-        Ok(Some(domain)) => rows.put(key::DOMAIN.to_vec(), DomainRow { domain, index }.encode()),
+        Ok(Some(domain)) => rows.put(
+            key::DOMAIN.to_vec(),
+            DomainRow {
+                domain,
+                index,
+                creation,
+            }
+            .encode(),
+        ),
         Ok(None) => rows.delete(key::DOMAIN.to_vec()),
         Err(Abort::Rejected(rejection)) => return Ok(Applied::without_events(Err(rejection))),
         Err(Abort::Failed(error)) => return Err(error),
@@ -43,7 +58,8 @@ fn changed(
     command: &DomainCommand,
 ) -> Result<Option<Domain>, Abort> {
     match (command, known) {
-        (DomainCommand::Configure(change), known) => {
+        (DomainCommand::Create(..), Some(domain)) => Ok(Some(domain)),
+        (DomainCommand::Configure(change) | DomainCommand::Create(change, _), known) => {
             let domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
             Ok(Some(configure(domain, change, time)?))
         }

@@ -11,6 +11,7 @@ use super::workspace::{WorkEvent, Workspace};
 use super::{Abort, virtual_mailbox};
 use crate::layout::key;
 use crate::layout::rights::{SharingRow, decode_grants, decode_sharer, encode_grants, encode_sharer};
+use mailstore::domain::DomainId;
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::ids::{AccountId, MailboxId};
 use mailstore::limits::{ACCOUNT_GRANTS_MAX, GRANTS_MAX, SHARERS_MAX};
@@ -306,10 +307,23 @@ pub(super) fn acknowledged(
 
 /// Removes the rights that are granted to a user in all mailboxes. Their negative rights stay, or they could gain access.
 pub(super) fn drop_shares(work: &mut Workspace<'_>, user: AccountId) -> Result<(), Abort> {
+    drop_rights(work, |to| to.account() == Some(user))?;
+    notify(work, user, false)
+}
+
+/// Removes all rights that are granted to a domain. Negative rights stay.
+pub(super) fn drop_domain(work: &mut Workspace<'_>, domain: DomainId) -> Result<(), Abort> {
+    drop_rights(
+        work,
+        |to| matches!(to, Grantee::Domain(name) if name.id() == domain),
+    )
+}
+
+fn drop_rights(work: &mut Workspace<'_>, is_grantee: impl Fn(&Grantee) -> bool) -> Result<(), Abort> {
     let mut changed = Vec::new();
     each_row(work, |key, mut grants| {
         let count = grants.len();
-        if let Some(own) = grants.iter_mut().find(|grant| grant.to.account() == Some(user)) {
+        if let Some(own) = grants.iter_mut().find(|grant| is_grantee(&grant.to)) {
             own.rights = Rights::NONE;
             grants.retain(|grant| grant.rights.with(grant.denied) != Rights::NONE);
             changed.push((key::mailbox_in(key), count, grants));
@@ -320,7 +334,7 @@ pub(super) fn drop_shares(work: &mut Workspace<'_>, user: AccountId) -> Result<(
         put(work, mailbox?, (count, &grants))?;
     }
     work.notify(WorkEvent::Tree);
-    notify(work, user, false)
+    Ok(())
 }
 
 /// Removes a deleted account from all ACLs. It needs no notice.

@@ -12,6 +12,8 @@ use mailstore::time::Timestamp;
 pub(crate) struct DomainRow {
     pub(crate) domain: Domain,
     pub(crate) index: u64,
+    /// The attempt that created it, if a command did.
+    pub(crate) creation: Option<u64>,
 }
 
 impl DomainRow {
@@ -19,6 +21,7 @@ impl DomainRow {
         write(&proto::DomainRow {
             domain: Some((&self.domain).into()),
             index: self.index,
+            creation: self.creation,
         })
     }
 
@@ -27,6 +30,7 @@ impl DomainRow {
         Ok(Self {
             domain: required(row.domain, "domain")?,
             index: row.index,
+            creation: row.creation,
         })
     }
 }

@@ -7,6 +7,7 @@ use super::import::ImportReservations;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendAssignment;
+use mailstore::border::AccountMarks;
 use mailstore::codec::field::optional;
 use mailstore::codec::proto;
 use mailstore::codec::{self, Outcome, required};
@@ -168,6 +169,7 @@ pub(crate) struct Profile {
     pub(crate) backend: Option<BackendAssignment>,
     pub(crate) restoration: Option<Restoration>,
     pub(crate) domain_policy: DomainPolicy,
+    pub(crate) marks: AccountMarks,
 }
 
 impl Profile {
@@ -195,6 +197,7 @@ impl Profile {
             domain_policy: Some(&self.domain_policy)
                 .filter(|policy| **policy != DomainPolicy::default())
                 .map(Into::into),
+            marks: self.marks.0,
         })
     }
 
@@ -212,6 +215,7 @@ impl Profile {
             backend: optional(row.home)?,
             restoration: optional(row.restoration)?,
             domain_policy: optional(row.domain_policy)?.unwrap_or_default(),
+            marks: AccountMarks(row.marks),
         })
     }
 
@@ -230,6 +234,7 @@ impl Profile {
             uid_validity: counters.uid_validity,
             backend: self.backend,
             restoration: self.restoration,
+            marks: self.marks,
         }
     }
 }

@@ -1,12 +1,16 @@
 //! A domain and the index of its accounts.
 
-use super::ReadError;
+use std::collections::BTreeSet;
+
 use super::changes::scan;
+use super::{ReadError, account, aliases, all_grants};
 use crate::layout::domain::{DomainRow, MemberRow};
 use crate::layout::key;
 use crate::rows::ReadRows;
-use mailstore::domain::{Domain, Member};
+use mailstore::border::AccountMarks;
+use mailstore::domain::{Domain, DomainName, Member};
 use mailstore::ids::AccountId;
+use mailstore::rights::{Grantee, Rights};
 
 /// Returns the domain; `None` when there is none.
 ///
@@ -34,4 +38,28 @@ pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Re
         Ok(members.len() < limit)
     })?;
     Ok(members)
+}
+
+/// Returns the domains that an account names without being their member: by an alias, by a grant, or as a removed account.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadError> {
+    let Some(account) = account(rows)? else {
+        return Ok(BTreeSet::new());
+    };
+    let mut named = BTreeSet::from_iter(aliases(rows)?.iter().filter_map(DomainName::of));
+    for (_, grant) in all_grants(rows)? {
+        if let Grantee::Domain(name) = grant.to
+            && grant.rights != Rights::NONE
+        {
+            named.insert(name);
+        }
+    }
+    match Member::of(&account) {
+        Some((own, _)) => drop(named.remove(&own)),
+        None if account.marks.has(AccountMarks::FORMER) => {}
+        None => named.extend(DomainName::of(&account.address)),
+    }
+    Ok(named)
 }

@@ -8,6 +8,7 @@ use super::proto;
 use crate::account::{Account, AccountState, Credentials, NewAccount, QuotaLimits, QuotaUsage, Restoration};
 use crate::address::{AddressRecord, AddressState};
 use crate::body_key::{BodyKey, BodyKeyNumber};
+use crate::border::AccountMarks;
 use crate::command::{AccountCommand, AddressCommand};
 use crate::error::DecodeError;
 use crate::ids::ModSeq;
@@ -20,6 +21,10 @@ pub(super) fn address_kind(command: &AddressCommand) -> Kind {
     match command {
         AddressCommand::Reserve { account } => Kind::AddressReserve(bytes_of(&account.0)),
         AddressCommand::Activate { account } => Kind::AddressActivate(bytes_of(&account.0)),
+        AddressCommand::TakeOver { from, account } => Kind::AddressTakeOver(proto::AddressTakeOver {
+            from: bytes_of(&from.0),
+            account: bytes_of(&account.0),
+        }),
         AddressCommand::ActivateAlias { account } => Kind::AddressActivateAlias(bytes_of(&account.0)),
         AddressCommand::Release { account } => Kind::AddressRelease(bytes_of(&account.0)),
     }
@@ -54,6 +59,7 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
                 policy: Some(policy.into()),
             })
         }
+        AccountCommand::Border(command) => Kind::AccountBorder(command.into()),
         AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),
     }
 }
@@ -250,6 +256,7 @@ impl From<&Account> for proto::Account {
             uid_validity: account.uid_validity.get(),
             home: account.backend.as_ref().map(Into::into),
             restoration: account.restoration.as_ref().map(Into::into),
+            marks: account.marks.0,
         }
     }
 }
@@ -271,6 +278,7 @@ impl TryFrom<proto::Account> for Account {
             uid_validity: uid_validity(account.uid_validity)?,
             backend: optional(account.home)?,
             restoration: optional(account.restoration)?,
+            marks: AccountMarks(account.marks),
         })
     }
 }

@@ -140,17 +140,40 @@ impl TryFrom<proto::Member> for Member {
     }
 }
 
+impl From<&DomainChange> for proto::DomainChange {
+    fn from(change: &DomainChange) -> Self {
+        Self {
+            name: change.name.to_string(),
+            settings: Some((&change.settings).into()),
+            fields: change
+                .fields
+                .iter()
+                .map(|field| field.as_str().to_owned())
+                .collect(),
+        }
+    }
+}
+
+impl TryFrom<proto::DomainChange> for DomainChange {
+    type Error = DecodeError;
+
+    fn try_from(change: proto::DomainChange) -> Result<Self, DecodeError> {
+        let field = |path: &String| DomainField::parse(path).ok_or(DecodeError::Unknown("domain setting"));
+        Ok(Self {
+            name: domain_name(&change.name)?,
+            settings: required(change.settings, "settings")?,
+            fields: change.fields.iter().map(field).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
 impl From<&DomainCommand> for proto::DomainCommand {
     fn from(command: &DomainCommand) -> Self {
         let kind = match command {
-            DomainCommand::Configure(change) => Kind::Configure(proto::DomainChange {
-                name: change.name.to_string(),
-                settings: Some((&change.settings).into()),
-                fields: change
-                    .fields
-                    .iter()
-                    .map(|field| field.as_str().to_owned())
-                    .collect(),
+            DomainCommand::Configure(change) => Kind::Configure(change.into()),
+            DomainCommand::Create(change, attempt) => Kind::Create(proto::DomainCreation {
+                change: Some(change.into()),
+                attempt: *attempt,
             }),
             DomainCommand::Remove => Kind::Remove(proto::Unit {}),
             DomainCommand::ChangeMembers(change) => Kind::ChangeMembers(proto::MemberChange {
@@ -177,14 +200,12 @@ impl TryFrom<proto::DomainCommand> for DomainCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::DomainCommand) -> Result<Self, DecodeError> {
-        let field = |path: &String| DomainField::parse(path).ok_or(DecodeError::Unknown("domain setting"));
         Ok(
             match command.kind.ok_or(DecodeError::Unknown("domain command"))? {
-                Kind::Configure(change) => Self::Configure(DomainChange {
-                    name: domain_name(&change.name)?,
-                    settings: required(change.settings, "settings")?,
-                    fields: change.fields.iter().map(field).collect::<Result<_, _>>()?,
-                }),
+                Kind::Configure(change) => Self::Configure(change.try_into()?),
+                Kind::Create(creation) => {
+                    Self::Create(required(creation.change, "change")?, creation.attempt)
+                }
                 Kind::Remove(_) => Self::Remove,
                 Kind::ChangeMembers(change) => Self::ChangeMembers(MemberChange {
                     name: domain_name(&change.name)?,

@@ -220,6 +220,8 @@ impl TryFrom<Kind> for Command {
             Kind::AccountNoteRestoration(to) => Self::Account(AccountCommand::SetRestoration(to.try_into()?)),
             Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
             Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
+            Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),
+            Kind::AddressTakeOver(command) => Self::Address(command.try_into()?),
             Kind::AccountDropShares(id) => Self::Account(AccountCommand::DropShares(account_id(&id)?)),
             Kind::Domain(command) => Self::Domain(command.try_into()?),
             Kind::MailboxCreate(mailbox) => Self::Mailbox(mailbox.try_into()?),

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use super::field::{account_id, bytes_of, optional_uid, required, uid_validity};
 use super::mailbox::states;
 use super::{Outcome, proto};
+use crate::border::BorderError;
 use crate::domain::DomainError;
 use crate::error::{DecodeError, Rejection, StoreError};
 use crate::event::Event;
@@ -208,6 +209,11 @@ one_to_one! {
     Rejection::ImapSieveQueueFull => TooManyOccasions Rejection::ImapSieveQueueFull,
     Rejection::BeingRestored => BeingRestored Rejection::BeingRestored,
     Rejection::ImpliedMessageLimit => ImpliedMessageLimit Rejection::ImpliedMessageLimit,
+    Rejection::Border(BorderError::ImposedBySite) => ImposedBySite Rejection::Border(BorderError::ImposedBySite),
+    Rejection::Border(BorderError::Crosses) => CrossesBorder Rejection::Border(BorderError::Crosses),
+    Rejection::Border(BorderError::Former) => FormerAccount Rejection::Border(BorderError::Former),
+    Rejection::Border(BorderError::SetBySource) => SetBySource Rejection::Border(BorderError::SetBySource),
+    Rejection::Border(BorderError::TemporaryPassword) => TemporaryPassword Rejection::Border(BorderError::TemporaryPassword),
     Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
     Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),
     Rejection::Domain(DomainError::InUse) => DomainInUse Rejection::Domain(DomainError::InUse),

@@ -228,11 +228,18 @@ pub trait Administration: ScriptAdministration + TenantAdministration {
     /// As [`account_show`](Self::account_show).
     async fn account_suspend(&self, account: &AccountSelector, suspended: bool) -> Result<(), StoreError>;
 
-    /// Changes the account's login address and releases the old one. Aliases are unchanged.
+    /// Changes the account's login address and releases the old one. Aliases are unchanged. Aliases in other domains and
+    /// domain-wide grants prevent a rename into another domain, unless `keeps_links`.
     ///
     /// # Errors
-    /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), or as [`account_show`](Self::account_show).
-    async fn account_rename(&self, account: &AccountSelector, address: Address) -> Result<(), StoreError>;
+    /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), a [`BorderError`](crate::border::BorderError), or as
+    /// [`account_show`](Self::account_show).
+    async fn account_rename(
+        &self,
+        account: &AccountSelector,
+        address: Address,
+        keeps_links: bool,
+    ) -> Result<(), StoreError>;
 
     /// Adds an alias, which receives mail but cannot be used to log in. `*@domain` is the domain's catch-all.
     ///

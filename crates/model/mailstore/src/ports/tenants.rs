@@ -4,6 +4,7 @@ use async_trait::async_trait;
 
 use super::{AccountSelector, BoxStream};
 use crate::address::Address;
+use crate::border::SourceValues;
 use crate::domain::{Domain, DomainChange, DomainLookup, DomainName, DomainSettings, Member};
 use crate::error::StoreError;
 use crate::ids::{AccountId, GroupId};
@@ -153,6 +154,25 @@ pub trait NodeTenants: Send + Sync {
     /// # Errors
     /// If the node, or the group of a grantee, is unavailable.
     async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
+        let _ = account;
+        Err(NO_TENANTS)
+    }
+
+    /// Returns the accounts of a group that name a domain without being its members: by an alias, by a grant, or as removed accounts.
+    /// It reads the whole group.
+    ///
+    /// # Errors
+    /// If the node is unavailable.
+    async fn accounts_naming(&self, group: GroupId, name: &DomainName) -> Result<Vec<AccountId>, StoreError> {
+        let (_, _) = (group, name);
+        Err(NO_TENANTS)
+    }
+
+    /// Returns what an identity source determines for an account.
+    ///
+    /// # Errors
+    /// If the node or the source is unavailable.
+    async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
         let _ = account;
         Err(NO_TENANTS)
     }

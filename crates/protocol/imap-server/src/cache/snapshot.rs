@@ -71,6 +71,7 @@ impl Snapshot {
     pub(crate) fn fits(&self, changes: &MailboxChanges) -> bool {
         self.mailbox.id == changes.mailbox.id
             && self.mailbox.uid_validity == changes.mailbox.uid_validity
+            && self.mailbox.created == changes.mailbox.created
             && changes.since <= self.modseq()
     }
 

@@ -86,6 +86,7 @@ impl OwnReport {
                 State::Good | State::Impaired(_) => None,
             },
             last_backup: self.backup_stats().map(|stats| last_backup(&stats)),
+            leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
             ..self.fixed.clone()
         }
     }

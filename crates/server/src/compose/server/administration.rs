@@ -36,9 +36,14 @@ impl Server {
         let router = self.following_router(Some(&node))?;
         let mut services = Services::default();
         let backups = BackupService::new(node, router.clone());
+        let acting = router.clone().with_topology(self.access.clone());
         let router = Arc::new(router);
         let privileged = options::admin::privileged_accounts(&self.context.settings);
-        let ports = Arc::new(Ports::new(Arc::clone(&router), Arc::new(backups), privileged));
+        let ports = Arc::new(Ports::new(
+            move |agent| acting.acting_for(agent),
+            Arc::new(backups),
+            privileged,
+        ));
         rpc::serve_backups(&mut services, for_site_admins(&ports, |guard| guard as _));
         rpc::serve_admin(&mut services, for_site_admins(&ports, |guard| guard as _));
         rpc::serve_imports(&mut services, for_site_admins(&ports, |guard| guard as _));

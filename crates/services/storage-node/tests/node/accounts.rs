@@ -120,6 +120,14 @@ async fn a_new_password_replaces_the_old_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn expensive_hash_is_not_stored() {
+    let (world, _) = world().await;
+    let hash = SecretChange::Hash(sasl::LOCKED_HASH.replace("m=19456,t=2", "m=1048576,t=64"));
+    let refused = world.router().account_set_secret(&by_address(DEMO), hash).await;
+    assert_eq!(refused, Err(Rejection::Secret.into()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn lock_marker_or_hash_is_not_accepted_as_a_password() {
     let (world, _) = world().await;
     let (router, demo) = (world.router(), by_address(DEMO));
@@ -190,11 +198,11 @@ async fn a_renamed_account_keeps_its_mail_and_frees_its_address() {
         .await
         .expect("an account");
     let taken = router
-        .account_rename(&by_address(DEMO), address("taken@example.org"))
+        .account_rename(&by_address(DEMO), address("taken@example.org"), false)
         .await;
     assert_eq!(taken, Err(Rejection::AddressTaken.into()));
     router
-        .account_rename(&by_address(DEMO), address("new@example.org"))
+        .account_rename(&by_address(DEMO), address("new@example.org"), false)
         .await
         .expect("renamed");
     assert!(

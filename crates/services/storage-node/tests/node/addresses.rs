@@ -131,7 +131,7 @@ async fn an_interrupted_rename_can_be_repeated() {
         let (world, account) = changed_by(&rename[..count]).await;
         let renamed = world
             .router()
-            .account_rename(&by_address(DEMO), address(NEW))
+            .account_rename(&by_address(DEMO), address(NEW), false)
             .await;
         let case = format!("{count} of {rename:?}");
         assert_eq!(renamed, Ok(()), "{case}");

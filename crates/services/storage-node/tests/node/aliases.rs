@@ -111,7 +111,9 @@ async fn u_label_and_a_label_domains_are_equivalent() {
         let taken = router.alias_add(&by_address(DEMO), address(other)).await;
         assert_eq!(taken, Err(Rejection::AddressTaken.into()));
         // An account can be renamed from one form to the other.
-        let renamed = router.account_rename(&by_address(own), address(other)).await;
+        let renamed = router
+            .account_rename(&by_address(own), address(other), false)
+            .await;
         assert_eq!(renamed, Ok(()));
         assert!(logs_in(&router, own).await);
         let removed = router

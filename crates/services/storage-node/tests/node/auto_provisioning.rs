@@ -9,6 +9,7 @@ use futures::TryStreamExt;
 use futures::future::join_all;
 use mailstore::account::Account;
 use mailstore::address::Address;
+use mailstore::border::{Agent, BorderError};
 use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::{
     AccessTokenFault, Administration, Authentication, Delivery, LoginFailure, RecipientRefusal, SaslOutcome,
@@ -308,7 +309,7 @@ async fn account_follows_its_user_and_not_its_address() {
             );
             assert_eq!(resolve(JOHN).await, Err(RecipientRefusal::Temporary));
             router
-                .account_rename(&by_address(JOHN), address("former@example.org"))
+                .account_rename(&by_address(JOHN), address("former@example.org"), false)
                 .await
                 .unwrap();
             assert!(resolve(JOHN).await.is_ok_and(|new| new != john));
@@ -376,7 +377,7 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
                 .is_err()
         );
         router
-            .account_rename(&by_address(JOHN), address("aside@example.org"))
+            .account_rename(&by_address(JOHN), address("aside@example.org"), false)
             .await
             .unwrap();
         assert_eq!((account(JOHN).await, account(alias).await), (jane, john));
@@ -437,4 +438,61 @@ async fn alias_does_not_open_an_account_to_an_external_user() {
         );
     };
     world.with_maintenance(work).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn source_that_ignores_the_domain_gets_no_mail_of_another() {
+    let source = Arc::new(FakeSource::default());
+    source.add_john(0);
+    let john = source.users.lock()[JOHN].clone();
+    // The first two follow from a filter on the local part; the third is a forward.
+    for name in [
+        "john.doe@acme.example",
+        "john.doe@facteur.invalid",
+        "sales@acme.example",
+    ] {
+        source.users.lock().insert(name, john.clone());
+    }
+    let world = world(1, &source).await;
+    let router = world.router();
+    let is_delivered = async |to| router.resolve(&address(to), 0).await.is_ok();
+    world
+        .with_maintenance(async {
+            assert!(is_delivered(JOHN).await && is_delivered("sales@acme.example").await);
+            assert!(!is_delivered("john.doe@acme.example").await);
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_that_the_source_would_revert_is_refused() {
+    let source = Arc::new(FakeSource::default());
+    source.add_john(1 << 30);
+    let world = world(1, &source).await;
+    let (router, john) = (world.router(), by_address(JOHN));
+    let refused = Err(BorderError::SetBySource.into());
+    world
+        .with_maintenance(async {
+            login(&router, JOHN, PASSWORD).await.expect("a login");
+            let mut limits = router.account_show(&john).await.expect("shown").account.limits;
+            limits.messages = Some(9);
+            assert_eq!(router.account_set_limits(&john, limits).await, Ok(()));
+            limits.storage_bytes = Some(9);
+            assert_eq!(router.account_set_limits(&john, limits).await, refused);
+            assert_eq!(
+                router
+                    .account_rename(&john, address("john@example.org"), false)
+                    .await,
+                refused
+            );
+            let secret = mailstore::ports::SecretChange::password("of the help desk".to_owned());
+            assert_eq!(
+                router
+                    .acting_for(Agent::HelpDesk)
+                    .account_set_secret(&john, secret)
+                    .await,
+                refused
+            );
+        })
+        .await;
 }

@@ -125,7 +125,7 @@ async fn domain_appears_with_its_first_account_and_follows_every_change() {
         }
         assert_eq!(counts().await, ["example.org 2", "xn--bcher-kva.example 2"]);
         router
-            .account_rename(&by_address(ADA), address(EVE))
+            .account_rename(&by_address(ADA), address(EVE), false)
             .await
             .expect("renamed");
         router
@@ -145,7 +145,7 @@ async fn domain_appears_with_its_first_account_and_follows_every_change() {
             router.domain_show(&domain(ORG)).await,
             Err(DomainError::Missing.into())
         );
-        router.account_restore(&by_address(DEMO)).await.expect("restored");
+        add(&world, DEMO).await.expect("the address is free");
         assert_eq!(shown(&router, ORG).await.accounts, 1);
     }
 }
@@ -203,7 +203,7 @@ async fn limits_hold_against_concurrent_additions_and_every_way_in() {
 
         add(&world, EVE).await.expect("added");
         assert_eq!(
-            router.account_rename(&by_address(EVE), address(ADA)).await,
+            router.account_rename(&by_address(EVE), address(ADA), false).await,
             too_many.map(drop)
         );
         assert_eq!(resolve(&router, ADA).await, Err(RecipientRefusal::Unknown));
@@ -242,7 +242,11 @@ async fn suspension_covers_every_account_and_keeps_individual_ones() {
         assert_eq!(router.account_suspend(&by_address(DEMO), false).await, suspended);
         assert_eq!(add(&world, "new@example.org").await.map(drop), suspended);
         router
-            .account_rename(&by_address("leaver@example.org"), address("leaver@example.net"))
+            .account_rename(
+                &by_address("leaver@example.org"),
+                address("leaver@example.net"),
+                false,
+            )
             .await
             .expect("renamed");
         assert_eq!(state(&router, "leaver@example.net").await, AccountState::Active);

@@ -320,7 +320,7 @@ async fn new_limits_and_a_new_address_end_no_session() {
         .await
         .expect("limits");
     router
-        .account_rename(&by_address(DEMO), address("new@example.org"))
+        .account_rename(&by_address(DEMO), address("new@example.org"), false)
         .await
         .expect("renamed");
     assert_eq!(router.session_list(None).await.map(|list| list.len()), Ok(1));

@@ -13,6 +13,8 @@ mod cluster_changes;
 mod cluster_fixture;
 mod content;
 mod controller;
+mod customer_model;
+mod customers;
 mod delivery;
 mod domains;
 mod expiry;

@@ -286,7 +286,7 @@ async fn administrator_changes_rights_also_of_a_renamed_grantee() {
     router.acl_set(&ada, change("lr", None)).await.expect("granted");
     assert!(lists(&mut site.bob, "Work").await);
     router
-        .account_rename(&by_address(BOB), address("robert@example.org"))
+        .account_rename(&by_address(BOB), address("robert@example.org"), false)
         .await
         .expect("renamed");
     router

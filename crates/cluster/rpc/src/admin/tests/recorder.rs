@@ -46,6 +46,7 @@ pub(super) fn by_id() -> AccountSelector {
 pub(super) fn account(state: AccountState) -> AccountInfo {
     AccountInfo {
         account: Account {
+            marks: mailstore::border::AccountMarks::default(),
             id: AccountId([7; 16]),
             address: address("demo@example.org"),
             state,
@@ -322,7 +323,12 @@ impl Administration for Recorder {
         Ok(())
     }
 
-    async fn account_rename(&self, account: &AccountSelector, address: Address) -> Result<(), StoreError> {
+    async fn account_rename(
+        &self,
+        account: &AccountSelector,
+        address: Address,
+        _: bool,
+    ) -> Result<(), StoreError> {
         self.record(format!("rename {account:?} {address}")).await;
         Err(Rejection::AddressTaken.into())
     }

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 
 use super::values::{account_id, address, limits, time};
+use crate::border::BorderCommand;
 use crate::command::{AccountCommand, Command};
 use crate::domain::{
     DomainChange, DomainCommand, DomainField, DomainName, DomainPolicy, DomainSettings, Member, MemberChange,
@@ -77,6 +78,9 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
         ),
         any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
         Just(DomainCommand::Remove),
+        (domain_name(), settings(), any::<u64>()).prop_map(
+            |(name, settings, attempt)| DomainCommand::Create(DomainChange::of_all(name, settings), attempt)
+        ),
     ];
     let policy = (domain_name(), any::<u64>(), settings()).prop_map(|(name, version, settings)| {
         let (is_suspended, sharing) = (settings.is_suspended, settings.sharing);
@@ -89,7 +93,20 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
             },
         )
     });
+    let border = prop_oneof![
+        any::<bool>().prop_map(BorderCommand::SetSuspended),
+        any::<u64>().prop_map(|time| BorderCommand::Remove {
+            purge_after: crate::time::Timestamp(time)
+        }),
+        Just(BorderCommand::Restore),
+        any::<(Vec<u8>, bool)>().prop_map(|(bytes, is_temporary)| BorderCommand::SetPassword {
+            credentials: crate::account::Credentials(bytes.into()),
+            is_temporary
+        }),
+        domain_name().prop_map(|name| BorderCommand::ReleaseDomain(name.id())),
+    ];
     prop_oneof![
+        border.prop_map(|command| Command::Account(AccountCommand::Border(command))),
         of_domain.prop_map(Command::Domain),
         policy.prop_map(Command::Account),
         account_id().prop_map(|user| Command::Account(AccountCommand::DropShares(user))),

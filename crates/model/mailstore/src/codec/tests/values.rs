@@ -273,6 +273,7 @@ pub fn account() -> impl Strategy<Value = Account> {
         |((id, address, state, credentials, credentials_version), second, backend, restoration)| {
             let (limits, usage, created, modseq, uid_validity) = second;
             Account {
+                marks: crate::border::AccountMarks(u32::from(credentials_version.to_le_bytes()[0])),
                 id,
                 address,
                 state,

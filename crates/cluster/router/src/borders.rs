@@ -1,0 +1,217 @@
+//! Keeps customers apart: what each agent may undo, what a rename may carry, and what ends with a domain.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::account::AccountState;
+use mailstore::address::Address;
+use mailstore::border::{AccountMarks, Agent, BorderCommand, BorderError, SourceValues};
+use mailstore::command::AccountCommand;
+use mailstore::domain::DomainName;
+use mailstore::ports::{AccountSelector, AclEntry, TenantAdministration};
+use mailstore::query::AccountInfo;
+use mailstore::rights::{Grantee, Rights};
+use mailstore::{AccountId, Rejection, StoreError};
+
+use crate::domain_index::CONCURRENT_CALLS_MAX;
+use crate::router::Router;
+use crate::topology_access::TopologyAccess;
+
+const SLOTS_MOVE: StoreError =
+    StoreError::unavailable("accounts are moving between groups; try again afterwards");
+
+impl Router {
+    /// Lets the removal of a domain reach the API tokens.
+    #[must_use]
+    pub fn with_topology(mut self, topology: TopologyAccess) -> Self {
+        self.topology = Some(Arc::new(topology));
+        self
+    }
+
+    /// Returns a router that makes administrative calls on behalf of this agent.
+    #[must_use]
+    pub fn acting_for(&self, agent: Agent) -> Self {
+        let mut router = self.clone();
+        router.agent = agent;
+        router
+    }
+
+    /// Returns whether the feature level allows the commands of [`mailstore::border`]. Asks the group of the address's domain.
+    pub(crate) async fn keeps_borders(&self, address: &Address) -> Result<bool, StoreError> {
+        match DomainName::of(address).or_else(|| DomainName::parse("invalid")) {
+            Some(name) => Ok(self.look_up_domain(&name).await?.keeps_borders),
+            None => Ok(false),
+        }
+    }
+
+    /// Proposes a change in the form that records the agent, if the agent needs one.
+    pub(crate) async fn propose_as_agent(
+        &self,
+        account: AccountId,
+        command: AccountCommand,
+    ) -> Result<(), StoreError> {
+        let recorded = match (self.agent, &command) {
+            (Agent::Customer | Agent::HelpDesk, AccountCommand::SetCredentials(credentials)) => {
+                Some(BorderCommand::SetPassword {
+                    credentials: credentials.clone(),
+                    is_temporary: self.agent == Agent::HelpDesk,
+                })
+            }
+            (Agent::Customer, AccountCommand::SetSuspended(is_suspended)) => {
+                Some(BorderCommand::SetSuspended(*is_suspended))
+            }
+            (Agent::Customer, &AccountCommand::Remove { purge_after }) => {
+                Some(BorderCommand::Remove { purge_after })
+            }
+            (Agent::Customer, AccountCommand::Restore) => Some(BorderCommand::Restore),
+            _ => None,
+        };
+        let command = match recorded {
+            Some(recorded)
+                if self
+                    .keeps_borders(&self.shown(account).await?.account.address)
+                    .await? =>
+            {
+                AccountCommand::Border(recorded)
+            }
+            Some(_) | None => command,
+        };
+        self.propose_account(account, command).await.map(drop)
+    }
+
+    async fn shown(&self, account: AccountId) -> Result<AccountInfo, StoreError> {
+        Ok(self
+            .existing_account(account)
+            .await?
+            .ok_or(Rejection::NoSuchAccount)?)
+    }
+
+    /// Fails if a customer would take an account out of a removal by the site, or with `is_rename` out of a suspension.
+    pub(crate) async fn check_not_imposed(
+        &self,
+        info: &AccountInfo,
+        is_rename: bool,
+    ) -> Result<(), StoreError> {
+        let account = &info.account;
+        if self.agent != Agent::Customer || !self.keeps_borders(&account.address).await? {
+            return Ok(());
+        }
+        let is_imposed = match account.state {
+            AccountState::Active => false,
+            // A removal hides whether the account is suspended too.
+            AccountState::Removed { .. } => {
+                is_rename || !account.marks.has(AccountMarks::REMOVED_BY_CUSTOMER)
+            }
+            AccountState::Suspended => is_rename && !account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER),
+        };
+        let domain = self.domain_of(&account.address).await?;
+        match is_imposed || domain.is_some_and(|domain| domain.settings.is_suspended) {
+            true => Err(BorderError::ImposedBySite.into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails if a rename would carry domain-wide grants or aliases into another domain, except the aliases in `chosen`.
+    pub(crate) async fn check_crossing(
+        &self,
+        info: &AccountInfo,
+        to: &Address,
+        chosen: &[Address],
+    ) -> Result<(), StoreError> {
+        let (account, domain) = (&info.account, DomainName::of(to));
+        let stays = DomainName::of(&account.address) == domain && !account.marks.has(AccountMarks::FORMER);
+        if stays || !self.keeps_borders(to).await? {
+            return Ok(());
+        }
+        let is_foreign = |alias: &Address| DomainName::of(alias) != domain && !chosen.contains(alias);
+        let is_wide = |entry: &AclEntry| {
+            entry.rights != Rights::NONE
+                && entry
+                    .to
+                    .as_ref()
+                    .is_none_or(|to| Grantee::for_wildcard(to).is_some())
+        };
+        let grants = self.acl_list(&AccountSelector::Id(account.id)).await?;
+        match info.aliases.iter().any(is_foreign) || grants.iter().any(is_wide) {
+            true => Err(BorderError::Crosses.into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns what an identity source determines for an account.
+    pub(crate) async fn values_from_source(&self, info: &AccountInfo) -> Result<SourceValues, StoreError> {
+        let account = info.account.id;
+        match self.keeps_borders(&info.account.address).await? {
+            true => {
+                self.at_leader(account, |node| async move { node.source_values(account).await })
+                    .await
+            }
+            false => Ok(SourceValues::default()),
+        }
+    }
+
+    /// Ends everything that names a domain without accounts. The tokens go first, so that they add nothing meanwhile. The domain
+    /// must exist until this has succeeded, so that an interrupted call can be repeated and no customer gets it before.
+    pub(crate) async fn release_domain(&self, name: &DomainName) -> Result<(), StoreError> {
+        // An account that moves during the scan could be missed in both groups.
+        let slots = || match self.topology.as_ref().and_then(|topology| topology.known().get()) {
+            Some(known) if !known.moves.is_empty() => Err(SLOTS_MOVE),
+            known => Ok(known.map(|known| known.slots.clone())),
+        };
+        let before = slots()?;
+        if let Some(topology) = &self.topology {
+            let revoked = topology
+                .submit(&topology::Command::RevokeDomain(name.clone()))
+                .await?;
+            revoked.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
+        }
+        let groups: Vec<_> = self
+            .groups()
+            .into_iter()
+            .map(|group| async move {
+                let named = self.at_leader(
+                    group,
+                    |node| async move { node.accounts_naming(group, name).await },
+                );
+                for account in named.await? {
+                    self.release_links(account, name).await?;
+                }
+                Ok::<_, StoreError>(())
+            })
+            .collect();
+        stream::iter(groups)
+            .buffer_unordered(CONCURRENT_CALLS_MAX)
+            .try_collect::<()>()
+            .await?;
+        (slots()? == before).then_some(()).ok_or(SLOTS_MOVE)
+    }
+
+    async fn release_links(&self, account: AccountId, name: &DomainName) -> Result<(), StoreError> {
+        let Some(info) = self.existing_account(account).await? else {
+            return Ok(());
+        };
+        let is_removed = matches!(info.account.state, AccountState::Removed { .. });
+        let addresses = info
+            .aliases
+            .iter()
+            .chain(is_removed.then_some(&info.account.address));
+        let inside: Vec<_> = addresses
+            .filter(|address| DomainName::of(address).as_ref() == Some(name))
+            .collect();
+        let release = async || {
+            for address in &inside {
+                self.release_address(address, account).await?;
+            }
+            Ok::<_, StoreError>(())
+        };
+        // Before, because a repeated call finds the addresses only in the account. After, because a reconciliation takes them
+        // again for as long as the account has them.
+        release().await?;
+        tracing::info!(%account, domain = %name, "releasing what an account has in a removed domain");
+        let command = AccountCommand::Border(BorderCommand::ReleaseDomain(name.id()));
+        match self.propose_account(account, command).await {
+            Ok(_) | Err(StoreError::Rejected(Rejection::NoSuchAccount)) => release().await,
+            Err(error) => Err(error),
+        }
+    }
+}

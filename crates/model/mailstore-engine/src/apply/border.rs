@@ -1,0 +1,73 @@
+//! Changes of an account by customers and help desks, and the end of a customer's domain.
+
+use super::workspace::Workspace;
+use super::{Abort, account, rights};
+use crate::layout::{aliases as rows_of_aliases, key};
+use crate::read;
+use mailstore::account::{AccountState, Credentials};
+use mailstore::address::Address;
+use mailstore::border::{AccountMarks, BorderCommand, BorderError};
+use mailstore::domain::{DomainId, DomainName};
+use mailstore::error::Rejection;
+
+pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(), Abort> {
+    let profile = &mut work.profile;
+    let is_removed = matches!(profile.state, AccountState::Removed { .. });
+    let is_suspended_by_site =
+        profile.is_suspended_itself() && !profile.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER);
+    match command {
+        BorderCommand::SetSuspended(false) if is_suspended_by_site || profile.domain_policy.is_suspended => {
+            return refuse(BorderError::ImposedBySite);
+        }
+        BorderCommand::SetSuspended(is_suspended) => {
+            account::suspend(profile, *is_suspended)?;
+            profile.marks.set(
+                AccountMarks::SUSPENDED_BY_CUSTOMER,
+                *is_suspended && !is_suspended_by_site,
+            );
+        }
+        BorderCommand::Remove { .. } if is_removed => {}
+        BorderCommand::Remove { purge_after } => {
+            account::remove(work, *purge_after)?;
+            work.profile.marks.set(AccountMarks::REMOVED_BY_CUSTOMER, true);
+        }
+        BorderCommand::Restore if is_removed && !profile.marks.has(AccountMarks::REMOVED_BY_CUSTOMER) => {
+            return refuse(BorderError::ImposedBySite);
+        }
+        BorderCommand::Restore => account::restore(work)?,
+        BorderCommand::SetPassword { .. } if profile.credentials.0.starts_with(&[Credentials::AT_SOURCE]) => {
+            return refuse(BorderError::SetBySource);
+        }
+        BorderCommand::SetPassword {
+            credentials,
+            is_temporary,
+        } => {
+            profile.credentials = credentials.clone();
+            profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, *is_temporary);
+        }
+        BorderCommand::ReleaseDomain(domain) => release_domain(work, *domain, is_removed)?,
+    }
+    Ok(())
+}
+
+fn refuse(error: BorderError) -> Result<(), Abort> {
+    Err(Rejection::from(error).into())
+}
+
+fn release_domain(work: &mut Workspace<'_>, domain: DomainId, is_removed: bool) -> Result<(), Abort> {
+    let is_inside = |address: &Address| DomainName::of(address).is_some_and(|name| name.id() == domain);
+    match (is_inside(&work.profile.address), is_removed) {
+        (true, false) => return Ok(()),
+        (true, true) => {
+            work.profile.marks.set(AccountMarks::FORMER, true);
+            work.profile.marks.set(AccountMarks::REMOVED_BY_CUSTOMER, false);
+        }
+        (false, _) => {}
+    }
+    let mut aliases = read::aliases(work.stored())?;
+    if aliases.iter().any(is_inside) {
+        aliases.retain(|alias| !is_inside(alias));
+        work.put(key::ALIASES.to_vec(), rows_of_aliases::encode(&aliases));
+    }
+    rights::drop_domain(work, domain)
+}

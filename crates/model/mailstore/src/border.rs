@@ -1,0 +1,112 @@
+//! The borders between the site and its customers, and between one customer and the next.
+//!
+//! A customer is whoever administers some domains. An account records what a customer did to it, so everything else counts as
+//! the site's, including all that happened before feature level 11.
+
+use crate::account::Credentials;
+use crate::address::Address;
+use crate::domain::DomainId;
+use crate::error::StoreError;
+use crate::time::Timestamp;
+
+/// On whose behalf an administrative call is made.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Agent {
+    /// An administrator of all domains.
+    #[default]
+    Site,
+    /// An administrator of some domains.
+    Customer,
+    /// A help desk, of any domains.
+    HelpDesk,
+    /// The owner of the account.
+    Owner,
+}
+
+/// A set of facts about who did what to an account.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct AccountMarks(pub u32);
+
+impl AccountMarks {
+    /// A customer suspended it, and may resume it.
+    pub const SUSPENDED_BY_CUSTOMER: Self = Self(1);
+    /// A customer removed it, and may restore it.
+    pub const REMOVED_BY_CUSTOMER: Self = Self(2);
+    /// A help desk has set its password.
+    pub const TEMPORARY_PASSWORD: Self = Self(4);
+    /// It was removed, and then its domain was. It has lost its address, and only the site sees it.
+    pub const FORMER: Self = Self(8);
+
+    /// Returns whether the set has a mark.
+    #[must_use]
+    pub fn has(self, mark: Self) -> bool {
+        self.0 & mark.0 != 0
+    }
+
+    /// Adds or removes a mark.
+    pub fn set(&mut self, mark: Self, is_set: bool) {
+        self.0 = self.0 & !mark.0 | if is_set { mark.0 } else { 0 };
+    }
+}
+
+/// The commands on an account that set its marks. All are idempotent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BorderCommand {
+    /// A customer suspends it, or ends a suspension that is not the site's.
+    SetSuspended(bool),
+    /// A customer removes it. A no-op if it is removed.
+    Remove {
+        /// The earliest time at which the data may be purged.
+        purge_after: Timestamp,
+    },
+    /// A customer undoes a removal that is not the site's.
+    Restore,
+    /// A customer or a help desk replaces its password, unless an identity source holds it.
+    SetPassword {
+        /// The new credentials.
+        credentials: Credentials,
+        /// Whether a help desk sets them.
+        is_temporary: bool,
+    },
+    /// Ends its aliases in a domain and its grants to that domain, and marks it as [former](AccountMarks::FORMER) if that was
+    /// its own. A no-op while the account is in that domain and not removed.
+    ReleaseDomain(DomainId),
+}
+
+/// What an identity source determines for an account, and would set again after a change.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SourceValues {
+    /// The login address.
+    pub address: Option<Address>,
+    /// The storage quota in bytes; zero for no limit.
+    pub quota_bytes: Option<u64>,
+}
+
+/// Why a change would cross a border.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum BorderError {
+    /// A customer tried to undo or evade a suspension or removal.
+    #[error("the site has suspended or removed the account or its domain, and only the site can undo that")]
+    ImposedBySite,
+    /// A rename would take more than the account into another domain.
+    #[error(
+        "the account has aliases outside the new domain, or grants to `anyone` or to a domain; remove them, or keep them \
+         with `--keep-aliases` (`keep_aliases`)"
+    )]
+    Crosses,
+    /// The account is [former](AccountMarks::FORMER).
+    #[error("the account's domain was removed; rename the account to give it an address first")]
+    Former,
+    /// The change would be reverted, or would detach the account from its source.
+    #[error("an identity source determines this; change it there")]
+    SetBySource,
+    /// The owner has not yet replaced a help desk's password.
+    #[error("a help desk has set this password; change it first")]
+    TemporaryPassword,
+}
+
+impl From<BorderError> for StoreError {
+    fn from(error: BorderError) -> Self {
+        Self::Rejected(error.into())
+    }
+}

@@ -1,0 +1,64 @@
+//! Commands that depend on who makes them.
+
+use super::domain::domain_id;
+use super::field::{account_id, bytes_of};
+use super::proto;
+use crate::account::Credentials;
+use crate::border::BorderCommand;
+use crate::command::AddressCommand;
+use crate::error::DecodeError;
+use crate::time::Timestamp;
+use proto::border_command::Kind;
+
+impl From<&BorderCommand> for proto::BorderCommand {
+    fn from(command: &BorderCommand) -> Self {
+        let kind = match command {
+            BorderCommand::SetSuspended(is_suspended) => Kind::SetSuspended(*is_suspended),
+            BorderCommand::Remove { purge_after } => Kind::Remove(purge_after.0),
+            BorderCommand::Restore => Kind::Restore(proto::Unit {}),
+            BorderCommand::SetPassword {
+                credentials,
+                is_temporary,
+            } => match is_temporary {
+                true => Kind::SetTemporaryPassword(credentials.0.clone()),
+                false => Kind::SetPassword(credentials.0.clone()),
+            },
+            BorderCommand::ReleaseDomain(domain) => Kind::ReleaseDomain(bytes_of(&domain.0)),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::BorderCommand> for BorderCommand {
+    type Error = DecodeError;
+
+    fn try_from(command: proto::BorderCommand) -> Result<Self, DecodeError> {
+        let password = |bytes, is_temporary| Self::SetPassword {
+            credentials: Credentials(bytes),
+            is_temporary,
+        };
+        Ok(
+            match command.kind.ok_or(DecodeError::Unknown("border command"))? {
+                Kind::SetSuspended(is_suspended) => Self::SetSuspended(is_suspended),
+                Kind::Remove(time) => Self::Remove {
+                    purge_after: Timestamp(time),
+                },
+                Kind::Restore(_) => Self::Restore,
+                Kind::SetPassword(bytes) => password(bytes, false),
+                Kind::SetTemporaryPassword(bytes) => password(bytes, true),
+                Kind::ReleaseDomain(id) => Self::ReleaseDomain(domain_id(&id)?),
+            },
+        )
+    }
+}
+
+impl TryFrom<proto::AddressTakeOver> for AddressCommand {
+    type Error = DecodeError;
+
+    fn try_from(command: proto::AddressTakeOver) -> Result<Self, DecodeError> {
+        Ok(Self::TakeOver {
+            from: account_id(&command.from)?,
+            account: account_id(&command.account)?,
+        })
+    }
+}

@@ -1,0 +1,109 @@
+//! Finds the domains that accounts name without being their members, and reports those that do not exist. Earlier versions left such
+//! names behind when a domain was removed, and its next customer would inherit them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use mailstore::command::Subject;
+use mailstore::domain::DomainName;
+use mailstore::ports::TenantAdministration;
+use mailstore::{AccountId, GroupId, StoreError};
+use mailstore_engine::read;
+use replicas::{AccountPredicate, is_not_here};
+use router::Router;
+
+use crate::node::Node;
+
+/// Pause before each check. A group is read once in a process, and again only while it has findings.
+const CHECK_PAUSE: Duration = Duration::from_mins(1);
+/// The pause before a group with findings is read again, in checks.
+const RESCAN_CHECKS: u64 = 5;
+
+impl Node {
+    /// Returns the domains that do not exist, but that a token or an account of the groups led here names.
+    #[must_use]
+    pub fn leftover_domains(&self) -> Vec<String> {
+        self.leftovers.lock().iter().map(ToString::to_string).collect()
+    }
+
+    /// Reads a whole group, and returns the accounts that name each domain.
+    pub(crate) async fn named_domains(
+        &self,
+        group: GroupId,
+    ) -> Result<BTreeMap<DomainName, Vec<AccountId>>, StoreError> {
+        let names_any: AccountPredicate = |rows| Ok(!read::named_domains(rows)?.is_empty());
+        let mut named = BTreeMap::<_, Vec<_>>::new();
+        for account in self
+            .store
+            .replication()
+            .accounts_where(group, None, names_any)
+            .await?
+        {
+            let names = self.store.query_group(group, Subject::Account(account), |rows| {
+                Ok(read::named_domains(rows)?)
+            });
+            match names.await {
+                Ok(names) => names
+                    .into_iter()
+                    .for_each(|name| named.entry(name).or_default().push(account)),
+                // Another group owns it.
+                Err(error) if is_not_here(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(named)
+    }
+
+    /// Keeps [`Node::leftover_domains`] current. Never returns.
+    pub(crate) async fn report_leftovers(&self, router: &Router) {
+        let mut findings = BTreeMap::new();
+        for check in 0_u64.. {
+            tokio::time::sleep(CHECK_PAUSE).await;
+            let is_rescan = check % RESCAN_CHECKS == 0;
+            findings.retain(|group, names: &mut BTreeSet<_>| {
+                self.store.replication().leads(*group) && (names.is_empty() || !is_rescan)
+            });
+            if self.has_domain_index()
+                && let Err(error) = self.find_leftovers(router, &mut findings).await
+            {
+                tracing::debug!(%error, "failed to check for leftovers of removed domains; will retry");
+            }
+        }
+    }
+
+    async fn find_leftovers(
+        &self,
+        router: &Router,
+        findings: &mut BTreeMap<GroupId, BTreeSet<DomainName>>,
+    ) -> Result<(), StoreError> {
+        let replication = self.store.replication();
+        for group in replication.groups() {
+            if replication.leads(group) && !findings.contains_key(&group) {
+                findings.insert(group, self.named_domains(group).await?.into_keys().collect());
+            }
+        }
+        let mut named: BTreeSet<_> = findings.values().flatten().cloned().collect();
+        // One node is enough for the tokens.
+        if let Some(topology) = replication
+            .known_topology()
+            .filter(|_| replication.leads(GroupId(1)))
+        {
+            named.extend(
+                topology
+                    .api_tokens
+                    .values()
+                    .flat_map(|token| token.domains.clone()),
+            );
+        }
+        if !named.is_empty() {
+            for domain in router.domain_list().await? {
+                named.remove(&domain.name);
+            }
+        }
+        findings
+            .values_mut()
+            .for_each(|names| names.retain(|name| named.contains(name)));
+        *self.leftovers.lock() = named;
+        Ok(())
+    }
+}
