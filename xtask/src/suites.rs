@@ -15,6 +15,7 @@ use crate::test_build::{self, WORKSPACE};
 const PROGRAMS: &[&str] = &[
     "curl",
     "mutt",
+    "neomutt",
     "mbsync",
     "fetchmail",
     "swaks",

@@ -3,7 +3,7 @@
 use cluster_tests::program::ProgramOutput;
 use cluster_tests::server::Access;
 use cluster_tests::stand_in::Target;
-use cluster_tests::{Imap, Program, Scratch, Server, mail};
+use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, mail};
 
 struct Mutt {
     scratch: Scratch,
@@ -36,13 +36,20 @@ impl Mutt {
 
     /// Runs mutt in a terminal with these keystrokes, which must end by quitting.
     fn press(&self, keys: &str) -> ProgramOutput {
+        self.run("mutt", keys)
+    }
+
+    fn run(&self, command: &str, keys: &str) -> ProgramOutput {
         let rules = format!("{}push \"{keys}\"\n", self.rules);
         let rules = self.scratch.file("muttrc", rules);
         let ended = Program::new("script")
             .home(self.scratch.path())
             .variable("TERM", "xterm")
             .arguments(["--quiet", "--return", "--command"])
-            .arguments([format!("stty cols 120 rows 40; mutt -n -F {}", rules.display())])
+            .arguments([format!(
+                "stty cols 120 rows 40; {command} -n -F {}",
+                rules.display()
+            )])
             .arguments(["/dev/null"])
             .run();
         assert!(ended.status.success(), "{ended}");
@@ -164,4 +171,27 @@ fn logs_in_with_an_imported_hash() {
     });
     let ended = Mutt::new(access).press("<quit>");
     assert!(ended.text().contains("Apples"), "{ended}");
+}
+
+#[test]
+fn neomutt_opens_names_with_dots_at_a_courier_style_site() {
+    let server = Server::start_with(
+        ServerOptions::default()
+            .set("imap", "personal_prefix", "\"INBOX.\"")
+            .set("imap", "hierarchy_separator", "\".\""),
+    );
+    let access = server.access();
+    let mut owner = Imap::login_as(access, &access.other_user);
+    // With U+2024, as a client of an earlier version has stored it.
+    owner.ok("CREATE INBOX.v1&ICQ-2");
+    owner.append_all("INBOX.v1&ICQ-2", &[mail::message("Shared", "text")]);
+    owner.ok(format!("SETACL INBOX.v1&ICQ-2 {} lrs", access.user));
+    let mut client = Imap::login(access);
+    client.ok("ENABLE UTF8=ACCEPT");
+    let listed = client.ok("LIST \"\" Other*2").lines().concat();
+    let name = listed.rsplit('"').nth(1).expect("a name");
+    let mutt = Mutt::new(access);
+    let command = format!("neomutt -f 'imaps://localhost:{}/{name}'", access.imaps.port());
+    let ended = mutt.run(&command, "<pipe-message>cat >> read<enter><quit>");
+    assert_eq!(mutt.piped("read"), ["Shared"], "{ended}");
 }

@@ -13,6 +13,7 @@ mod folders;
 mod mail;
 mod mail_files;
 mod namespaces;
+mod same_behaviour;
 mod search;
 mod site_migration;
 

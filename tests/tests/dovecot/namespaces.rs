@@ -83,6 +83,23 @@ fn mbsync_downloads_nothing_after_a_migration_from_a_server_with_a_prefix() {
     assert_eq!(Imap::login(server.access()).count("INBOX.Sent"), 2);
 }
 
+/// imapsync creates every parent of a mailbox that `STATUS` does not find, and fails if it cannot.
+#[test]
+fn inbox_below_the_prefix_is_the_inbox() {
+    let dovecot = Dovecot::start(&DovecotOptions {
+        settings: "namespace inbox {\n inbox = yes\n prefix = INBOX.\n separator = .\n}\n".to_owned(),
+        ..DovecotOptions::default()
+    });
+    let server = start("INBOX.", ".");
+    for access in [dovecot.access(), server.access()] {
+        let mut client = Imap::login(access);
+        client.ok("STATUS INBOX.INBOX (MESSAGES)");
+        client.ok("CREATE INBOX.INBOX.Old");
+        client.append_all("INBOX.INBOX", &[mail::message("New", "text")]);
+        assert_eq!((client.count("INBOX"), client.count("INBOX.INBOX.Old")), (1, 0));
+    }
+}
+
 #[test]
 fn commands_responses_and_scripts_use_the_style() {
     for (prefix, separator) in [("INBOX.", "."), ("mail/", "/"), ("", ".")] {

@@ -11,14 +11,14 @@ use cluster_tests::{Access, Imap, Program, Scratch, Server, ServerOptions, lmtp,
 const SCRIPT: &str = r#"require "fileinto"; if header :is "subject" "Filed" { fileinto "Work"; }"#;
 
 /// Dovecot with POP3 and ManageSieve in addition to IMAP.
-struct OldSite {
-    dovecot: Dovecot,
-    pop3s: SocketAddr,
-    sieve: SocketAddr,
+pub(crate) struct OldSite {
+    pub(crate) dovecot: Dovecot,
+    pub(crate) pop3s: SocketAddr,
+    pub(crate) sieve: SocketAddr,
 }
 
 impl OldSite {
-    fn start() -> Self {
+    pub(crate) fn start_with(more: DovecotOptions) -> Self {
         let (pop3s, sieve) = (free_address(), free_address());
         let settings = format!(
             "protocols = imap lmtp pop3 sieve
@@ -57,8 +57,8 @@ service managesieve-login {{
             sieve = sieve.port(),
         );
         let dovecot = Dovecot::start(&DovecotOptions {
-            settings,
-            ..DovecotOptions::default()
+            settings: settings + &more.settings,
+            ..more
         });
         Self {
             dovecot,
@@ -69,7 +69,7 @@ service managesieve-login {{
 }
 
 /// Returns the POP3 UIDLs of the first account.
-fn uidls(access: &Access, pop3s: SocketAddr) -> String {
+pub(crate) fn uidls(access: &Access, pop3s: SocketAddr) -> String {
     Program::new("curl")
         .arguments(["--silent", "--show-error", "--request", "UIDL", "--cacert"])
         .arguments([&access.certificates.ca])
@@ -90,7 +90,11 @@ fn subjects(client: &mut Imap, mailbox: &str) -> Vec<String> {
 
 #[test]
 fn site_migrates_completely_and_new_mail_is_exported_back() {
-    let (site, scratch, [alice, bob]) = (OldSite::start(), Scratch::new(), ACCOUNTS);
+    let (site, scratch, [alice, bob]) = (
+        OldSite::start_with(DovecotOptions::default()),
+        Scratch::new(),
+        ACCOUNTS,
+    );
     let old = site.dovecot.access();
     let mut there = Imap::login(old);
     there.append_all(

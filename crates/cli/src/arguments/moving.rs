@@ -31,8 +31,8 @@ pub struct ImportArguments {
     #[command(flatten)]
     pub access: AccessArguments,
     /// Preserve POP3 UIDLs: pop3s://HOST queries the old server; dovecot, uw, cyrus, old-cyrus, courier and gmail
-    /// compute them in that server's format. Dovecot and Courier files are read automatically
-    #[arg(long, value_name = "SOURCE", value_parser = uidls)]
+    /// compute them in that server's format. UIDLs that are recorded in files are always kept
+    #[arg(long, value_name = "SOURCE", value_parser = uidls, conflicts_with = "into")]
     pub uidl: Option<SiteUidls>,
     /// Import Sieve scripts over ManageSieve from sieve://HOST
     #[arg(long, value_name = "URL", value_parser = Url::of_sieve)]

@@ -14,7 +14,8 @@ use host::exit::{Exit, Failure, OrExit};
 use host::socket_discovery::{self, RUNTIME_DIRECTORY};
 use import::{
     Access, Account, AccountEntry, AccountIdentity, AccountSource, AccountTarget, ImportError, MailLocation,
-    Mode, MoveOptions, Mover, Progress, Report, Site, SiteUidls, Source, State, Storage, Target, Url,
+    Mode, MoveOptions, Mover, Progress, Report, Site, SiteNames, SiteUidls, Source, State, Storage, Target,
+    Url,
 };
 use mailstore::name::MailboxName;
 use mailstore::ports::AccountSelector;
@@ -83,21 +84,38 @@ impl Cluster {
 /// # Errors
 /// Fails if the import cannot start or is incomplete.
 pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Result<ExitCode, Failure> {
-    let list = AccountList::named(&arguments.accounts, &arguments.access, &arguments.from)?;
     let uidls = arguments.uidl.clone().unwrap_or(SiteUidls::Discarded);
+    if uidls == SiteUidls::Gmail && !matches!(arguments.from, MailLocation::Imap(_)) {
+        return Err(Failure::new(Exit::Usage, "--uidl gmail needs an IMAP source"));
+    }
+    let kind_of_uidls = match &uidls {
+        SiteUidls::Discarded => None,
+        SiteUidls::Listed(_) => Some("Listed".to_owned()),
+        computed => Some(format!("{computed:?}")),
+    };
     let more = (uidls, arguments.sieve.clone());
+    let logs_in = is_remote(&arguments.from, &more);
+    let list = AccountList::named(&arguments.accounts, &arguments.access, logs_in)?;
     let mut site = site(&arguments.from, &arguments.access, more)?;
-    let options = MoveOptions {
+    let own = commands::load(settings, None)?;
+    let mut options = MoveOptions {
         only_new: arguments.only_new,
         follow_source: arguments.follow_source,
         force: arguments.force,
-        sieve: Some(server::options::sieve::language(&commands::load(settings, None)?)),
+        sieve: Some(server::options::sieve::language(&own)),
+        names: SiteNames {
+            style: server::options::sieve::filter(&own, "").name_style,
+            has_public_folders: !own.imap.public_account.is_empty(),
+            ..SiteNames::default()
+        },
+        uidls: kind_of_uidls,
         ..options(&arguments.accounts)?
     };
     let identity = arguments.same_source_as.as_ref().unwrap_or(&arguments.from);
     connected(settings, &arguments.connection, async |mail, cluster| {
         let list = list.verified(&arguments.accounts, &*mail).await;
         site.user_map = Arc::new(import::user_map_of(&list.accounts));
+        options.names.users = Arc::clone(&site.user_map);
         let job = Job {
             direction: Direction::Import(identity.clone()),
             state: state(&arguments.accounts, "facteur-import", &arguments.from),
@@ -121,8 +139,8 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
             "--all needs --master to log in to an IMAP server",
         ));
     }
-    let named =
-        (!arguments.all).then(|| AccountList::named(&arguments.accounts, &arguments.access, &arguments.to));
+    let logs_in = matches!(arguments.to, MailLocation::Imap(_));
+    let named = (!arguments.all).then(|| AccountList::named(&arguments.accounts, &arguments.access, logs_in));
     let named = named.transpose()?;
     let site = site(&arguments.to, &arguments.access, (SiteUidls::Discarded, None))?;
     let options = MoveOptions {
@@ -176,15 +194,30 @@ fn connected(
     }))
 }
 
+/// Returns whether the mail, the UIDLs or the scripts come from a server.
+fn is_remote(location: &MailLocation, (uidls, scripts): &(SiteUidls, Option<Url>)) -> bool {
+    matches!(location, MailLocation::Imap(_)) || matches!(uidls, SiteUidls::Listed(_)) || scripts.is_some()
+}
+
 /// Returns the external location with its TLS settings and credentials.
 fn site(
     location: &MailLocation,
     access: &AccessArguments,
-    (uidls, scripts): (SiteUidls, Option<Url>),
+    more: (SiteUidls, Option<Url>),
 ) -> Result<Site, Failure> {
-    let is_remote = matches!(location, MailLocation::Imap(_))
-        || matches!(uidls, SiteUidls::Listed(_))
-        || scripts.is_some();
+    let (is_remote, (uidls, scripts)) = (is_remote(location, &more), more);
+    let logins = [
+        ("--master", access.master.is_some()),
+        ("--password-file", access.password_file.is_some()),
+        ("--token", access.token),
+        ("--clear-text", access.clear_text),
+    ];
+    if let Some((option, _)) = logins.iter().find(|(_, is_given)| *is_given && !is_remote) {
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("{option} applies only to a server, not to files"),
+        ));
+    }
     let trusting = || {
         let client = MailClient::pinning_file(&access.trust, Clock::system());
         client.or_exit(Exit::Config, access.trust.display())
@@ -324,6 +357,10 @@ impl Job {
             state: &state,
             options: &MoveOptions {
                 scripts: self.site.scripts(account)?,
+                names: SiteNames {
+                    user: account.user.clone(),
+                    ..self.options.names.clone()
+                },
                 ..self.options.clone()
             },
             progress,

@@ -8,15 +8,17 @@ use crate::name::{MailboxName, NameError, SEPARATOR};
 use crate::namespace::{OTHER_USERS, PUBLIC_FOLDERS};
 
 const INBOX: &str = "INBOX";
-/// Stored characters and how they are shown if the separator is a dot. A dot within a level becomes ONE DOT LEADER, which looks
-/// the same. The pairs form a cycle, so that every name has exactly one spelling.
-const DOTTED: [(char, char); 3] = [(SEPARATOR, '.'), ('.', '\u{2024}'), ('\u{2024}', SEPARATOR)];
+/// LISU LETTER TONE MYA TI, which looks like a dot. It is a letter, and NeoMutt opens no name with non-ASCII punctuation.
+const DOT_LETTER: char = '\u{a4f8}';
+/// ONE DOT LEADER, which earlier versions showed instead. Clients have stored it, so it always means a dot.
+const DOT_LEADER: char = '\u{2024}';
 
 /// A site's personal prefix and hierarchy separator. The default is the stored form.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NameStyle {
     prefix: Box<str>,
     is_dotted: bool,
+    shows_leader: bool,
     has_public_folders: bool,
 }
 
@@ -53,8 +55,21 @@ impl NameStyle {
         Ok(Self {
             prefix: prefix.into(),
             is_dotted: separator == ".",
+            shows_leader: false,
             has_public_folders,
         })
+    }
+
+    /// Chooses whether a dot within a level is shown as U+2024.
+    #[must_use]
+    pub fn with_dot_leader(self, shows_leader: bool) -> Self {
+        Self { shows_leader, ..self }
+    }
+
+    /// Returns whether names are spelled as they are stored.
+    #[must_use]
+    pub fn is_native(&self) -> bool {
+        self.prefix.is_empty() && !self.is_dotted
     }
 
     /// Returns the prefix of the personal namespace, with its separator.
@@ -72,7 +87,7 @@ impl NameStyle {
     /// Returns a stored name as clients spell it. The empty name, which stands for the server, stays empty.
     #[must_use]
     pub fn show<'a>(&self, name: &'a str) -> Cow<'a, str> {
-        let levels = self.translate(name, DOTTED);
+        let levels = self.shown_levels(name);
         match self.prefix.is_empty() || name.is_empty() || !self.takes_prefix(name) {
             true => levels,
             false => format!("{}{levels}", self.prefix).into(),
@@ -85,7 +100,9 @@ impl NameStyle {
         let personal = text.split_once(self.separator());
         let personal = personal.filter(|(first, rest)| self.is_root(first) && !rest.is_empty());
         let levels = personal.map_or(text, |(_, rest)| rest);
-        match MailboxName::parse(&self.translate(levels, DOTTED.map(|(stored, shown)| (shown, stored)))) {
+        match MailboxName::parse(&self.stored_levels(levels)) {
+            // As in Dovecot, `INBOX.INBOX` is the inbox. imapsync looks for it as the parent of `INBOX.INBOX.Old`.
+            Ok(name) if name.is_inbox() => Some(Ok(name)),
             Ok(name) if !self.prefix.is_empty() && self.takes_prefix(name.as_str()) != personal.is_some() => {
                 None
             }
@@ -119,15 +136,47 @@ impl NameStyle {
         }
     }
 
-    fn translate<'a>(&self, text: &'a str, pairs: [(char, char); 3]) -> Cow<'a, str> {
-        let replace = |character| {
-            let pair = pairs.iter().find(|(from, _)| *from == character);
-            pair.map_or(character, |(_, to)| *to)
-        };
-        match self.is_dotted {
-            true => text.chars().map(replace).collect(),
-            false => text.into(),
+    /// Returns a LIST pattern with the spelling that names are shown in.
+    #[must_use]
+    pub fn pattern(&self, text: &str) -> String {
+        self.shown_levels(&self.stored_levels(text)).into_owned()
+    }
+
+    /// Replaces the characters that the separator `.` displaces, so that every stored name can be reached.
+    fn shown_levels<'a>(&self, stored: &'a str) -> Cow<'a, str> {
+        if !self.is_dotted {
+            return stored.into();
         }
+        let mut shown = String::with_capacity(stored.len());
+        for character in stored.chars() {
+            match character {
+                SEPARATOR => shown.push('.'),
+                '.' if self.shows_leader => shown.push(DOT_LEADER),
+                '.' => shown.push(DOT_LETTER),
+                DOT_LETTER if !self.shows_leader => shown.extend([DOT_LEADER, DOT_LETTER]),
+                DOT_LEADER => shown.push(SEPARATOR),
+                other => shown.push(other),
+            }
+        }
+        shown.into()
+    }
+
+    fn stored_levels<'a>(&self, shown: &'a str) -> Cow<'a, str> {
+        if !self.is_dotted {
+            return shown.into();
+        }
+        let mut characters = shown.chars().peekable();
+        let next = || {
+            Some(match characters.next()? {
+                '.' => SEPARATOR,
+                SEPARATOR => DOT_LEADER,
+                DOT_LEADER if self.shows_leader => '.',
+                DOT_LEADER => characters.next_if_eq(&DOT_LETTER).unwrap_or('.'),
+                DOT_LETTER if !self.shows_leader => '.',
+                other => other,
+            })
+        };
+        std::iter::from_fn(next).collect()
     }
 }
 
@@ -150,14 +199,24 @@ mod tests {
             ("Lists/rust", "INBOX.Lists.rust"),
             ("INBOX/a", "INBOX.INBOX.a"),
             ("Public Folders/a", "INBOX.Public Folders.a"),
-            ("Other Users/a@b.c/Sent", "Other Users.a@b\u{2024}c.Sent"),
+            ("Other Users/a@b.c/Sent", "Other Users.a@b\u{a4f8}c.Sent"),
         ] {
             assert_eq!(courier.show(stored), shown);
         }
-        for outside in ["Sent", "INBOX/Sent", "INBOX.INBOX", "INBOX.Other Users.a"] {
+        for outside in ["Sent", "INBOX/Sent", "INBOX.Other Users.a"] {
             assert_eq!(courier.parse(outside), None, "{outside}");
         }
+        assert_eq!(courier.parse("INBOX.INBOX"), Some(Ok(MailboxName::inbox())));
         assert_eq!(courier.parse("inbox.Sent."), Some(MailboxName::parse("Sent")));
+    }
+
+    #[test]
+    fn names_with_the_dot_leader_stay_valid() {
+        let [courier, ..] = styles();
+        let (stored, earlier) = ("Other Users/a@b.c/v1.2", "Other Users.a@b\u{2024}c.v1\u{2024}2");
+        assert_eq!(courier.parse(earlier), Some(MailboxName::parse(stored)));
+        assert_eq!(courier.pattern(earlier), courier.show(stored));
+        assert_eq!(courier.with_dot_leader(true).show(stored), earlier);
     }
 
     #[test]
@@ -189,9 +248,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_stored_name_can_be_reached(text in "(INBOX|inbox|mail|Other Users|[a./\u{2024}]){1,6}") {
+        fn every_stored_name_can_be_reached(text in "(INBOX|inbox|mail|Other Users|[a./\u{2024}\u{a4f8}]){1,6}", leader: bool) {
             if let Ok(name) = MailboxName::parse(&text) {
-                for style in styles() {
+                for style in styles().map(|style| style.with_dot_leader(leader)) {
                     prop_assert_eq!(style.parse(&style.show(name.as_str())), Some(Ok(name.clone())));
                 }
             }

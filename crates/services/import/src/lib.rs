@@ -28,6 +28,7 @@ mod pop3;
 mod report;
 mod script_migration;
 mod server;
+mod shared_names;
 mod site;
 mod source;
 mod stable_names;
@@ -57,6 +58,7 @@ pub use pop3::PopServer;
 pub use report::{Balance, Finding, FindingKind, Part, Report};
 pub use script_migration::Naming;
 pub use server::{Dial, Security, Server, Transport};
+pub use shared_names::SiteNames;
 pub use site::{Access, Site, SiteUidls};
 pub use source::{
     AccountInventory, Alteration, Batch, Batches, FoundMailbox, Listing, Reader, Source, SourceCounters,

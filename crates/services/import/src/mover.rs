@@ -26,6 +26,7 @@ use crate::extras::Coverage;
 use crate::manage_sieve::SieveServer;
 use crate::report::{Finding, FindingKind, Part, Report};
 use crate::script_migration::ScriptMigration;
+use crate::shared_names::SiteNames;
 use crate::source::{AccountInventory, FoundMailbox, Source};
 use crate::state::State;
 use crate::target::{Mode, Outcome, Target, unsupported};
@@ -67,6 +68,10 @@ pub struct MoveOptions {
     pub scripts: Option<SieveServer>,
     /// The Sieve language of this site, to which an import converts scripts. `None` copies them unchanged.
     pub sieve: Option<sieve::Options>,
+    /// How this site names mailboxes, for an import.
+    pub names: SiteNames,
+    /// Identifies the kind of UIDLs that the operator has asked for.
+    pub uidls: Option<String>,
 }
 
 impl MoveOptions {
@@ -102,8 +107,16 @@ impl Mover<'_> {
 
     async fn synchronize(&self) -> Result<Report, ImportError> {
         let mut inventory = self.with_retries(|| self.source.inventory()).await?;
-        let migration = ScriptMigration::new(&inventory, |name| self.options.target_name(name));
+        let migration = ScriptMigration::new(&inventory, &self.options.names, |name| {
+            self.options.target_name(name)
+        });
+        let is_import = self.options.sieve.is_some();
+        let shared = is_import.then(|| migration.shared.take_subscriptions(&mut inventory));
         let left_out = self.options.select(&mut inventory);
+        inventory
+            .extras
+            .subscriptions
+            .extend(shared.into_iter().flatten());
         if self
             .with_retries(|| self.target.adopt(self.source, &inventory))
             .await?

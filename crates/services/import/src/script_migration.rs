@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mailstore::name::{MailboxName, SEPARATOR};
+use mailstore::name_style::NameStyle;
 use mailstore::ports::AccountExtras;
 use mailstore::script::ScriptName;
 use sieve::{MailboxReference, Script};
 
 use crate::names::decoded;
 use crate::report::{Finding, Part};
+use crate::shared_names::{Roots, SharedNames, SiteNames};
 use crate::source::AccountInventory;
 
 /// How a source spells mailbox names, as far as it is known.
@@ -19,6 +21,8 @@ pub struct Naming {
     pub prefix: String,
     /// The hierarchy separator.
     pub separator: Option<char>,
+    /// The shared namespaces; `None` if this is all guessed from files.
+    pub(crate) shared: Option<Roots>,
 }
 
 impl Naming {
@@ -44,14 +48,19 @@ impl Naming {
         name.char_indices().map(translate).collect()
     }
 
-    fn is_native(&self) -> bool {
-        self.prefix.is_empty() && self.separator.is_none_or(|separator| separator == SEPARATOR)
+    fn is_like(&self, style: &NameStyle) -> bool {
+        self.prefix.eq_ignore_ascii_case(style.prefix())
+            && self.separator.unwrap_or(SEPARATOR) == style.separator()
     }
 }
 
 /// Maps one account's source mailbox names to local names.
 pub(crate) struct ScriptMigration {
     naming: Naming,
+    /// Whether other spellings than `naming` are possible.
+    is_guessed: bool,
+    style: NameStyle,
+    pub(crate) shared: SharedNames,
     /// New names by the names that an IMAP source listed.
     listed: BTreeMap<String, MailboxName>,
     /// New names by the names in the inventory, which differ below `--into`.
@@ -62,6 +71,7 @@ impl ScriptMigration {
     /// `target_name` returns the local name of a mailbox in the inventory.
     pub(crate) fn new(
         inventory: &AccountInventory,
+        site: &SiteNames,
         target_name: impl Fn(&MailboxName) -> Option<MailboxName>,
     ) -> Self {
         let (mut listed, mut by_inventory_name) = (BTreeMap::new(), BTreeMap::new());
@@ -71,8 +81,17 @@ impl ScriptMigration {
                 by_inventory_name.insert(found.name.to_string(), name);
             }
         }
+        let (mut naming, style) = (inventory.naming.clone(), site.style.clone());
+        let is_guessed = naming.shared.is_none() && style.is_native();
+        if naming.shared.is_none() && !style.is_native() {
+            // A site has such a style because its old server had it.
+            (naming.prefix, naming.separator) = (style.prefix().to_owned(), Some(style.separator()));
+        }
         Self {
-            naming: inventory.naming.clone(),
+            naming,
+            is_guessed,
+            style,
+            shared: SharedNames::new(inventory, site),
             listed,
             by_inventory_name,
         }
@@ -128,24 +147,47 @@ impl ScriptMigration {
         if old.eq_ignore_ascii_case("INBOX") {
             return old.to_owned();
         }
-        let existing = self.existing(old);
-        let new = existing.map_or_else(|| self.naming.translate(old), MailboxName::to_string);
+        let (existing, translated) = (self.existing(old), self.naming.translate(old));
+        let is_personal =
+            existing.is_some() || (!self.naming.prefix.is_empty() && old.starts_with(&self.naming.prefix));
+        let shared = match self.shared.map(&translated).filter(|_| !is_personal).transpose() {
+            Ok(shared) => shared,
+            Err(cause) => {
+                let reason = format!("the rule for the shared mailbox {old:?} no longer reaches it: {cause}");
+                findings.push(Finding::changed(location, reason));
+                return old.to_owned();
+            }
+        };
+        let is_same_style = self.naming.is_like(&self.style);
+        let new = match existing.or(shared.as_ref()) {
+            Some(name) => self.spelling(old, name),
+            None if is_same_style => old.to_owned(),
+            None if mailbox.is_computed => translated,
+            None => MailboxName::parse(&translated).map_or(translated, |name| self.spelling(old, &name)),
+        };
         if new != old {
             findings.push(Finding::notice(
                 location,
                 format!("mailbox {old:?} is now {new:?}"),
             ));
         }
-        if mailbox.is_computed && !self.naming.is_native() {
+        if mailbox.is_computed && !is_same_style {
             let reason = format!(
                 "mailbox {new:?} is computed when the script runs; check that its variables hold no prefix or separator of the old server"
             );
             findings.push(Finding::changed(location, reason));
-        } else if existing.is_none() && mailbox.must_exist && !mailbox.is_computed {
+        } else if existing.is_none() && shared.is_none() && mailbox.must_exist && !mailbox.is_computed {
             let reason = format!("mailbox {new:?} is not at the source; mail goes to INBOX until it exists");
             findings.push(Finding::notice(location, reason));
         }
         new
+    }
+
+    /// Returns how a script names a mailbox here: as before, if that still leads to it.
+    fn spelling(&self, old: &str, name: &MailboxName) -> String {
+        let mut usable = [old, name.as_str()].into_iter();
+        let usable = usable.find(|text| self.style.parse_in_script(text).as_ref() == Ok(name));
+        usable.map_or_else(|| self.style.show(name.as_str()).into_owned(), str::to_owned)
     }
 
     /// Returns the imported mailbox that a script means. Old scripts spell names in modified UTF-7.
@@ -154,11 +196,13 @@ impl ScriptMigration {
         let usual = [("", '.'), ("INBOX.", '.'), ("INBOX/", '/')].map(|(prefix, separator)| Naming {
             prefix: prefix.to_owned(),
             separator: Some(separator),
+            shared: None,
         });
         [name.to_owned(), decoded(name.as_bytes())]
             .iter()
             .find_map(|name| {
-                let mut namings = std::iter::once(&self.naming).chain(&usual);
+                let mut namings =
+                    std::iter::once(&self.naming).chain(usual.iter().filter(|_| self.is_guessed));
                 let exact = self.listed.get(name).or_else(|| self.by_inventory_name.get(name));
                 exact.or_else(|| {
                     namings.find_map(|naming| self.by_inventory_name.get(&naming.translate(name)))
@@ -183,11 +227,21 @@ mod tests {
         Naming {
             prefix: prefix.to_owned(),
             separator: Some('.'),
+            shared: None,
         }
     }
 
     /// Imports an active script into an account with these mailboxes, each with its name at the source and here.
     fn import(naming: Naming, mailboxes: &[(&str, &str)], script: &str) -> (AccountExtras, Vec<Finding>) {
+        import_to(&SiteNames::default(), naming, mailboxes, script)
+    }
+
+    fn import_to(
+        site: &SiteNames,
+        naming: Naming,
+        mailboxes: &[(&str, &str)],
+        script: &str,
+    ) -> (AccountExtras, Vec<Finding>) {
         let found = mailboxes.iter().map(|(location, name)| FoundMailbox {
             name: MailboxName::parse(name).expect("a name"),
             location: Bytes::copy_from_slice(location.as_bytes()),
@@ -205,7 +259,7 @@ mod tests {
             active_script: Some(name),
             ..AccountExtras::default()
         };
-        let migration = ScriptMigration::new(&inventory, |name| Some(name.clone()));
+        let migration = ScriptMigration::new(&inventory, site, |name| Some(name.clone()));
         let findings = migration.apply(&mut extras, &sieve::Options::default());
         (extras, findings)
     }
@@ -260,6 +314,52 @@ mod tests {
             }
         }
         check(&Naming::default(), &[], "\"a.${b}\"", "\"a.${b}\"", &[]);
+    }
+
+    #[test]
+    fn script_that_works_in_the_style_of_the_site_stays_unchanged() {
+        let site = SiteNames {
+            style: NameStyle::new("INBOX.", ".", false).expect("a style"),
+            ..SiteNames::default()
+        };
+        let listed = Naming {
+            shared: Some(Vec::new()),
+            ..dotted("INBOX.")
+        };
+        let script = r#"require ["fileinto", "mailbox", "variables"]; set "base" "INBOX.Lists";
+            fileinto :create "INBOX.Bills"; fileinto :create "INBOX.Old"; fileinto "${base}.go"; fileinto "INBOX.Lists.go";"#;
+        // A stray `.INBOX.Old` makes the files look like those of a server without a prefix.
+        for naming in [dotted(""), listed] {
+            let mailboxes = [("INBOX.INBOX.Old", "INBOX/Old"), ("INBOX.Lists.go", "Lists/go")];
+            let (extras, findings) = import_to(&site, naming, &mailboxes, script);
+            assert_eq!((&*extras.scripts[0].1, findings), (script.as_bytes(), Vec::new()));
+        }
+    }
+
+    #[test]
+    fn rule_for_a_shared_mailbox_is_mapped_or_reported() {
+        let (naming, ada) = (Naming::default(), "\"shared/ada@example.org/Work\"");
+        check(
+            &naming,
+            &[],
+            ada,
+            "\"Other Users/ada@example.org/Work\"",
+            &[Notice],
+        );
+        check(
+            &naming,
+            &[],
+            "\"shared/ada/Work\"",
+            "\"shared/ada/Work\"",
+            &[Changed],
+        );
+        check(
+            &naming,
+            &[("/mail/shared", "shared")],
+            &format!(":create {ada}"),
+            &format!(":create {ada}"),
+            &[],
+        );
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::source::Source;
 use crate::stable_names::StableNames;
 use crate::state::State;
 use crate::target::Target;
-use crate::uidl::UidlForm;
+use crate::uidl::{UidlForm, WithUidls};
 use crate::user_map::UserMap;
 
 /// A remote server or file tree, with the settings shared by all its accounts.
@@ -141,6 +141,8 @@ impl Site {
                 Box::new(ImapSource::new(server, self.login(account)?, options))
             }
         };
+        let uidls = self.uidls(account)?;
+        let source = Box::new(WithUidls { source, uidls });
         Ok(Box::new(StableNames { source, state }))
     }
 

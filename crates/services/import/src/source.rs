@@ -10,6 +10,7 @@ use mailstore::{ModSeq, Uid, UidSet, UidValidity};
 use tokio::sync::mpsc;
 
 use crate::error::ImportError;
+use crate::imap::Uidls;
 use crate::report::{Finding, Part};
 use crate::script_migration::Naming;
 
@@ -124,6 +125,14 @@ pub trait Reader: Send {
     /// can be replaced, and some of their UIDs exist only in the state file.
     fn has_reliable_uids(&self) -> bool {
         false
+    }
+
+    /// Determines the UIDLs of the messages in files. A server's reader has them from the start.
+    ///
+    /// # Errors
+    /// Fails if the files or the POP3 server cannot be read.
+    async fn use_uidls(&mut self, _: &Uidls) -> Result<(), ImportError> {
+        Ok(())
     }
 
     /// Lists all messages or, if the source supports it, only those changed after `since`.

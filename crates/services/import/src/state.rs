@@ -39,6 +39,7 @@ struct Lines {
     owner: Option<String>,
     account: Option<String>,
     are_extras_pending: bool,
+    uidls: Option<String>,
     items: Option<BTreeMap<Item, ItemRecord>>,
     aliases: BTreeMap<String, String>,
     /// Separate from `aliases`, because an import and an export may share the file.
@@ -66,6 +67,8 @@ enum Line {
     Account(String),
     /// Whether the first import has yet to store scripts, rights and annotations.
     ExtrasPending(bool),
+    /// The origin of the UIDLs that INBOX was first copied with; empty for none.
+    Uidls(String),
     /// The scripts, rights, annotations and subscriptions that imports found.
     Items(Vec<(Item, ItemRecord)>),
     /// The remote name of an exported mailbox.
@@ -197,6 +200,7 @@ impl State {
             owner: None,
             account: None,
             are_extras_pending: false,
+            uidls: None,
             items: None,
             aliases: BTreeMap::new(),
             imported_names: BTreeMap::new(),
@@ -217,6 +221,7 @@ impl State {
                 Ok(Line::Owner(owner)) => lines.owner = Some(owner),
                 Ok(Line::Account(id)) => lines.account = Some(id),
                 Ok(Line::ExtrasPending(is_pending)) => lines.are_extras_pending = is_pending,
+                Ok(Line::Uidls(origin)) => lines.uidls = Some(origin),
                 Ok(Line::Items(items)) => lines.items = Some(items.into_iter().collect()),
                 Ok(Line::ImportedAs(key, name)) => drop(lines.imported_names.insert(key, name)),
                 Ok(Line::Alias(key, name)) => drop(lines.aliases.insert(key, name)),
@@ -274,6 +279,16 @@ impl State {
             lines.items = Some(items);
         }
         Ok(())
+    }
+
+    /// Returns the origin of the UIDLs that the messages in INBOX have, if it is known. `new` replaces it first.
+    pub(crate) fn uidls(&self, new: Option<&str>) -> Result<Option<String>, ImportError> {
+        let mut lines = self.0.lock();
+        if let Some(new) = new.filter(|new| lines.uidls.as_deref() != Some(new)) {
+            lines.add(&Line::Uidls(new.to_owned()))?;
+            lines.uidls = Some(new.to_owned());
+        }
+        Ok(lines.uidls.clone())
     }
 
     /// Returns the name that the mailbox at this location of the source was imported under.

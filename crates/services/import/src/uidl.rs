@@ -2,8 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use async_trait::async_trait;
 use mailstore::import::Uidl;
 use mailstore::{Uid, UidValidity};
+
+use crate::error::ImportError;
+use crate::imap::Uidls;
+use crate::report::Finding;
+use crate::source::{AccountInventory, FoundMailbox, Reader, Source};
 
 /// How a server derives UIDLs from UIDVALIDITY and UID.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,6 +50,27 @@ impl UidlForm {
     }
 }
 
+/// A source whose INBOX gets these UIDLs.
+pub(crate) struct WithUidls {
+    pub(crate) source: Box<dyn Source>,
+    pub(crate) uidls: Uidls,
+}
+
+#[async_trait]
+impl Source for WithUidls {
+    async fn inventory(&self) -> Result<AccountInventory, ImportError> {
+        self.source.inventory().await
+    }
+
+    async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
+        let mut reader = self.source.open(mailbox).await?;
+        if mailbox.name.is_inbox() {
+            reader.use_uidls(&self.uidls).await?;
+        }
+        Ok(reader)
+    }
+}
+
 /// A message as POP3 lists it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct PopMessage {
@@ -54,7 +81,7 @@ pub(crate) struct PopMessage {
 /// Matches POP3 messages to IMAP UIDs by size. Messages of equal size are matched only if both lists have the same
 /// number of them, because a wrong UIDL would hide a message from the user. If no size matches, the servers count sizes
 /// differently, and lists of equal length are matched by position.
-pub(crate) fn match_by_size(pop: &[PopMessage], messages: &[(Uid, u64)]) -> BTreeMap<Uid, Uidl> {
+fn match_by_size(pop: &[PopMessage], messages: &[(Uid, u64)]) -> BTreeMap<Uid, Uidl> {
     let mut uids: HashMap<u64, Vec<Uid>> = HashMap::new();
     for (uid, size) in messages {
         uids.entry(*size).or_default().push(*uid);
@@ -79,6 +106,22 @@ pub(crate) fn match_by_size(pop: &[PopMessage], messages: &[(Uid, u64)]) -> BTre
         Some((uid, if is_in_order { uidl } else { uidl.at(position) }))
     });
     named.collect()
+}
+
+/// Reports messages of INBOX that do not keep their UIDLs, if there are any.
+pub(crate) fn lost(count: usize, cause: &str) -> Option<Finding> {
+    let reason = format!("POP3 clients will download these messages again: {cause}");
+    (count > 0).then(|| Finding::changed("INBOX", reason).with_messages(count as u64))
+}
+
+/// Like [`match_by_size`], and reports the UIDLs that are left over.
+pub(crate) fn matched(pop: &[PopMessage], messages: &[(Uid, u64)]) -> (BTreeMap<Uid, Uidl>, Option<Finding>) {
+    let found = match_by_size(pop, messages);
+    let left = pop.len().min(messages.len()).saturating_sub(found.len());
+    (
+        found,
+        lost(left, "their sizes do not show which UIDL belongs to which"),
+    )
 }
 
 #[cfg(test)]

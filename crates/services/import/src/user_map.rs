@@ -11,8 +11,13 @@ pub struct UserMap(BTreeMap<String, Address>);
 impl UserMap {
     /// Returns the local address of a user. An unmapped name is used as is if it is an address.
     pub(crate) fn find(&self, name: &str) -> Option<Address> {
-        let known = self.0.get(&name.to_lowercase()).cloned();
-        known.or_else(|| Address::parse(name).filter(|_| name.contains('@')))
+        self.listed(name)
+            .or_else(|| Address::parse(name).filter(|_| name.contains('@')))
+    }
+
+    /// Returns the local address of a user in the list of accounts.
+    pub(crate) fn listed(&self, name: &str) -> Option<Address> {
+        self.0.get(&name.to_lowercase()).cloned()
     }
 }
 

@@ -3,7 +3,7 @@
 use admin_cli::{PasswordPrompt, TerminalPrompt};
 use futures::{StreamExt, stream};
 use host::exit::{Exit, Failure, OrExit};
-use import::{AccountEntry, Finding, MailLocation, Storage};
+use import::{AccountEntry, Finding, Storage};
 use mailstore::account::AccountState;
 use mailstore::ports::AccountSelector;
 use sasl::Secret;
@@ -28,7 +28,7 @@ impl AccountList {
     pub fn named(
         arguments: &AccountsArguments,
         access: &AccessArguments,
-        location: &MailLocation,
+        logs_in: bool,
     ) -> Result<Self, Failure> {
         if let Some(file) = &arguments.accounts {
             let text = host::text_file::read(file).or_exit(Exit::Data, file.display())?;
@@ -52,7 +52,7 @@ impl AccountList {
         let address =
             address.ok_or_else(|| Failure::new(Exit::Usage, "name an account or a file of accounts"))?;
         let user = access.user.clone().unwrap_or_else(|| address.as_str().to_owned());
-        let needs_password = matches!(location, MailLocation::Imap(_)) && access.master.is_none();
+        let needs_password = logs_in && access.master.is_none();
         let password = needs_password.then(|| password(access, &user)).transpose()?;
         Ok(Self {
             accounts: vec![AccountEntry {

@@ -166,7 +166,11 @@ fn root(connection: &mut Connection, form: ListForm) -> Completion {
 /// are compared in normalized form, and a pattern with too many wildcards matches nothing (RFC 9051 §5.1, §6.3.9).
 fn patterns(style: &NameStyle, reference: &str, patterns: &[String]) -> Vec<Pattern> {
     let compile = |pattern: &String| {
-        Pattern::with_delimiter(&normal_form(&format!("{reference}{pattern}")), style.separator()).ok()
+        Pattern::with_delimiter(
+            &normal_form(&style.pattern(&format!("{reference}{pattern}"))),
+            style.separator(),
+        )
+        .ok()
     };
     patterns.iter().filter_map(compile).collect()
 }

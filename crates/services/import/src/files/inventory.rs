@@ -93,6 +93,8 @@ impl InventoryBuilder {
             None => subscriptions.map(|listed| self.name_subscriptions(listed)),
         };
         self.inventory.has_exact_subscriptions = self.manifest.is_some();
+        // An export already has the names that mailboxes have here.
+        self.inventory.naming.shared = self.manifest.as_ref().map(|_| Vec::new());
         self.check_manifest();
         self.name_mailboxes(subscriptions);
         if self.manifest.is_none() {

@@ -13,9 +13,11 @@ use mailstore::{ModSeq, Uid, UidSet, UidValidity};
 use crate::error::ImportError;
 use crate::files::blocking;
 use crate::files::manifest::MailboxRecord;
+use crate::imap::Uidls;
 use crate::report::Finding;
-use crate::source::{Alteration, Batches, Listing, Reader, SourceCounters};
+use crate::source::{Alteration, Batches, Listing, Reader, SourceCounters, read_each};
 use crate::state::State;
+use crate::uidl::{self, UidlForm};
 
 /// Number of bytes that one blocking task reads before it returns.
 const CHUNK_BYTES: usize = 1024 * 1024;
@@ -24,6 +26,9 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 pub(crate) trait Location: Clone + Send + Sync + 'static {
     /// Reads the message; `None` if it has been deleted.
     fn read(&self) -> Result<Option<Content>, ImportError>;
+
+    /// Returns whether a server has recorded the UIDL that it gave to the message, instead of computing it.
+    fn has_recorded_uidl(&self) -> bool;
 }
 
 /// What is known of a message before it is read.
@@ -62,6 +67,10 @@ struct FileReader<L> {
     messages: BTreeMap<Uid, Listed<L>>,
     findings: Vec<Finding>,
     doubt: Option<String>,
+    /// The UIDVALIDITY that the files state.
+    own_validity: Option<UidValidity>,
+    /// The UIDLs that replace those in the files.
+    uidls: BTreeMap<Uid, Uidl>,
 }
 
 impl<L: Location> MailboxInventory<L> {
@@ -89,6 +98,8 @@ impl<L: Location> MailboxInventory<L> {
             messages,
             findings: self.findings,
             doubt: self.doubt,
+            own_validity: self.uid_validity,
+            uidls: BTreeMap::new(),
         }))
     }
 
@@ -120,10 +131,43 @@ impl<L: Location> MailboxInventory<L> {
     }
 }
 
+impl<L: Location> FileReader<L> {
+    /// Returns the UIDLs that the old server computed. It has never listed a message to which it gave no UID.
+    fn computed_uidls(&self, form: UidlForm) -> (BTreeMap<Uid, Uidl>, Option<Finding>) {
+        let open = self
+            .messages
+            .iter()
+            .filter(|(_, one)| !one.location.has_recorded_uidl());
+        let Some(validity) = self.own_validity else {
+            return (
+                BTreeMap::new(),
+                uidl::lost(open.count(), "the files have no UIDs to compute UIDLs from"),
+            );
+        };
+        let computed = open.filter_map(|(uid, one)| Some((*uid, form.of(validity, one.uid?)?)));
+        (computed.collect(), None)
+    }
+}
+
 #[async_trait]
 impl<L: Location> Reader for FileReader<L> {
     fn numbers(&self) -> SourceCounters {
         self.numbers
+    }
+
+    async fn use_uidls(&mut self, uidls: &Uidls) -> Result<(), ImportError> {
+        let lost;
+        (self.uidls, lost) = match uidls {
+            Uidls::Discarded | Uidls::Gmail => return Ok(()),
+            Uidls::Form(form) => self.computed_uidls(*form),
+            Uidls::Listed(server) => {
+                let (all, mut sizes) = (self.messages.keys().copied().collect(), Vec::new());
+                read_each(self, &all, |uid, content| sizes.push((uid, content.len() as u64))).await?;
+                uidl::matched(&server.list().await?, &sizes)
+            }
+        };
+        self.findings.extend(lost);
+        Ok(())
     }
 
     async fn list(&mut self, _since: Option<ModSeq>) -> Result<Listing, ImportError> {
@@ -145,7 +189,10 @@ impl<L: Location> Reader for FileReader<L> {
             (chunk, wanted) = blocking(move || Ok((read_chunk(&mut wanted), wanted))).await?;
             for (uid, flags, content) in chunk {
                 match content {
-                    Ok(Some(content)) => content.submit(uid, flags, batches).await,
+                    Ok(Some(mut content)) => {
+                        content.uidl = self.uidls.get(&uid).cloned().or(content.uidl);
+                        content.submit(uid, flags, batches).await;
+                    }
                     Ok(None) => {}
                     Err(error) if error.is_retryable() => return Err(error),
                     Err(error) => batches.report_unreadable(uid, error),

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
+use mailstore::namespace::{OTHER_USERS, PUBLIC_FOLDERS};
 
 use crate::imap::response::Value;
 use crate::names::{Names, decoded};
 use crate::script_migration::Naming;
+use crate::shared_names::Roots;
 use crate::source::FoundMailbox;
 
 /// Attributes of names without a mailbox.
@@ -63,7 +65,9 @@ impl Listed {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Namespaces {
     own: Vec<Bytes>,
+    /// Those of other users, and then the public ones.
     others: Vec<Bytes>,
+    public: Vec<Bytes>,
 }
 
 impl Namespaces {
@@ -74,10 +78,26 @@ impl Namespaces {
             prefixes.cloned().collect()
         };
         let mut kinds = values.iter().map(prefixes);
+        let [own, users, public] = [(); 3].map(|()| kinds.next().unwrap_or_default());
         Self {
-            own: kinds.next().unwrap_or_default(),
-            others: kinds.flatten().collect(),
+            own,
+            others: [users, public.clone()].concat(),
+            public,
         }
+    }
+
+    /// Returns the shared namespaces, longest prefix first.
+    fn roots(&self, separator: char) -> Roots {
+        let root = |prefix| match self.public.contains(prefix) {
+            true => PUBLIC_FOLDERS,
+            false => OTHER_USERS,
+        };
+        let roots = self.others.iter();
+        let mut roots: Roots = roots
+            .map(|prefix| (decoded(prefix).replace(separator, "/"), root(prefix)))
+            .collect();
+        roots.sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
+        roots
     }
 
     /// Guesses the namespaces of a server without NAMESPACE, where all other mailboxes may be below INBOX.
@@ -88,7 +108,7 @@ impl Namespaces {
         let is_below = others.peek().is_some() && others.all(|one| has_prefix(&one.name, &prefix));
         Self {
             own: is_below.then(|| prefix.into()).into_iter().collect(),
-            others: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -146,9 +166,28 @@ impl Tree {
     pub(crate) fn of(namespaces: &Namespaces, listed: Vec<Listed>, subscribed: &[Listed]) -> Self {
         let (mut tree, mut names, mut known) = (Self::default(), Names::default(), BTreeSet::new());
         let subscriptions: BTreeSet<&Bytes> = subscribed.iter().map(|one| &one.name).collect();
+        let separator = listed.iter().find_map(|one| one.delimiter).map(char::from);
+        let mut roots = namespaces.roots(separator.unwrap_or('/'));
+        for one in subscribed
+            .iter()
+            .filter(|one| !one.is_inbox() && !one.has("\\Noselect"))
+        {
+            if namespaces.own_name(&one.name).is_none() {
+                let name = decoded(&one.name).replace(separator.unwrap_or('/'), "/");
+                // Without a prefix, as in Cyrus, a public name would look like a personal one.
+                let root = roots.iter().find(|(prefix, _)| name.starts_with(prefix));
+                let root = root.filter(|(prefix, _)| prefix.is_empty());
+                let name = root.map_or(name.clone(), |(_, root)| format!("{root}/{name}"));
+                tree.subscriptions.extend(MailboxName::parse(&name));
+            }
+        }
+        for (prefix, root) in roots.iter_mut().filter(|(prefix, _)| prefix.is_empty()) {
+            *prefix = format!("{root}/");
+        }
         tree.naming = Naming {
             prefix: decoded(namespaces.prefix()),
-            separator: listed.iter().find_map(|one| one.delimiter).map(char::from),
+            separator,
+            shared: Some(roots),
         };
         // INBOX goes first, so that no other mailbox takes its name.
         let (inbox, others): (Vec<_>, Vec<_>) = listed.into_iter().partition(Listed::is_inbox);
@@ -232,6 +271,7 @@ mod tests {
         Namespaces {
             own: prefixes(own),
             others: prefixes(others),
+            public: Vec::new(),
         }
     }
 

@@ -21,7 +21,7 @@ use crate::imap::source::Uidls;
 use crate::message::sent;
 use crate::report::{Finding, FindingKind};
 use crate::source::{Alteration, Batches, FoundMailbox, Listing, Reader, SourceCounters};
-use crate::uidl::{UidlForm, match_by_size};
+use crate::uidl::{self, UidlForm};
 use crate::uids;
 
 /// Messages per FETCH command. One response is read while the server works on the next command.
@@ -39,6 +39,7 @@ pub(super) struct MailboxReader {
     name: String,
     numbers: SourceCounters,
     uidls: KnownUidls,
+    lost_uidls: Option<Finding>,
     /// Whether this is Gmail's "All Mail", from which only messages in no other mailbox are read.
     is_gmail_archive: bool,
 }
@@ -82,6 +83,7 @@ impl MailboxReader {
             name: mailbox.name.to_string(),
             numbers: numbers(&response),
             uidls: KnownUidls::None,
+            lost_uidls: None,
             is_gmail_archive,
         };
         reader.uidls = reader.load_uidls(uidls).await?;
@@ -119,7 +121,11 @@ impl MailboxReader {
             Uidls::Gmail => KnownUidls::Gmail,
             Uidls::Form(form) => match self.numbers.uid_validity {
                 Some(validity) => KnownUidls::Form(*form, validity),
-                None => KnownUidls::None,
+                None => {
+                    self.lost_uidls =
+                        uidl::lost(self.numbers.messages as usize, "the server states no UIDVALIDITY");
+                    KnownUidls::None
+                }
             },
             Uidls::Listed(_) if self.numbers.messages == 0 => KnownUidls::None,
             Uidls::Listed(server) => {
@@ -131,7 +137,9 @@ impl MailboxReader {
                     .filter_map(|message| Some((message.uid, message.size?)))
                     .collect();
                 sizes.sort_unstable();
-                KnownUidls::Listed(match_by_size(&listed, &sizes))
+                let found;
+                (found, self.lost_uidls) = uidl::matched(&listed, &sizes);
+                KnownUidls::Listed(found)
             }
         })
     }
@@ -313,7 +321,7 @@ impl Reader for MailboxReader {
         Ok(Listing {
             messages: messages.into_iter().collect(),
             gone: (!is_complete).then_some(gone),
-            findings: finding.into_iter().collect(),
+            findings: finding.into_iter().chain(self.lost_uidls.clone()).collect(),
             doubt: None,
         })
     }

@@ -237,6 +237,10 @@ fn is_thunderbird(path: &Path) -> bool {
 }
 
 impl Location for MessageFile {
+    fn has_recorded_uidl(&self) -> bool {
+        self.uidl.is_some()
+    }
+
     fn read(&self) -> Result<Option<Content>, ImportError> {
         let name = self.path.file_name().unwrap_or_default().as_encoded_bytes();
         let Some((bytes, seconds)) = self.read_or_follow(base(name))? else {

@@ -264,6 +264,11 @@ fn file_by_labels(root: &Path, mut messages: Vec<Listed<InFile>>, builder: &mut 
 }
 
 impl Location for InFile {
+    /// `X-UIDL` does not count: it may have come with the message.
+    fn has_recorded_uidl(&self) -> bool {
+        matches!(self.entry.writer, Writer::Facteur(_))
+    }
+
     fn read(&self) -> Result<Option<Content>, ImportError> {
         let (entry, length) = (&self.entry, self.entry.end - self.entry.start);
         if length > MESSAGE_BYTES_MAX {

@@ -7,11 +7,11 @@ use crate::error::ImportError;
 use crate::mover::Mover;
 use crate::mover::removal::{Removal, kept};
 use crate::mover::stats::MailboxStats;
-use crate::report::FindingKind;
+use crate::report::{Finding, FindingKind};
 use crate::source::{Batch, Batches, FoundMailbox, Listing, Reader, SourceCounters};
 use crate::state::Seen;
 use crate::target::{Mode, Writer};
-use crate::uids;
+use crate::{uidl, uids};
 
 impl Mover<'_> {
     /// Synchronizes one mailbox with the source.
@@ -34,6 +34,9 @@ impl Mover<'_> {
         let seen = self.last_run(&mailbox, &numbers).await?;
         let mut writer = self.target.open(&mailbox, self.options.mode).await?;
         stats.present = writer.present();
+        if found.name.is_inbox() && self.options.sieve.is_some() {
+            stats.findings.extend(self.check_uidls(&stats.present)?);
+        }
         // The target may have been emptied since, and the operator who forces a run wants local changes undone.
         let seen = seen.filter(|seen| stats.present.len() >= u64::from(seen.messages) && !self.options.force);
         let is_same_size = stats.announced > 0 && stats.present.len() == stats.announced;
@@ -69,6 +72,15 @@ impl Mover<'_> {
         stats.pending.seen = (is_current && is_pending).then(|| Seen::of(&numbers, true));
         self.state
             .set_seen(&found.name, Seen::of(&numbers, is_current && !is_pending))
+    }
+
+    /// Reports the messages in INBOX that an earlier run copied with other UIDLs. A message keeps its first one.
+    fn check_uidls(&self, present: &UidSet) -> Result<Option<Finding>, ImportError> {
+        let wanted = self.options.uidls.as_deref().unwrap_or_default();
+        let used = self.state.uidls(Some(wanted).filter(|_| present.is_empty()))?;
+        let differs = used.is_some_and(|used| used != wanted) && !wanted.is_empty();
+        let cause = "an earlier run copied them without this --uidl; import them into a new account";
+        Ok(uidl::lost(usize::try_from(present.len()).unwrap_or(usize::MAX), cause).filter(|_| differs))
     }
 
     /// Returns the last run's record of the mailbox, unless the source's UIDVALIDITY has changed since.
