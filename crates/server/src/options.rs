@@ -45,9 +45,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     problems.extend(passthrough::problems(settings));
     problems.extend(autoconfig::problems(settings));
     problems.extend(backup::problems(settings));
-    if let Err(error) = accounts::mailboxes(settings) {
-        problems.push(format!("settings: `account.mailboxes`: {error}"));
-    }
+    problems.extend(accounts::problems(settings));
     if let Err(error) = accounts::name_style(settings) {
         problems.push(format!(
             "settings: `imap.personal_prefix` and `imap.hierarchy_separator`: {error}"
@@ -88,6 +86,22 @@ pub fn read_secret(option: &str, file: &Path) -> Result<Secret<String>, Failure>
     Ok(secret.trim_end_matches('\n').to_owned().into())
 }
 
+/// Like [`read_secret`], for a secret that must not be empty.
+///
+/// # Errors
+///
+/// Fails if the file cannot be read, or is empty.
+pub fn read_required_secret(option: &str, file: &Path) -> Result<Secret<String>, Failure> {
+    let secret = read_secret(option, file)?;
+    match secret.expose().is_empty() {
+        true => Err(Failure::new(
+            Exit::Config,
+            format!("settings: `{option}` ({}): the file is empty", file.display()),
+        )),
+        false => Ok(secret),
+    }
+}
+
 /// Returns the prefix for an error about a file: the setting as the operator wrote it, and the path.
 pub fn file_context(settings: &Settings, key: &str, file: &Path) -> String {
     format!("settings: `{}` ({})", settings.written_key(key), file.display())
@@ -114,6 +128,8 @@ mod tests {
         for bytes in ["sésame".as_bytes(), "\u{feff}sésame\r\n\r\n".as_bytes(), &wide] {
             assert_eq!(read(bytes).expect("read"), "sésame");
         }
+        assert_eq!(read(b"\r\n").expect("read"), "");
+        assert!(read_required_secret("secret", &directory.path().join("secret")).is_err());
         let refused = read(b"s\xe9same").expect_err("the encoding is not guessed");
         assert!(refused.lines()[0].contains("UTF-8"), "{refused:?}");
     }

@@ -135,7 +135,7 @@ fn salvage(server: &Server, target: &Path, options: &[&str]) -> (Option<i32>, se
 #[test]
 fn salvage_writes_awkward_names_inside_its_destination() {
     let (scratch, mut server) = (Scratch::new(), Server::start());
-    let (up, long) = ("./../../up@one.example", "x".repeat(256));
+    let (up, long) = ("/tmp/up@one.example", "x".repeat(256));
     server.add_account(up, &server.access().password, &[]);
     let mailboxes = [
         "INBOX",

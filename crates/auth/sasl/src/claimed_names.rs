@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use mailstore::address::Address;
+
 use crate::bearer::BearerMessage;
 use crate::mechanism::Mechanism;
 use crate::plain::{PlainMessage, external_user, login_user};
@@ -25,6 +27,14 @@ impl NameRules {
             Some(domain) if !bare.is_empty() && !bare.contains('@') => format!("{bare}@{domain}").into(),
             Some(_) | None => name.into(),
         }
+    }
+
+    /// Returns the user that an access token or a certificate names, by the same rule.
+    #[must_use]
+    pub fn qualified(&self, user: Address) -> Address {
+        Address::prepared(&self.qualify(user.as_str()))
+            .filter(|_| !user.as_str().contains('@'))
+            .unwrap_or(user)
     }
 }
 

@@ -122,6 +122,7 @@ fn context(
     ScriptEnvironment {
         site_scripts: Vec::new(),
         addresses: vec![envelope.to.clone()],
+        resolved_user: None,
         envelope,
         now: i64::try_from(Machine::timestamp().seconds()).unwrap_or(i64::MAX),
         time_zone: options.time_zone,

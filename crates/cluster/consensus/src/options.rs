@@ -39,7 +39,7 @@ pub struct GroupOptions {
     /// Whether a leader without quorum contact suspends heartbeats half of the time, so that a voter that it still
     /// reaches can help elect another. Only a test disables this, to demonstrate that no leader is elected.
     pub pauses_heartbeats: bool,
-    /// Maximum size of a proposed entry, in bytes.
+    /// Maximum size of a proposed entry, in bytes. The log and the messages to followers allow 16 MiB.
     pub entry_bytes_max: usize,
     /// Maximum number of entries in one message to a follower. The log limits the message's size in bytes.
     pub message_entries_max: u64,
@@ -81,7 +81,7 @@ impl Default for GroupOptions {
             read_policy: ReadPolicy::Lease,
             remembers_leases: true,
             pauses_heartbeats: true,
-            entry_bytes_max: 1024 * 1024,
+            entry_bytes_max: 12 * 1024 * 1024,
             message_entries_max: 512,
             snapshot_log_bytes: 16 * 1024 * 1024,
             log_bytes_max: 128 * 1024 * 1024,

@@ -86,7 +86,8 @@ impl Router {
     /// # Errors
     /// When the group of an address is unavailable.
     pub async fn release_addresses(&self, info: &AccountInfo) -> Result<(), StoreError> {
-        for (address, _) in addresses_of(info) {
+        let own = addresses_of(info).map(|(address, _)| address);
+        for address in own.chain(&info.unsettled_address) {
             self.release_address(address, info.account.id).await?;
         }
         Ok(())

@@ -91,7 +91,9 @@ impl Router {
         let user = request.user.as_str();
         match (account, Address::prepared(user)) {
             (Some(account), _) => account.into(),
-            (None, Some(user)) if request.default_backend.is_some() => passthrough_account_id(&user).into(),
+            (None, Some(user)) if request.default_backend.is_some() => {
+                passthrough_account_id(user.as_str()).into()
+            }
             (None, Some(user)) => user.slot().into(),
             (None, None) => Slot::of(user.as_bytes()).into(),
         }

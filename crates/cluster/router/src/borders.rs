@@ -11,6 +11,7 @@ use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, AclEntry, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::{Grantee, Rights};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::domain_index::CONCURRENT_CALLS_MAX;
@@ -138,6 +139,26 @@ impl Router {
         }
     }
 
+    /// Returns whether the domain of an address may have had another customer at some time, or `None` if it does not exist. The
+    /// version of a domain's policy is at least the time of its creation.
+    ///
+    /// # Errors
+    /// When the domain's group is unavailable.
+    pub async fn is_domain_newer(
+        &self,
+        address: &Address,
+        than: Timestamp,
+    ) -> Result<Option<bool>, StoreError> {
+        let Some(name) = DomainName::of(address) else {
+            return Ok(Some(false));
+        };
+        let found = self.look_up_domain(&name).await?;
+        Ok(match found.keeps_borders && found.is_complete {
+            true => found.domain.map(|domain| domain.policy_version > than.0),
+            false => Some(false),
+        })
+    }
+
     /// Returns what an identity source determines for an account.
     pub(crate) async fn values_from_source(&self, info: &AccountInfo) -> Result<SourceValues, StoreError> {
         let account = info.account.id;
@@ -190,6 +211,10 @@ impl Router {
         let Some(info) = self.existing_account(account).await? else {
             return Ok(());
         };
+        let unsettled = info.unsettled_address.as_ref();
+        if let Some(address) = unsettled.filter(|address| DomainName::of(address).as_ref() == Some(name)) {
+            Box::pin(self.settle(account, address)).await?;
+        }
         let is_removed = matches!(info.account.state, AccountState::Removed { .. });
         let addresses = info
             .aliases

@@ -1,20 +1,17 @@
 //! Delivery to recipients in any number of groups.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
-use mailstore::address::{Address, AddressState};
-use mailstore::backend::BackendServer;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{
     BlobUpload, BoxStream, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload,
-    Recipient, RecipientRefusal, StorageNode,
+    Recipient, RecipientRefusal,
 };
-use mailstore::subaddress::Delimiters;
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
 use crate::router::Router;
@@ -26,38 +23,10 @@ const CONCURRENT_GROUPS_MAX: usize = 16;
 /// cheaper.
 const INLINE_RECIPIENTS_MAX: usize = 4;
 
-/// A recipient's account and the subaddress detail, if any.
-type FoundUser = (AccountId, Option<String>);
-
 #[async_trait]
 impl Delivery for Router {
-    async fn resolve(&self, address: &Address, size: u64) -> Result<Recipient, RecipientRefusal> {
-        let temporary = |error: StoreError| {
-            log_outage(&error);
-            RecipientRefusal::Temporary
-        };
-        let (user, found) = self.find_user(address).await.map_err(temporary)?;
-        let (account, detail) = match found {
-            Some(found) => found,
-            None => match self.resolve_on_default_backend(&user).await {
-                // The catch-all is the last resort.
-                Err(RecipientRefusal::Unknown) => {
-                    let rest = self.find_catch_all([address, &user]).await.map_err(temporary)?;
-                    (rest.ok_or(RecipientRefusal::Unknown)?, None)
-                }
-                known => return known,
-            },
-        };
-        let backend = self.check_recipient(account, size).await;
-        let backend = self.log_refusal(Some(account), backend).inspect_err(log_outage);
-        let backend = backend.map_err(|error| refusal(&error))?;
-        Ok(Recipient {
-            // A backend does not know the alias domains of this cluster.
-            address: if backend.is_some() { user } else { address.clone() },
-            account,
-            detail,
-            backend,
-        })
+    async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
+        Box::pin(self.resolve_recipient(address, size)).await
     }
 
     async fn upload(
@@ -98,87 +67,8 @@ impl Delivery for Router {
     }
 }
 
-impl Router {
-    /// Returns the address that a recipient stands for, which differs in an alias domain, and the user who has it.
-    async fn find_user(&self, address: &Address) -> Result<(Address, Option<FoundUser>), StoreError> {
-        if let Some(found) = self.find_local_user(address).await? {
-            return Ok((address.clone(), Some(found)));
-        }
-        let target = self
-            .domain_of(address)
-            .await?
-            .and_then(|domain| domain.settings.alias_of);
-        let Some(user) = target.and_then(|target| target.address_for(address)) else {
-            return Ok((address.clone(), self.find_external_user(address).await?));
-        };
-        let found = match self.find_local_user(&user).await? {
-            None => self.find_external_user(&user).await?,
-            found => found,
-        };
-        Ok((user, found))
-    }
-
-    async fn find_local_user(&self, address: &Address) -> Result<Option<FoundUser>, StoreError> {
-        for (candidate, detail) in candidate_addresses(address, self.delimiters()) {
-            let record = self.address_record(&candidate).await?;
-            if let Some(record) = record.filter(|record| record.state != AddressState::Reserved) {
-                return Ok(Some((record.account, detail)));
-            }
-        }
-        Ok(None)
-    }
-
-    async fn find_external_user(&self, address: &Address) -> Result<Option<FoundUser>, StoreError> {
-        if self.backends().default_backends.of(address).is_some() {
-            // The backend knows its own users, and asking an identity source would auto-provision an account here.
-            return Ok(None);
-        }
-        for (candidate, detail) in candidate_addresses(address, self.delimiters()) {
-            let user = &candidate;
-            let ask = |node: Arc<dyn StorageNode>| async move { node.auto_provision(user).await };
-            if let Some(record) = self.at_leader(user.slot(), ask).await? {
-                return Ok(Some((record.account, detail)));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the catch-all account of the first address's domain, or else of the second's.
-    async fn find_catch_all(&self, addresses: [&Address; 2]) -> Result<Option<AccountId>, StoreError> {
-        let mut readings = addresses
-            .map(|address| Address::candidates(address.as_str()))
-            .to_vec();
-        readings.dedup();
-        let readings = readings.concat();
-        for rest in readings.iter().filter_map(Address::catch_all) {
-            let record = self.address_record(&rest).await?;
-            if let Some(record) = record.filter(|record| record.state == AddressState::Alias) {
-                return Ok(Some(record.account));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the account's backend if it has one; otherwise checks that the account accepts a message of this size.
-    async fn check_recipient(
-        &self,
-        account: AccountId,
-        size: u64,
-    ) -> Result<Option<BackendServer>, StoreError> {
-        let backend = self.backend_for_delivery(account).await?;
-        if backend.is_none() {
-            self.at_leader(
-                account,
-                |node| async move { node.check_delivery(account, size).await },
-            )
-            .await?;
-        }
-        Ok(backend)
-    }
-}
-
 /// Logs the cause that the reply to the MTA omits, where its support code finds it.
-fn log_outage(error: &StoreError) {
+pub(crate) fn log_outage(error: &StoreError) {
     if matches!(error, StoreError::Unavailable(_) | StoreError::OutcomeUnknown) {
         tracing::info!(%error, "deferring mail");
     }
@@ -192,23 +82,7 @@ async fn per_group<T>(each: Vec<impl Future<Output = (GroupId, T)>>) -> BTreeMap
         .await
 }
 
-/// Returns the candidate addresses for a recipient in order of preference, each with its subaddress detail.
-fn candidate_addresses(address: &Address, delimiters: &Delimiters) -> Vec<(Address, Option<String>)> {
-    let readings = Address::candidates(address.as_str());
-    let mut bare: Vec<_> = readings
-        .iter()
-        .flat_map(|reading| reading.without_detail(delimiters))
-        .collect();
-    // The longest user part wins, whichever spelling of the domain is registered.
-    bare.sort_by_key(|(_, detail)| detail.len());
-    let bare = bare
-        .into_iter()
-        .map(|(bare, detail)| (bare, (!detail.is_empty()).then(|| detail.to_owned())));
-    let whole = readings.iter().map(|whole| (whole.clone(), None));
-    whole.chain(bare).collect()
-}
-
-fn refusal(error: &StoreError) -> RecipientRefusal {
+pub(crate) fn refusal(error: &StoreError) -> RecipientRefusal {
     match error {
         StoreError::Rejected(rejection) => rejected(rejection),
         StoreError::NoSpace => RecipientRefusal::NoSpace,
@@ -437,22 +311,6 @@ async fn deliver_one(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn longest_user_is_tried_first() {
-        let check = |delimiters: &str, address: &str, expected: &[(&str, Option<&str>)]| {
-            let delimiters = Delimiters::parse(delimiters).expect("delimiters");
-            let found = candidate_addresses(&Address::parse(address).expect("an address"), &delimiters);
-            let found = found
-                .iter()
-                .map(|(user, detail)| (user.as_str(), detail.as_deref()));
-            assert_eq!(found.collect::<Vec<_>>(), expected);
-        };
-        check("+", "a+@x", &[("a+@x", None), ("a@x", None)]);
-        check("-", "a+b@x-y", &[("a+b@x-y", None)]);
-        let expected = [("a-b-c@x", None), ("a-b@x", Some("c")), ("a@x", Some("b-c"))];
-        check("-", "a-b-c@x", &expected);
-    }
 
     /// RFC 2033 §4.2 requires an accurate reply per recipient: a permanent failure makes the sending MTA give up.
     #[test]

@@ -30,6 +30,7 @@ mod mail;
 mod outgoing;
 mod passthrough;
 mod provisioning;
+mod recipients;
 mod refusal_log;
 mod rename;
 mod request_limiter;

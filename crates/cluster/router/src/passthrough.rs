@@ -9,13 +9,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::account::{Credentials, NewAccount};
-use mailstore::address::Address;
 use mailstore::backend::{BackendChange, BackendServer, DefaultBackends, passthrough_account_id};
 use mailstore::command::AccountCommand;
 use mailstore::login::LoginRules;
 use mailstore::ports::{
     AccountSelector, Administration, BackendDelivery, BackendMail, BoxStream, Delivery, DeliveryEnvelope,
-    DeliveryOutcome, DeliveryUpload, Recipient, RecipientRefusal,
+    DeliveryOutcome, DeliveryUpload, Recipient,
 };
 use mailstore::{AccountId, Rejection, StoreError};
 
@@ -69,7 +68,7 @@ impl Router {
         if is_freeze {
             let info = self.account_show(&AccountSelector::Id(account)).await?;
             // The user may have logged in before the account existed. Nodes that do not respond are already logged.
-            let before = AccountSelector::Id(passthrough_account_id(&info.account.address));
+            let before = AccountSelector::Id(passthrough_account_id(info.account.address.as_str()));
             let _ = self.session_kick(&before, None).await;
         }
         Ok(())
@@ -98,7 +97,7 @@ impl Router {
         recipient: &Recipient,
     ) -> Result<(), StoreError> {
         // Without an account, the settings determine the backend.
-        if recipient.account == passthrough_account_id(&recipient.address) {
+        if recipient.account == passthrough_account_id(recipient.address.as_str()) {
             return Ok(());
         }
         let now = self.backend_for_delivery(recipient.account).await?;
@@ -106,26 +105,6 @@ impl Router {
             true => Ok(()),
             false => Err(StoreError::unavailable("the account has moved to another server")),
         }
-    }
-
-    /// Resolves a recipient without an account on their default backend.
-    pub(crate) async fn resolve_on_default_backend(
-        &self,
-        address: &Address,
-    ) -> Result<Recipient, RecipientRefusal> {
-        let backends = self.backends();
-        let backend = backends
-            .default_backends
-            .of(address)
-            .zip(backends.delivery.as_ref());
-        let (backend, delivery) = backend.ok_or(RecipientRefusal::Unknown)?;
-        delivery.check(backend, address).await?;
-        Ok(Recipient {
-            address: address.clone(),
-            account: passthrough_account_id(address),
-            detail: None,
-            backend: Some(backend.clone()),
-        })
     }
 
     /// Starts receiving a message with at least one recipient on a backend.

@@ -1,12 +1,16 @@
 //! Renaming an account, in the steps that [`addresses`](crate::addresses) describes.
+//!
+//! From feature level 11 on, the account records the address that may lead to it without being its own: first the new one, then
+//! the old one. Whoever renames the account next, or removes that address's domain, settles it.
 
-use mailstore::StoreError;
 use mailstore::account::AccountState;
-use mailstore::address::{Address, AddressState};
+use mailstore::address::{Address, AddressRecord, AddressState};
+use mailstore::border::BorderCommand;
 use mailstore::command::AccountCommand;
 use mailstore::domain::{DomainName, DomainPolicy, MemberCheck};
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
+use mailstore::{AccountId, StoreError};
 
 use crate::router::Router;
 
@@ -18,43 +22,111 @@ impl Router {
         before: AccountInfo,
         address: Address,
     ) -> Result<(), StoreError> {
-        let account = before.account.id;
+        let (account, old) = (before.account.id, &before.account.address);
         self.reclaim_address(&address, Some(account)).await?;
-        let is_elsewhere = |former: &Address| DomainName::of(former) != DomainName::of(&address);
-        let changes_domain = is_elsewhere(&before.account.address);
-        let moves = changes_domain && !matches!(before.account.state, AccountState::Removed { .. });
-        if moves {
-            let limits = before.account.limits.covering(&before.account.usage);
-            self.admit(&address, (account, limits), MemberCheck::Limits)
-                .await?;
+        if self.keeps_borders(&address).await? {
+            Box::pin(self.change_address_recorded(&before, &address)).await?;
+        } else {
+            let change = AccountCommand::SetAddress(address.clone());
+            Box::pin(self.change_address(&before, &address, change)).await?;
         }
-        let taken = self.take_address(&address, account, AddressState::Active).await;
-        if moves && matches!(taken, Err(StoreError::Rejected(_))) {
-            self.release(&address, account).await?;
-        }
-        taken?;
-        self.propose_account(account, AccountCommand::SetAddress(address.clone()))
-            .await?;
-        // A concurrent reconciliation may have released it before the account recorded it.
-        self.take_address(&address, account, AddressState::Active).await?;
-        let policy = match changes_domain {
-            true => DomainPolicy::default(),
-            false => before.domain_policy,
+        let policy = match DomainName::of(old) == DomainName::of(&address) {
+            true => before.domain_policy,
+            false => DomainPolicy::default(),
         };
         self.adopt_policy(&address, account, policy).await?;
-        // If an earlier attempt got this far, only the selector still has the old address.
+        // If an earlier attempt got this far without a record, only the selector still has the old address.
         let called = match selector {
-            AccountSelector::Address(called) => Some(called),
+            AccountSelector::Address(called) => Some(called).filter(|called| *called != old),
             AccountSelector::Id(_) => None,
         };
-        for former in [Some(&before.account.address), called].into_iter().flatten() {
-            if is_elsewhere(former) {
-                self.release(former, account).await?;
-            }
-            if *former != address && !before.aliases.contains(former) {
-                self.release_address(former, account).await?;
-            }
+        let former = [Some(old), called].into_iter().flatten();
+        for former in former.filter(|former| **former != address) {
+            Box::pin(self.settle(account, former)).await?;
         }
         Ok(())
+    }
+
+    async fn change_address_recorded(&self, before: &AccountInfo, to: &Address) -> Result<(), StoreError> {
+        let account = before.account.id;
+        if let Some(earlier) = before.unsettled_address.as_ref().filter(|earlier| *earlier != to) {
+            self.settle(account, earlier).await?;
+        }
+        let begin = BorderCommand::BeginRename {
+            from: before.account.address.clone(),
+            to: to.clone(),
+        };
+        self.propose_account(account, AccountCommand::Border(begin))
+            .await?;
+        let finish = BorderCommand::FinishRename {
+            to: to.clone(),
+            aliases: before.aliases.clone(),
+        };
+        let changed = self
+            .change_address(before, to, AccountCommand::Border(finish))
+            .await;
+        if let Err(StoreError::Rejected(_)) = changed {
+            self.settle(account, to).await?;
+        }
+        changed
+    }
+
+    /// Points the new address at the account, and then makes the `change` that gives it to the account.
+    async fn change_address(
+        &self,
+        before: &AccountInfo,
+        to: &Address,
+        change: AccountCommand,
+    ) -> Result<(), StoreError> {
+        let account = before.account.id;
+        let moves = DomainName::of(&before.account.address) != DomainName::of(to)
+            && !matches!(before.account.state, AccountState::Removed { .. });
+        if moves {
+            let limits = before.account.limits.covering(&before.account.usage);
+            self.admit(to, (account, limits), MemberCheck::Limits).await?;
+        }
+        let taken = self.take_address(to, account, AddressState::Active).await;
+        if moves && matches!(taken, Err(StoreError::Rejected(_))) {
+            self.release(to, account).await?;
+        }
+        taken?;
+        self.propose_account(account, change).await?;
+        // A concurrent reconciliation may have released it before the account recorded it.
+        self.reconcile_address(to, account).await
+    }
+
+    /// Takes an address, and the place in its domain, from an account that does not have it.
+    pub(crate) async fn settle(&self, account: AccountId, address: &Address) -> Result<(), StoreError> {
+        // The record goes last, so that an interrupted call can be repeated.
+        self.reconcile_address(address, account).await?;
+        let Some(info) = self.existing_account(account).await? else {
+            return Ok(());
+        };
+        if DomainName::of(address) != DomainName::of(&info.account.address) {
+            self.release(address, account).await?;
+        }
+        if info.unsettled_address.as_ref() != Some(address) {
+            return Ok(());
+        }
+        let settle = BorderCommand::Settle(address.clone());
+        self.propose_account(account, AccountCommand::Border(settle))
+            .await?;
+        // A rename to this address may have been running until now.
+        self.reconcile_address(address, account).await?;
+        match self.existing_account(account).await? {
+            Some(now) if now.account.address != info.account.address => {
+                self.reconcile_member(&now.account).await
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    async fn reconcile_address(&self, address: &Address, account: AccountId) -> Result<(), StoreError> {
+        let record = AddressRecord {
+            address: address.clone(),
+            account,
+            state: AddressState::Active,
+        };
+        self.reconcile(&record).await
     }
 }

@@ -2,6 +2,7 @@
 
 use mailstore::address::{Address, AddressState};
 use mailstore::border::{AccountMarks, BorderError};
+use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::source_key::SourceKey;
@@ -44,8 +45,8 @@ impl Router {
         }
     }
 
-    /// Gives an account its user's new address, unless another account has it or the rename would carry more than the
-    /// `aliases` of the source into another domain. Returns the address that the account has then.
+    /// Gives an account its user's new address, unless another account has it, or the rename would leave a suspended domain or
+    /// carry more than the `aliases` of the source into another one. Returns the address that the account has then.
     ///
     /// # Errors
     /// A storage error.
@@ -61,6 +62,9 @@ impl Router {
             let before = self.account_show(&selector).await?;
             if before.account.marks.has(AccountMarks::FORMER) {
                 return Err(BorderError::Former.into());
+            }
+            if before.domain_policy.is_suspended && DomainName::of(old) != DomainName::of(new) {
+                return Err(BorderError::ImposedBySite.into());
             }
             self.check_crossing(&before, new, aliases).await?;
             self.rename(&selector, before, new.clone()).await

@@ -505,6 +505,8 @@ pub struct SourceValuesResponse {
     /// Zero for no limit.
     #[prost(uint64, optional, tag = "2")]
     pub quota_bytes: ::core::option::Option<u64>,
+    #[prost(bool, tag = "3")]
+    pub has_user: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainMembersRequest {

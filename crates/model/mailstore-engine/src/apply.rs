@@ -15,6 +15,7 @@ mod append;
 mod border;
 mod copy_move;
 mod domain;
+mod eviction;
 mod expunge;
 mod group_header;
 mod imapsieve_event;
@@ -232,6 +233,7 @@ fn run_with_policy(
     policy: Option<&EntryPolicy>,
 ) -> Result<Reply, Abort> {
     work.has_policy = policy.is_some();
+    work.has_wide_limits = policy.is_some_and(|policy| policy.has_wide_limits);
     work.origin = policy.and_then(|policy| policy.origin);
     let assigned = work.counters.special_uses;
     let reply = run(work, command)?;

@@ -395,7 +395,7 @@ pub struct DomainCreation {
 /// A change of an account that depends on who makes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BorderCommand {
-    #[prost(oneof = "border_command::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "border_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: ::core::option::Option<border_command::Kind>,
 }
 /// Nested message and enum types in `BorderCommand`.
@@ -416,7 +416,27 @@ pub mod border_command {
         /// The id of the domain.
         #[prost(bytes, tag = "6")]
         ReleaseDomain(::prost::bytes::Bytes),
+        #[prost(message, tag = "7")]
+        BeginRename(super::RenameBegin),
+        #[prost(message, tag = "8")]
+        FinishRename(super::RenameFinish),
+        #[prost(string, tag = "9")]
+        Settle(::prost::alloc::string::String),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenameBegin {
+    #[prost(string, tag = "1")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub to: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenameFinish {
+    #[prost(string, tag = "1")]
+    pub to: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddressTakeOver {
@@ -756,6 +776,7 @@ pub enum Rejection {
     FormerAccount = 282,
     SetBySource = 283,
     TemporaryPassword = 284,
+    BeingRenamed = 285,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -829,6 +850,7 @@ impl Rejection {
             Self::FormerAccount => "REJECTION_FORMER_ACCOUNT",
             Self::SetBySource => "REJECTION_SET_BY_SOURCE",
             Self::TemporaryPassword => "REJECTION_TEMPORARY_PASSWORD",
+            Self::BeingRenamed => "REJECTION_BEING_RENAMED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -899,6 +921,7 @@ impl Rejection {
             "REJECTION_FORMER_ACCOUNT" => Some(Self::FormerAccount),
             "REJECTION_SET_BY_SOURCE" => Some(Self::SetBySource),
             "REJECTION_TEMPORARY_PASSWORD" => Some(Self::TemporaryPassword),
+            "REJECTION_BEING_RENAMED" => Some(Self::BeingRenamed),
             _ => None,
         }
     }
@@ -1694,6 +1717,8 @@ pub struct AccountInfo {
     pub domain_policy: ::core::option::Option<DomainPolicy>,
     #[prost(bool, tag = "261")]
     pub suspended_by_domain: bool,
+    #[prost(string, optional, tag = "281")]
+    pub unsettled_address: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchProgram {
@@ -2362,6 +2387,9 @@ pub struct EntryPolicy {
     /// Written from feature level 9 on. Its presence selects that level's limits.
     #[prost(bool, optional, tag = "2")]
     pub is_from_user: ::core::option::Option<bool>,
+    /// Set from feature level 11 on. Selects that level's limits.
+    #[prost(bool, tag = "3")]
+    pub has_wide_limits: bool,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3541,6 +3569,9 @@ pub struct ProfileRow {
     /// The bits of `AccountMarks`. From feature level 11 on.
     #[prost(uint32, tag = "280")]
     pub marks: u32,
+    /// The other address of an unfinished rename. From feature level 11 on.
+    #[prost(string, optional, tag = "281")]
+    pub unsettled_address: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainRow {

@@ -6,7 +6,6 @@ use idna::punycode;
 
 use crate::domain::DomainName;
 use crate::ids::{AccountId, Slot};
-use crate::subaddress::Delimiters;
 
 /// Maximum length of an address, in bytes (RFC 5321 §4.5.3.1.3 allows 254 for a path's mailbox).
 pub const ADDRESS_BYTES_MAX: usize = 320;
@@ -122,20 +121,6 @@ impl Address {
     #[must_use]
     pub fn slot(&self) -> Slot {
         Slot::of(self.0.as_bytes())
-    }
-
-    /// Returns the interpretations of the address as a subaddress (RFC 5233 §4): pairs of base address and detail,
-    /// longest base address first.
-    #[must_use]
-    pub fn without_detail(&self, delimiters: &Delimiters) -> Vec<(Self, &str)> {
-        let Some((local, domain)) = self.0.rsplit_once('@') else {
-            return Vec::new();
-        };
-        let splits = delimiters.splits(local).into_iter().rev();
-        splits
-            .filter(|(user, _)| !user.is_empty())
-            .map(|(user, detail)| (Self(format!("{user}@{domain}").into()), detail))
-            .collect()
     }
 
     /// Returns the address that stands for all of a domain.
@@ -268,17 +253,6 @@ mod tests {
         for invalid in ["", "@x", "a b", "a\0b", &"x".repeat(321)] {
             assert_eq!(Address::parse(invalid), None, "{invalid:?}");
         }
-    }
-
-    #[test]
-    fn detail_is_split_from_local_part_only() {
-        let bare = |text| {
-            let address = Address::parse(text)?;
-            Some(address.without_detail(&Delimiters::default()).pop()?.0)
-        };
-        assert_eq!(bare("a+lists@x.org"), Address::parse("a@x.org"));
-        assert_eq!(bare("a@x+y.org"), None);
-        assert_eq!(bare("+a@x.org"), None);
     }
 
     #[test]

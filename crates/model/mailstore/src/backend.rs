@@ -167,8 +167,8 @@ impl DefaultBackends {
 /// Returns the pseudo account id under which passthrough sessions of a user without an account are listed. It matches
 /// no real account, because account ids are random.
 #[must_use]
-pub fn passthrough_account_id(address: &Address) -> AccountId {
-    let hash = blake3::hash(address.as_str().as_bytes());
+pub fn passthrough_account_id(address: &str) -> AccountId {
+    let hash = blake3::hash(address.as_bytes());
     let mut id = [0; 16];
     id.copy_from_slice(&hash.as_bytes()[..16]);
     AccountId(id)

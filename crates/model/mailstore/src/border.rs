@@ -3,6 +3,8 @@
 //! A customer is whoever administers some domains. An account records what a customer did to it, so everything else counts as
 //! the site's, including all that happened before feature level 11.
 
+use std::collections::BTreeSet;
+
 use crate::account::Credentials;
 use crate::address::Address;
 use crate::domain::DomainId;
@@ -49,7 +51,7 @@ impl AccountMarks {
     }
 }
 
-/// The commands on an account that set its marks. All are idempotent.
+/// The commands on an account that keep these borders. All are idempotent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BorderCommand {
     /// A customer suspends it, or ends a suspension that is not the site's.
@@ -71,11 +73,30 @@ pub enum BorderCommand {
     /// Ends its aliases in a domain and its grants to that domain, and marks it as [former](AccountMarks::FORMER) if that was
     /// its own. A no-op while the account is in that domain and not removed.
     ReleaseDomain(DomainId),
+    /// Announces a new address, which becomes [unsettled](crate::query::AccountInfo::unsettled_address). Of overlapping renames,
+    /// one wins.
+    BeginRename {
+        /// The address for which the caller has checked the rename.
+        from: Address,
+        /// The new address.
+        to: Address,
+    },
+    /// Gives it the announced address. The old one becomes unsettled.
+    FinishRename {
+        /// The new address.
+        to: Address,
+        /// The aliases that it may take into another domain.
+        aliases: BTreeSet<Address>,
+    },
+    /// Records that an unsettled address no longer leads to it, which cancels an announced rename.
+    Settle(Address),
 }
 
 /// What an identity source determines for an account, and would set again after a change.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SourceValues {
+    /// Whether the source has the user.
+    pub has_user: bool,
     /// The login address.
     pub address: Option<Address>,
     /// The storage quota in bytes; zero for no limit.
@@ -103,6 +124,11 @@ pub enum BorderError {
     /// The owner has not yet replaced a help desk's password.
     #[error("a help desk has set this password; change it first")]
     TemporaryPassword,
+    /// A rename overlaps another change of the account's addresses.
+    #[error(
+        "the account is being renamed; check its address and try again, or repeat the rename if it was interrupted"
+    )]
+    BeingRenamed,
 }
 
 impl From<BorderError> for StoreError {

@@ -17,6 +17,7 @@ pub mod border;
 pub mod codec;
 pub mod command;
 pub mod domain;
+pub mod envelope_address;
 pub mod error;
 pub mod event;
 pub mod fallback;

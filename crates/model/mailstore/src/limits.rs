@@ -32,7 +32,11 @@ pub const DELETED_MAILBOXES_MAX: usize = MAILBOXES_MAX as usize;
 pub const TRANSFER_MESSAGES_MAX: usize = 1_000;
 /// Maximum number of messages in one COPY to another account. COPY is atomic, so they go in a single transfer
 /// regardless of size.
-pub const TRANSFER_COPY_MESSAGES_MAX: usize = 5_000;
+pub const TRANSFER_COPY_MESSAGES_MAX: usize = 100_000;
+/// The same below feature level 11.
+pub const EARLIER_TRANSFER_COPY_MESSAGES_MAX: usize = 5_000;
+/// Number of the most recently deleted messages among which drafts are evicted first. It bounds the work of one deletion.
+pub const DRAFT_SEARCH_MESSAGES: u32 = 1_000;
 /// Maximum total size of a transfer with more than one message, in bytes. If the sending leader fails midway, all of it
 /// is sent again.
 pub const TRANSFER_BYTES_MAX: u64 = 64 * 1024 * 1024;

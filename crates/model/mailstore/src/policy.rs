@@ -17,6 +17,9 @@ pub struct EntryPolicy {
     pub special_names: Vec<(MailboxName, SpecialUse)>,
     /// Who caused the entry. Leaders add it from feature level 9 on, so its presence also selects that level's limits.
     pub origin: Option<Origin>,
+    /// Whether the limits of feature level 11 apply: deleted drafts are evicted before other deleted mail, and a COPY to another
+    /// account may have [more messages](crate::limits::TRANSFER_COPY_MESSAGES_MAX).
+    pub has_wide_limits: bool,
 }
 
 /// Who caused an entry.
@@ -51,6 +54,7 @@ impl EntryPolicy {
         Self {
             special_names,
             origin,
+            has_wide_limits: self.has_wide_limits,
         }
     }
 }

@@ -203,4 +203,6 @@ pub struct AccountInfo {
     pub domain_policy: DomainPolicy,
     /// Whether it is only suspended because its domain is.
     pub is_suspended_by_domain: bool,
+    /// The new or the old address of an unfinished rename. It is not the account's, but may lead to it.
+    pub unsettled_address: Option<Address>,
 }

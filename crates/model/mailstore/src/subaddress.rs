@@ -14,6 +14,12 @@ impl Default for Delimiters {
 }
 
 impl Delimiters {
+    /// Returns the empty set, with which no address has a detail.
+    #[must_use]
+    pub fn none() -> Self {
+        Self(Box::default())
+    }
+
     /// Parses a set of delimiters. Returns `None` unless there is at least one and all are punctuation that an unquoted local
     /// part may contain (RFC 5322 §3.2.3).
     #[must_use]

@@ -74,6 +74,15 @@ pub(crate) async fn change_own_password(
     }
     let given = (change.username.as_bytes(), change.current_password.as_bytes());
     let Owner(ports, account) = shared.log_in(&shared.password_logins, &origin, given).await?;
+    // Keeping the password is no change, so a help desk's stays temporary.
+    if new == change.current_password {
+        let detail = "the new password is the same as the current one";
+        return Err(Problem::new(
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "weak_password",
+            detail,
+        ));
+    }
     ports
         .account_set_secret(&account, SecretChange::password(new))
         .await?;

@@ -1,22 +1,22 @@
 //! Mail loop detection (RFC 5321 §6.3), based on a message's trace fields.
 
 use lmtp_wire::Mailbox;
-use mailstore::address::Address;
+use mailstore::envelope_address::EnvelopeAddress;
 
 use crate::session::address_of;
 
 /// Maximum number of `Received:` fields. RFC 5321 §6.3 recommends a large threshold, at least 100.
 const RECEIVED_MAX: usize = 100;
-/// Maximum number of earlier deliveries to the same address. A message may return once, so that a script that redirects
-/// its owner's mail can detect the loop and keep it. If it were refused, it would be in no mailbox.
-const DELIVERED_MAX: usize = 1;
+/// Maximum number of earlier deliveries to the same address. A message that fetchmail brings may have two. It may then return
+/// once, so that a script that redirects its owner's mail can detect the loop and keep it. Refused, it would be in no mailbox.
+const DELIVERED_MAX: usize = 3;
 /// Bytes of each line to inspect; more than any field with an address needs.
 const LINE_BYTES_MAX: usize = 1024;
 
 /// Scans the header of a message as it arrives.
 pub(crate) struct Hops {
-    /// The recipient, if there is only one, which is also when [`Trace`](crate::trace::Trace) names it.
-    recipient: Option<Address>,
+    /// The recipient in lower case, if there is only one, which is also when [`Trace`](crate::trace::Trace) names it.
+    recipient: Option<String>,
     /// The start of the current line.
     line: Vec<u8>,
     in_header: bool,
@@ -25,9 +25,9 @@ pub(crate) struct Hops {
 }
 
 impl Hops {
-    pub(crate) fn new(recipient: Option<Address>) -> Self {
+    pub(crate) fn new(recipient: Option<&EnvelopeAddress>) -> Self {
         Self {
-            recipient,
+            recipient: recipient.map(lower_case),
             line: Vec::new(),
             in_header: true,
             received: 0,
@@ -65,10 +65,14 @@ impl Hops {
             self.received += 1;
         } else if name.eq_ignore_ascii_case("Delivered-To") {
             let address = Mailbox::parse(value.trim()).and_then(|mailbox| address_of(&mailbox));
-            let is_same = address.is_some() && address == self.recipient;
+            let is_same = address.is_some() && address.as_ref().map(lower_case) == self.recipient;
             self.delivered += usize::from(is_same);
         }
     }
+}
+
+fn lower_case(address: &EnvelopeAddress) -> String {
+    address.as_str().to_lowercase()
 }
 
 #[cfg(test)]
@@ -77,7 +81,7 @@ mod tests {
 
     fn check(message: &str, expected: bool) {
         for piece in [1, 7, message.len()] {
-            let mut hops = Hops::new(Address::parse("anna+lists@example.org"));
+            let mut hops = Hops::new(EnvelopeAddress::parse("anna+lists@example.org").as_ref());
             let pieces = message.as_bytes().chunks(piece);
             let loops = pieces.fold(false, |_, piece| hops.read(piece));
             assert_eq!(loops, expected, "{message:?} in {piece}");
@@ -86,29 +90,29 @@ mod tests {
 
     /// RFC 5321 §6.3.
     #[test]
-    fn one_redelivery_and_a_hundred_hops_are_allowed() {
+    fn three_deliveries_and_a_hundred_hops_are_allowed() {
         let header = |delivered: usize, received: usize| {
             let delivered = "delivered-to:Anna+lists@EXAMPLE.org\r\n".repeat(delivered);
             let received = "Received: from a\r\n\tby b\r\n".repeat(received);
             format!("{delivered}{received}Subject: x\r\n\r\n")
         };
         check(&header(0, 0), false);
-        check(&header(1, 100), false);
-        check(&header(2, 1), true);
+        check(&header(3, 100), false);
+        check(&header(4, 1), true);
         check(&header(0, 101), true);
         // Enclosed in another message.
-        check(&format!("Subject: y\r\n\r\n{}", header(2, 101)), false);
+        check(&format!("Subject: y\r\n\r\n{}", header(4, 101)), false);
     }
 
     #[test]
     fn other_recipients_are_ignored() {
         let other = "Delivered-To: anna@example.org\r\n Delivered-To: anna+lists@example.org\r\n";
-        check(&other.repeat(3), false);
+        check(&other.repeat(4), false);
         let long = "x".repeat(2 * LINE_BYTES_MAX);
-        check(&format!("Delivered-To: {long}\r\n").repeat(3), false);
+        check(&format!("Delivered-To: {long}\r\n").repeat(4), false);
         let after_long_line = format!(
             "X-Long: {long}\r\n{}",
-            "Delivered-To: anna+lists@example.org\r\n".repeat(2)
+            "Delivered-To: anna+lists@example.org\r\n".repeat(4)
         );
         check(&after_long_line, true);
     }

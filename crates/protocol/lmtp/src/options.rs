@@ -28,8 +28,6 @@ pub struct LmtpOptions {
     pub agents: Vec<IpNet>,
     /// The reply for an account that is over quota.
     pub over_quota: OverQuota,
-    /// Whether mail to `name+detail` reaches `name` (RFC 5233).
-    pub subaddress: bool,
     /// Timeouts.
     pub timeouts: Timeouts,
 }
@@ -77,7 +75,6 @@ impl Default for LmtpOptions {
             networks: Networks::default(),
             agents: Vec::new(),
             over_quota: OverQuota::Defer,
-            subaddress: true,
             timeouts: Timeouts::default(),
         }
     }

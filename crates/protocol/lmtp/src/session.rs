@@ -10,7 +10,7 @@ use lmtp_wire::{
     Body, Capability, ClientName, Command, CommandError, Enhanced, Forwarded, MailFrom, Mailbox, RcptTo,
     Reply, ReplyCode, ReversePath,
 };
-use mailstore::address::Address;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Recipient, RecipientRefusal};
 
 pub(crate) use transaction::{Accepted, Origin, Transaction};
@@ -24,7 +24,7 @@ pub(crate) enum Step {
     /// Send this reply.
     Reply(Reply),
     /// Look up the recipient and pass the outcome to [`Session::resolved`].
-    Resolve(Address),
+    Resolve(EnvelopeAddress),
     /// Send 354 and receive a message.
     Data,
     /// Receive a chunk of a message (RFC 3030 §2).
@@ -48,7 +48,6 @@ pub(crate) struct Rules {
     pub(crate) host_name: String,
     pub(crate) message_bytes_max: u64,
     pub(crate) recipients_max: usize,
-    pub(crate) subaddress: bool,
     pub(crate) bad_commands_max: u32,
     pub(crate) status: Status,
     /// Whether STARTTLS is available.
@@ -80,7 +79,6 @@ impl Rules {
             host_name: options.host_name.clone(),
             message_bytes_max: options.message_bytes_max,
             recipients_max: options.recipients_max,
-            subaddress: options.subaddress,
             bad_commands_max: options.bad_commands_max,
             status: Status {
                 over_quota: options.over_quota,
@@ -97,14 +95,6 @@ impl Rules {
         match peer {
             Peer::Network(address) => contain(&self.agents, address),
             Peer::Local => contain(&self.agents, Ipv4Addr::LOCALHOST.into()),
-        }
-    }
-
-    /// Refuses a recipient that matched only after stripping the detail part (RFC 5233), if subaddressing is disabled.
-    pub(crate) fn admit(&self, recipient: Recipient) -> Result<Recipient, RecipientRefusal> {
-        match recipient.detail {
-            Some(_) if !self.subaddress => Err(RecipientRefusal::Unknown),
-            Some(_) | None => Ok(recipient),
         }
     }
 }
@@ -230,9 +220,8 @@ impl Session {
             ));
         }
         let mailbox = &rcpt.forward_path.0;
-        // Recipients are looked up in the same place and by the same rules as login names.
         let Some(address) = address_of(mailbox) else {
-            // A local part with a space is valid, but no account here has one.
+            // It is longer than any address here.
             return Step::Reply(self.rules.status.refusal(&RecipientRefusal::Unknown));
         };
         self.pending = Some(rcpt);
@@ -404,12 +393,9 @@ impl Session {
     }
 }
 
-/// Converts an envelope mailbox to an account address.
-pub(crate) fn address_of(mailbox: &Mailbox) -> Option<Address> {
-    match mailbox.domain() {
-        Some(domain) => Address::parse(&format!("{}@{domain}", mailbox.local())),
-        None => Address::parse(mailbox.local()),
-    }
+/// Converts an envelope mailbox for the resolver.
+pub(crate) fn address_of(mailbox: &Mailbox) -> Option<EnvelopeAddress> {
+    EnvelopeAddress::parse(&mailbox.to_string())
 }
 
 fn ok(text: &str) -> Step {

@@ -85,9 +85,6 @@ impl Lookups {
         };
         let found = timeout(storage_max, self.delivery.resolve(address, request.size)).await;
         match found {
-            Ok(Ok(recipient)) if recipient.detail.is_some() && !self.rules.subaddress => {
-                RecipientStatus::Unknown
-            }
             // A full disk is not the recipient's problem, and may have space by the time the mail arrives.
             Ok(Ok(_) | Err(RecipientRefusal::NoSpace)) => RecipientStatus::Exists,
             Ok(Err(RecipientRefusal::OverQuota)) => RecipientStatus::OverQuota,

@@ -25,8 +25,6 @@ pub struct ServiceOptions {
 /// Rules for recipient lookups, which match those of LMTP.
 #[derive(Clone, Debug)]
 pub struct RecipientRules {
-    /// Whether mail to `name+detail` reaches `name` (RFC 5233).
-    pub subaddress: bool,
     /// The SMTP reply, codes and text, for a recipient who is over quota.
     pub over_quota: String,
 }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use mailstore::address::Address;
 use mailstore::backend::BackendServer;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::ports::{BackendDelivery, BackendMail, DeliveryContent, DeliveryOutcome, RecipientRefusal};
 use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
 use opentelemetry::metrics::Meter;
-use smarthost::{Message, RecipientResult, Refusal, Smarthost, SmarthostError, SmtpClient};
+use smarthost::{Message, Protocol, RecipientResult, Refusal, Smarthost, SmarthostError, SmtpClient};
 use tokio::time::timeout;
 
 use crate::metrics::{BackendMetrics, Outcome};
@@ -35,9 +35,13 @@ pub struct BackendMailRelay {
 
 #[async_trait]
 impl BackendDelivery for BackendMailRelay {
-    async fn check(&self, backend: &BackendServer, address: &Address) -> Result<(), RecipientRefusal> {
+    async fn check(
+        &self,
+        backend: &BackendServer,
+        address: &EnvelopeAddress,
+    ) -> Result<(), RecipientRefusal> {
         let client = self.client(backend).ok_or(RecipientRefusal::Temporary)?;
-        let asked = timeout(CHECK_MAX, client.check_recipient(address.as_str())).await;
+        let asked = timeout(CHECK_MAX, client.check_recipient(&address.quoted())).await;
         let result = asked.unwrap_or(Err(SmarthostError::Timeout(CHECK_MAX)));
         match result {
             Ok(RecipientResult::Accepted { .. }) => Ok(()),
@@ -48,6 +52,10 @@ impl BackendDelivery for BackendMailRelay {
                 Err(RecipientRefusal::Temporary)
             }
         }
+    }
+
+    fn tries_whole_address(&self) -> bool {
+        self.client.protocol != Protocol::Lmtp
     }
 
     async fn relay(&self, backend: &BackendServer, mail: BackendMail<'_>) -> Vec<DeliveryOutcome> {
@@ -108,7 +116,7 @@ impl BackendMailRelay {
         mail: BackendMail<'_>,
     ) -> Option<Vec<RecipientResult>> {
         let recipients = mail.recipients.iter().map(|address| OutgoingRecipient {
-            address: address.as_str().to_owned(),
+            address: address.quoted(),
             reports: None,
             original: None,
         });
@@ -188,7 +196,7 @@ fn outcome(delivered: &DeliveryOutcome) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use smarthost::{Protocol, Reply, Security};
+    use smarthost::{Reply, Security};
 
     use super::*;
 
@@ -239,7 +247,7 @@ mod tests {
         };
         let forwarder = BackendMailRelay::new(options, &opentelemetry::global::meter("test"));
         let backend = BackendServer::parse("localhost").expect("a name");
-        let anna = Address::parse("anna@example.org").expect("an address");
+        let anna = EnvelopeAddress::parse("anna@example.org").expect("an address");
         assert_eq!(
             forwarder.check(&backend, &anna).await,
             Err(RecipientRefusal::Temporary)

@@ -84,7 +84,7 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
     let near = context.topology.this.clone().filter(|_| local.is_some());
     Ok(router
         .with_default_backends(options::passthrough::default_backends(&context.settings))
-        .with_delimiters(options::lmtp::delimiters(&context.settings).unwrap_or_default())
+        .with_delimiters(options::lmtp::subaddresses(&context.settings))
         .with_request_limits(options::accounts::requests(&context.settings))
         .with_near(near.into_iter().collect()))
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use mailstore::account::QuotaLimits;
 use mailstore::mailbox::SpecialUse;
-use mailstore::name::MailboxName;
+use mailstore::name::{MailboxName, SEPARATOR};
 use mailstore::name_style::{NameStyle, StyleError};
+use mailstore::namespace::is_reserved;
 use mailstore::policy::EntryPolicy;
 use mailstore::sharing::SharingPolicy;
 use router::{AccountDefaults, RequestLimits, RetryPolicy, RouterOptions, SpoolOptions};
@@ -28,26 +29,66 @@ const USES: &[(&str, SpecialUse)] = &[
     ("trash", SpecialUse::TRASH),
 ];
 
-/// Returns the default mailboxes of a new account.
+/// Returns the default mailboxes of a new account. Of several with the same special use, the first gets it.
 ///
 /// # Errors
 ///
 /// Fails if `account.mailboxes` is invalid.
 pub fn mailboxes(settings: &Settings) -> Result<Vec<(MailboxName, SpecialUse)>, String> {
+    let (mut mailboxes, mut taken) = (listed_mailboxes(settings)?, SpecialUse::NONE);
+    for (_, uses) in &mut mailboxes {
+        uses.0 &= !taken.0;
+        taken.0 |= uses.0;
+    }
+    // A parent that is created for its child would have no use.
+    mailboxes.sort_by_key(|(name, _)| name.as_str().matches(SEPARATOR).count());
+    Ok(mailboxes)
+}
+
+/// Returns the problems that the `settings` crate cannot detect, one line each.
+pub fn problems(settings: &Settings) -> Vec<String> {
+    let problem = |cause: String| format!("settings: `account.mailboxes`: {cause}");
+    let listed = match listed_mailboxes(settings) {
+        Ok(listed) => listed,
+        Err(error) => return vec![problem(error)],
+    };
+    let (style, public) = (
+        name_style(settings).unwrap_or_default(),
+        sharing(settings).public_account,
+    );
+    let deleted = super::storage::undelete_mailbox(settings).unwrap_or_default();
+    let cause = |name: &MailboxName| match name.as_str().strip_prefix(style.prefix()) {
+        _ if is_reserved(name, public.as_ref()) => Some("is reserved for shared mailboxes".to_owned()),
+        _ if deleted.as_ref() == Some(name) => Some("is also `undelete.mailbox`".to_owned()),
+        Some(rest) if style.prefix().ends_with('.') => Some(format!(
+            "has the personal prefix; write `{}`",
+            rest.replace('.', "/")
+        )),
+        Some(_) | None => None,
+    };
+    let causes = listed
+        .iter()
+        .filter_map(|(name, _)| Some(format!("`{name}` {}", cause(name)?)));
+    causes.map(problem).collect()
+}
+
+fn listed_mailboxes(settings: &Settings) -> Result<Vec<(MailboxName, SpecialUse)>, String> {
     let parse = |entry: &settings::NamedValue| {
         let name = MailboxName::parse(&entry.name).map_err(|error| format!("`{}`: {error}", entry.name))?;
-        Ok((name, special_use(&entry.value)?))
+        let uses = entry.value.split_whitespace().map(special_use);
+        let uses = uses.collect::<Result<Vec<_>, _>>()?;
+        Ok((name, SpecialUse(uses.iter().fold(0, |all, one| all | one.0))))
     };
     settings.account.mailboxes.iter().map(parse).collect()
 }
 
 /// Returns the policy of log entries. Invalid settings were already rejected at startup.
 pub(crate) fn entry_policy(settings: &Settings) -> EntryPolicy {
-    let mut special_names = mailboxes(settings).unwrap_or_default();
+    let mut special_names = listed_mailboxes(settings).unwrap_or_default();
     special_names.retain(|(_, special_use)| *special_use != SpecialUse::NONE);
     EntryPolicy {
         special_names,
-        origin: None,
+        ..EntryPolicy::default()
     }
 }
 
@@ -72,13 +113,11 @@ pub(crate) fn name_style(settings: &Settings) -> Result<NameStyle, StyleError> {
         &imap.hierarchy_separator,
         !imap.public_account.is_empty(),
     )
+    .map(|style| style.with_dot_leader(imap.dot_leader))
 }
 
-/// Parses a special-use attribute such as `\Sent`; an empty string means none.
+/// Parses a special-use attribute such as `\Sent`.
 fn special_use(text: &str) -> Result<SpecialUse, String> {
-    if text.is_empty() {
-        return Ok(SpecialUse::NONE);
-    }
     let name = text.strip_prefix('\\').unwrap_or_default();
     let known = USES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
     known
@@ -193,5 +232,40 @@ mod tests {
             }
         );
         assert_eq!(router.retry_policy.total, settings.cluster.leaderless_timeout);
+    }
+
+    #[test]
+    fn mailboxes_of_dovecots_sample_settings_can_be_created() {
+        let listed = r"Old/2024=, Sent=\Sent, Sent Messages=\Sent, Old=\Archive \Sent";
+        let settings = testkit::settings_of(&[("account.mailboxes", listed)]);
+        assert_eq!(problems(&settings), [""; 0]);
+        let created = mailboxes(&settings).expect("valid");
+        let created: Vec<_> = created
+            .iter()
+            .map(|(name, uses)| (name.as_str(), *uses))
+            .collect();
+        let none = SpecialUse::NONE;
+        let expected = [
+            ("Sent", SpecialUse::SENT),
+            ("Sent Messages", none),
+            ("Old", SpecialUse::ARCHIVE),
+            ("Old/2024", none),
+        ];
+        assert_eq!(created, expected);
+        assert_eq!(entry_policy(&settings).special_names.len(), 3);
+    }
+
+    #[test]
+    fn mailboxes_that_cannot_work_are_refused() {
+        let settings = testkit::settings_of(&[
+            (
+                "account.mailboxes",
+                "INBOX.Sent=, Other Users/a=, Recover=, Drafts=",
+            ),
+            ("imap.personal_prefix", "INBOX."),
+            ("imap.hierarchy_separator", "."),
+            ("undelete.mailbox", "Recover"),
+        ]);
+        assert_eq!(problems(&settings).len(), 3);
     }
 }

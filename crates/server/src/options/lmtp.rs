@@ -12,7 +12,6 @@ pub fn lmtp(settings: &Settings, host: &str) -> LmtpOptions {
         host_name: host.to_owned(),
         over_quota: over_quota(settings),
         agents: lmtp.client_address_from.clone(),
-        subaddress: lmtp.subaddress,
         bad_commands_max: settings.limits.bad_commands_max,
         message_bytes_max: lmtp.message_bytes_max.bytes(),
         recipients_max: usize::try_from(lmtp.recipients_max).unwrap_or(usize::MAX),
@@ -37,6 +36,12 @@ pub fn lmtp(settings: &Settings, host: &str) -> LmtpOptions {
 /// Returns the recipient delimiters; `None` if the setting is invalid, which is reported at startup.
 pub fn delimiters(settings: &Settings) -> Option<Delimiters> {
     Delimiters::parse(&settings.lmtp.recipient_delimiter)
+}
+
+/// Returns the delimiters at which recipients are split.
+pub fn subaddresses(settings: &Settings) -> Delimiters {
+    let delimiters = delimiters(settings).filter(|_| settings.lmtp.subaddress);
+    delimiters.unwrap_or_else(Delimiters::none)
 }
 
 /// Returns how delivery to an account that is over quota is answered.

@@ -143,6 +143,13 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         problems.extend(
             wrong.map(|name| format!("settings: `auth.{option}`: `{name}` is not a valid account name")),
         );
+        // Qualifying the name here could give its rights to an ordinary user.
+        let bare = names.iter().filter(|name| !name.contains('@'));
+        for (name, domain) in bare.zip(default_domain(settings).iter().cycle()) {
+            problems.push(format!(
+                "settings: `auth.{option}`: `{name}` cannot log in while `identity.default_domain` is set; write `{name}@{domain}`"
+            ));
+        }
     }
     let masters = masters(settings);
     for name in &settings.auth.quota_master_users {
@@ -217,6 +224,11 @@ mod tests {
         assert!(problems[0].contains("`a b@`") && problems[1].contains("auth.submission_users"));
         assert!(problems[2].contains("`you@example.org`"));
         assert!(problems[3].contains("oauth.introspection_url"));
+        let bare = settings_of(&[
+            ("auth.master_users", "admin"),
+            ("identity.default_domain", "example.org"),
+        ]);
+        assert!(super::problems(&bare)[0].contains("write `admin@example.org`"));
         assert_eq!(masters(&settings).len(), 1);
         assert!(quota_masters(&settings).is_superset(&masters(&settings)));
         assert_eq!(submission_users(&settings).len(), 1);

@@ -20,7 +20,6 @@ pub fn service(settings: &Settings) -> ServiceOptions {
 pub fn recipients(settings: &Settings) -> RecipientRules {
     let reply = super::lmtp::over_quota(settings).reply();
     RecipientRules {
-        subaddress: settings.lmtp.subaddress,
         over_quota: reply.to_string().trim_end().to_owned(),
     }
 }
@@ -34,13 +33,10 @@ mod tests {
     #[test]
     fn lookups_match_lmtp() {
         let rules = recipients(&Settings::default());
-        assert!(rules.subaddress && rules.over_quota.starts_with("452 4.2.2 "));
-        let settings = settings_of(&[("lmtp.over_quota", "refuse"), ("lmtp.subaddress", "false")]);
+        assert!(rules.over_quota.starts_with("452 4.2.2 "));
+        let settings = settings_of(&[("lmtp.over_quota", "refuse")]);
         let rules = recipients(&settings);
-        assert_eq!(
-            (rules.subaddress, rules.over_quota.as_str()),
-            (false, "552 5.2.2 Mailbox is full")
-        );
+        assert_eq!(rules.over_quota, "552 5.2.2 Mailbox is full");
     }
 
     #[test]

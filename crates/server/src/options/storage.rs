@@ -204,6 +204,9 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         blob_grace: settings.storage.blob_retention,
         outgoing,
         notifies_script_failures: settings.sieve.failure_notices,
+        detail_filing: super::accounts::name_style(settings)
+            .ok()
+            .filter(|_| settings.lmtp.file_by_detail),
         body_key_lifetime: body_key_lifetime(settings),
         quota: quota(settings),
         retention: Retention {
@@ -248,6 +251,7 @@ pub fn undelete_mailbox(settings: &Settings) -> Result<Option<MailboxName>, Name
 fn budgets(settings: &Settings) -> storage_node::BudgetOptions {
     storage_node::BudgetOptions {
         upload_factor: settings.quota.upload_factor,
+        upload_bytes_min: settings.quota.upload_bytes_min.bytes(),
         script_cpu: settings.sieve.cpu_per_hour_max,
         script_recipients: settings.sieve.recipients_per_hour_max,
     }

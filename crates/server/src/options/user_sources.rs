@@ -52,7 +52,8 @@ fn ldap(settings: &Settings) -> Result<LdapOptions, Failure> {
     let ldap = &settings.ldap;
     let login = ldap.bind_dn.clone().zip(ldap.password_file.as_ref());
     let login = login.map(|(dn, file)| {
-        let password = read_secret("ldap.password_file", file)?;
+        // A server takes a bind without a password as anonymous (RFC 4513 §5.1.2), and then finds no user.
+        let password = super::read_required_secret("ldap.password_file", file)?;
         Ok::<_, Failure>(LdapLogin { dn, password })
     });
     let authorities = &ldap.ca_file;

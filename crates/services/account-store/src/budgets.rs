@@ -23,6 +23,8 @@ const PRUNED_FROM: usize = 1024;
 pub struct BudgetOptions {
     /// The upload budget, as a multiple of the storage quota.
     pub upload_factor: u32,
+    /// The upload budget of accounts with a small quota.
+    pub upload_bytes_min: u64,
     /// CPU time of scripts per hour.
     pub script_cpu: Duration,
     /// Recipients of mail from scripts per hour.
@@ -69,7 +71,7 @@ impl AccountLimit {
     fn consequence(self) -> &'static str {
         match self {
             Self::StoredBytes => {
-                "uploads are refused until earlier ones can be collected (`quota.upload_factor`)"
+                "uploads are refused until earlier ones can be collected (`quota.upload_factor`, or the node is short of disk space)"
             }
             Self::Messages => "its users cannot add messages; deliveries continue",
             Self::Annotations => "annotations are refused",

@@ -7,7 +7,7 @@ use mailstore::command::{
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
-use mailstore::policy::Origin;
+use mailstore::policy::{EntryPolicy, Origin};
 use mailstore::script::ScriptCommand;
 use mailstore::transfer::TransferCommand;
 use mailstore::urlauth::AccessKey;
@@ -110,7 +110,10 @@ impl AccountStore {
             let origin = (self.feature_level() >= FeatureLevel::TENANTS).then_some(origin);
             let has_policy = self.feature_level() >= FeatureLevel::POLICIES;
             let mut entry = Entry {
-                policy: has_policy.then(|| self.options().policy.for_command(&command, origin)),
+                policy: has_policy.then(|| EntryPolicy {
+                    has_wide_limits: self.feature_level() >= FeatureLevel::BORDERS,
+                    ..self.options().policy.for_command(&command, origin)
+                }),
                 subject,
                 request,
                 time: self.steady_now(),

@@ -2,6 +2,8 @@
 //!
 //! Content stays on disk until it has been unreferenced at a sweep after its grace period. Everything that awaits collection was
 //! therefore within the quota, or was uploaded, during the last grace period plus sweep period. The budget refills in that time.
+//!
+//! It is a multiple of the quota, but large enough for a day of saved drafts, and never more than a share of the free disk space.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,11 +14,15 @@ use crate::budgets::{AccountLimit, Bucket, Cost};
 use crate::store::AccountStore;
 use crate::tables;
 
+/// A budget is at most the free space divided by this.
+const FREE_SPACE_SHARES: u64 = 4;
+
 /// The budget from which one user's uploads to one account are taken.
 pub struct UploadBudget {
     store: AccountStore,
     key: (AccountId, Bucket),
-    /// The storage quota; `None` if uploads are unlimited.
+    /// `None` if uploads are unlimited.
+    capacity_bytes: Option<u64>,
     quota_bytes: Option<u64>,
     taken_bytes: u64,
 }
@@ -27,7 +33,8 @@ impl AccountStore {
     /// # Errors
     /// If this node does not lead the owner's group.
     pub async fn upload_budget(&self, owner: AccountId, user: AccountId) -> Result<UploadBudget, StoreError> {
-        let quota_bytes = match self.options().budgets.upload_factor {
+        let budgets = self.options().budgets;
+        let quota_bytes = match budgets.upload_factor {
             0 => None,
             _ => {
                 self.read_account(owner, tables::quota)
@@ -36,6 +43,14 @@ impl AccountStore {
                     .storage_bytes
             }
         };
+        let by_quota = quota_bytes.map_or(u64::MAX, |quota| {
+            quota.saturating_mul(budgets.upload_factor.into())
+        });
+        let disk = self.content_store().usage();
+        let share = disk.free_bytes.saturating_sub(disk.reserve_bytes) / FREE_SPACE_SHARES;
+        // A disk at its reserve refuses the upload with a better reason.
+        let is_limited = budgets.upload_factor > 0 && share > 0;
+        let capacity_bytes = is_limited.then(|| by_quota.max(budgets.upload_bytes_min).min(share));
         let bucket = match owner == user {
             true => Bucket::Uploads,
             false => Bucket::GuestUploads,
@@ -43,6 +58,7 @@ impl AccountStore {
         Ok(UploadBudget {
             store: self.clone(),
             key: (owner, bucket),
+            capacity_bytes,
             quota_bytes,
             taken_bytes: 0,
         })
@@ -72,7 +88,7 @@ impl UploadBudget {
             return Ok(());
         };
         self.taken_bytes = self.taken_bytes.saturating_add(bytes);
-        if Some(self.taken_bytes) > self.quota_bytes {
+        if self.quota_bytes.is_some_and(|quota| self.taken_bytes > quota) {
             return Err(Rejection::OverQuota.into());
         }
         let now = self.store.environment().uptime();
@@ -87,11 +103,11 @@ impl UploadBudget {
     }
 
     fn cost(&self, bytes: u64) -> Option<Cost> {
-        let options = self.store.options();
-        let capacity = self
-            .quota_bytes?
-            .saturating_mul(options.budgets.upload_factor.into());
-        Some(Cost::of(bytes, capacity, options.collection_time))
+        Some(Cost::of(
+            bytes,
+            self.capacity_bytes?,
+            self.store.options().collection_time,
+        ))
     }
 
     fn verdict(&self, has_room: bool) -> Result<(), StoreError> {

@@ -24,6 +24,9 @@ pub(crate) const SOURCE_TIMEOUT: StoreError = StoreError::limit("identity source
 /// The error when a user's address belongs to the account of another user. It is temporary: an operator has to decide.
 pub(crate) const OTHER_OWNER: StoreError =
     StoreError::limit("the account belongs to another user of the identity source");
+/// The error when an account cannot take its user's new address. It is temporary: an operator has to remove the cause.
+const NOT_RENAMED: StoreError =
+    StoreError::limit("the account cannot take its address from the identity source");
 /// A domain in which no user has an address (RFC 2606).
 const NO_DOMAIN: &str = "facteur.invalid";
 /// Maximum number of aliases by which the owner of an account is looked for.
@@ -310,6 +313,7 @@ impl Provisioner {
         let found = Box::pin(self.find_recipient(&account.address, Some(&account))).await?;
         let own = found.filter(|profile| !profile.conflicts_with(&account));
         Ok(own.map_or_else(SourceValues::default, |profile| SourceValues {
+            has_user: true,
             quota_bytes: profile.quota_bytes,
             // Only the key leads back to a renamed account.
             address: profile
@@ -380,9 +384,21 @@ impl Provisioner {
         address: &'a Address,
     ) -> BoxFuture<'a, Result<Option<AddressRecord>, StoreError>> {
         Box::pin(async move {
-            match self.find_recipient(address, None).await? {
-                Some(profile) => self.provision(profile).await.map(Some),
-                None => Ok(None),
+            let Some(profile) = self.find_recipient(address, None).await? else {
+                return Ok(None);
+            };
+            let (wanted, is_tied) = (
+                Address::candidates(profile.address.as_str()),
+                profile.key.is_some(),
+            );
+            let record = self.provision(profile).await?;
+            if !is_tied || wanted.contains(&record.address) {
+                return Ok(Some(record));
+            }
+            // The account could not follow its user. Unless the source still knows its address, the mail would bounce.
+            match self.find_recipient(&record.address, None).await? {
+                Some(_) => Ok(Some(record)),
+                None => Err(NOT_RENAMED),
             }
         })
     }

@@ -134,6 +134,7 @@ impl Restorer {
         let existing = self.service.account_with(address).await?;
         if to.is_none() && existing.is_none() {
             self.check_not_restored(&account).await?;
+            self.check_same_customer(address, state.as_of).await?;
         }
         let is_in_use = existing
             .as_ref()

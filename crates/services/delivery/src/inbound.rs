@@ -16,6 +16,7 @@ use mailstore::fallback::FallbackCopy;
 use mailstore::ids::RequestId;
 use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
+use mailstore::name_style::NameStyle;
 use mailstore::ports::{DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
@@ -27,7 +28,7 @@ use crate::copies::{attach_fallbacks, copy_for, delivery_of, store_generated_con
 use crate::decision::{DECISIONS_MAX, Decision, Keep};
 use crate::fallback::Fallbacks;
 use crate::filter::DeliveryFilter;
-use crate::incoming::Incoming;
+use crate::incoming::{Incoming, detail_names};
 use crate::mail_log::{DecisionLog, describe_delivery, log_committed};
 use crate::outgoing::Outbox;
 use crate::script_failures::ScriptFailures;
@@ -44,6 +45,7 @@ pub struct Inbound {
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) fallbacks: Fallbacks,
     pub(crate) script_failures: Arc<ScriptFailures>,
+    pub(crate) detail_filing: Option<NameStyle>,
     pub(crate) message_bytes_max: u64,
     pub(crate) grace_bytes: u64,
 }
@@ -126,6 +128,7 @@ impl Inbound {
                         is_stored: false,
                         account,
                         detail,
+                        detail_names: detail_names(detail, self.detail_filing.as_ref()),
                         content,
                         envelope,
                     };

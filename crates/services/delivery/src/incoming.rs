@@ -6,6 +6,7 @@ use account_store::{AccountStore, tables};
 use bytes::Bytes;
 use mailstore::account::Account;
 use mailstore::name::MailboxName;
+use mailstore::name_style::NameStyle;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{DeliveryContent, DeliveryEnvelope, StoredBlob, store_content};
 use mailstore::query::{MailboxTree, TreeEntry};
@@ -30,6 +31,8 @@ pub struct Incoming<'a> {
     pub account: AccountId,
     /// The part of the address after the recipient delimiter.
     pub detail: Option<&'a str>,
+    /// The names of the mailboxes that the detail may select.
+    pub(crate) detail_names: Vec<MailboxName>,
     /// The blob id and size of the content.
     pub content: StoredBlob,
     /// Its envelope.
@@ -70,6 +73,7 @@ impl<'a> Incoming<'a> {
             is_stored: true,
             account: owner.account,
             detail: None,
+            detail_names: Vec::new(),
             content,
             envelope,
         }
@@ -180,9 +184,9 @@ impl Incoming<'_> {
 
     /// Returns the decision without scripts: INBOX, or the mailbox that the address detail names.
     pub(crate) async fn implicit_keep(&self) -> Result<Decision, StoreError> {
-        let mailbox = match self.detail {
-            Some(detail) => mailbox_of(detail, &self.mailboxes().await?),
-            None => MailboxName::inbox(),
+        let mailbox = match self.detail_names.as_slice() {
+            [] => MailboxName::inbox(),
+            names => mailbox_of(names, &self.mailboxes().await?),
         };
         let keep = Keep {
             mailbox,
@@ -195,16 +199,33 @@ impl Incoming<'_> {
     }
 }
 
-/// Returns the mailbox that an address detail names, ignoring case, or INBOX if no such mailbox accepts mail.
-pub(crate) fn mailbox_of(detail: &str, mailboxes: &MailboxTree) -> MailboxName {
-    let named = MailboxName::parse(detail).ok();
-    let exists = |name: MailboxName| {
-        let mut entries = mailboxes.entries.iter();
-        let entry = entries
-            .find(|entry| accepts_mail(entry) && entry.name.as_str().eq_ignore_ascii_case(name.as_str()));
-        entry.map(|entry| entry.name.clone())
+/// Returns the mailbox names that a detail may stand for: as it is stored, and as clients spell it below the site's prefix.
+pub(crate) fn detail_names(detail: Option<&str>, style: Option<&NameStyle>) -> Vec<MailboxName> {
+    let Some((detail, style)) = detail.zip(style) else {
+        return Vec::new();
     };
-    named.and_then(exists).unwrap_or_else(MailboxName::inbox)
+    let shown = style.parse(&[style.prefix(), detail].concat());
+    [Some(MailboxName::parse(detail)), shown]
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
+}
+
+/// Returns the first of these mailboxes that accepts mail, failing that one that differs only in case, or else INBOX.
+pub(crate) fn mailbox_of(names: &[MailboxName], mailboxes: &MailboxTree) -> MailboxName {
+    let existing = mailboxes.entries.iter().filter(|entry| accepts_mail(entry));
+    let existing = existing.map(|entry| &entry.name);
+    let exact = names
+        .iter()
+        .find(|name| existing.clone().any(|known| known == *name));
+    let similar = || {
+        let names: Vec<_> = names.iter().map(|name| name.as_str().to_lowercase()).collect();
+        existing
+            .clone()
+            .find(|known| names.contains(&known.as_str().to_lowercase()))
+    };
+    exact.or_else(similar).cloned().unwrap_or_else(MailboxName::inbox)
 }
 
 /// Returns whether the entry can store messages: it is an existing mailbox and not virtual.
@@ -254,15 +275,20 @@ mod tests {
     }
 
     fn check(detail: &str, expected: &str) {
-        let mailboxes = tree(&["All", "INBOX", "Lists", "a/b"]);
+        let mailboxes = tree(&["All", "INBOX", "Lists", "a/b", "A/B", "Ärger"]);
         let expected = MailboxName::parse(expected).expect("a name");
-        assert_eq!(mailbox_of(detail, &mailboxes), expected, "{detail}");
+        let courier = NameStyle::new("INBOX.", ".", false).expect("a style");
+        let names = detail_names(Some(detail), Some(&courier));
+        assert_eq!(mailbox_of(&names, &mailboxes), expected, "{detail}");
     }
 
     #[test]
     fn detail_selects_existing_mailbox() {
         check("lists", "Lists");
         check("a/b", "a/b");
+        check("A.B", "A/B");
+        check("ärger", "Ärger");
+        check("", "INBOX");
         check("spam", "INBOX");
         check("../x", "INBOX");
         // A virtual mailbox.

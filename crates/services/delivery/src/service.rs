@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account_store::AccountStore;
+use mailstore::name_style::NameStyle;
 use opentelemetry::metrics::Meter;
 use smarthost::Smarthost;
 
@@ -29,6 +30,8 @@ pub struct DeliveryOptions {
     pub quota_warnings: Option<QuotaWarnings>,
     /// Whether users are notified by mail when their scripts fail.
     pub notifies_script_failures: bool,
+    /// How the detail of a subaddress spells the mailbox that keeps the message; with `None`, it selects no mailbox.
+    pub detail_filing: Option<NameStyle>,
     /// Time budget of one FILTER command.
     pub filter_budget: Duration,
     /// Options for outgoing mail.
@@ -96,6 +99,7 @@ impl DeliveryService {
                 outbox: Arc::clone(&outbox),
                 fallbacks: fallbacks.clone(),
                 script_failures: Arc::clone(&script_failures),
+                detail_filing: options.detail_filing,
                 message_bytes_max: options.message_bytes_max,
                 grace_bytes: options.grace_bytes,
             },

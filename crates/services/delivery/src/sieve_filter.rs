@@ -319,13 +319,15 @@ impl SieveFilter {
         known: Prefetched,
     ) -> Result<ScriptEnvironment, StoreError> {
         let now = incoming.store.environment().now().seconds();
+        let (to, addresses) = (incoming.recipient().await?, addresses(account));
         Ok(ScriptEnvironment {
+            resolved_user: environment::resolved_user(&to, incoming.detail, &addresses),
             envelope: Envelope {
                 from: incoming.envelope.sender.clone(),
-                to: incoming.recipient().await?,
+                to,
                 ..Envelope::default()
             },
-            addresses: addresses(account),
+            addresses,
             now: i64::try_from(now).unwrap_or(i64::MAX),
             time_zone: self.options.time_zone.clone(),
             host_name: self.options.host_name.clone(),

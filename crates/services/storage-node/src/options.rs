@@ -8,6 +8,7 @@ use authentication::LoginOptions;
 use delivery::{DeliveryOptions, OutgoingOptions, QuotaWarnings};
 use mailstore::account::QuotaUsage;
 use mailstore::address::Address;
+use mailstore::name_style::NameStyle;
 use mailstore::policy::EntryPolicy;
 use sasl::{HashParameters, LimiterOptions, Limits, LoginCacheOptions, NameRules};
 use search::SearchOptions;
@@ -66,6 +67,8 @@ pub struct NodeOptions {
     pub outgoing: OutgoingOptions,
     /// Whether users are notified by mail when their scripts fail.
     pub notifies_script_failures: bool,
+    /// How the detail of a subaddress spells the mailbox that keeps the message; with `None`, it selects no mailbox.
+    pub detail_filing: Option<NameStyle>,
     /// How long one account key is used to encrypt new bodies; `None` disables account keys.
     pub body_key_lifetime: Option<Duration>,
     /// Handling of accounts that are near their quota.
@@ -139,6 +142,7 @@ impl NodeOptions {
             grace_bytes: self.quota.grace_bytes,
             quota_warnings: self.quota.warnings.clone(),
             notifies_script_failures: self.notifies_script_failures,
+            detail_filing: self.detail_filing.clone(),
             filter_budget: self.search_budget,
             outgoing: self.outgoing.clone(),
         }

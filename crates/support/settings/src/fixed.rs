@@ -32,7 +32,7 @@ pub const FIXED_LIMITS: &[FixedLimit] = &[
     limit("Queued outgoing Sieve messages per account", 10_000, ""),
     limit("Messages per APPEND", 1_000, ""),
     limit("Messages per STORE, COPY or MOVE", 1_000_000, ""),
-    limit("Messages per COPY to another account", 5_000, ""),
+    limit("Messages per COPY to another account", 100_000, ""),
     limit("Expunge log entries per mailbox (QRESYNC)", 2_000, ""),
     limit("Expunge log UID ranges per mailbox (QRESYNC)", 100_000, ""),
     limit(

@@ -107,6 +107,7 @@ fn node_options(name: &str) -> NodeOptions {
         sharing: storage_node::SharingOptions::default(),
         budgets: storage_node::BudgetOptions {
             upload_factor: 4,
+            upload_bytes_min: 0,
             script_cpu: Duration::from_secs(300),
             script_recipients: 1000,
         },
@@ -135,6 +136,7 @@ fn node_options(name: &str) -> NodeOptions {
             sender_rewriting: None,
         },
         notifies_script_failures: true,
+        detail_filing: Some(mailstore::name_style::NameStyle::default()),
         body_key_lifetime: None,
         quota: QuotaOptions::default(),
         retention: Retention::default(),

@@ -1,7 +1,7 @@
 //! A fake delivery port whose behaviour depends on the recipient's name.
 
 use async_trait::async_trait;
-use mailstore::address::Address;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Delivery, DeliveryUpload, Recipient, RecipientRefusal};
 use mailstore::subaddress::Delimiters;
 use mailstore::{AccountId, StoreError};
@@ -12,7 +12,8 @@ pub struct FakeRecipients;
 
 #[async_trait]
 impl Delivery for FakeRecipients {
-    async fn resolve(&self, address: &Address, size: u64) -> Result<Recipient, RecipientRefusal> {
+    async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
+        let address = &address.whole().address();
         let local = address.as_str().split('@').next().unwrap_or_default();
         let (user, detail) = match local.split_once('+') {
             Some((user, detail)) => (user, Some(detail.to_owned())),
@@ -40,9 +41,9 @@ impl Delivery for FakeRecipients {
 }
 
 /// Derives an account ID from the start of the address, without its subaddress.
-fn account(address: &Address) -> AccountId {
-    let bare = address.without_detail(&Delimiters::default()).pop();
-    let bare = bare.map_or_else(|| address.clone(), |(bare, _)| bare);
+fn account(address: &EnvelopeAddress) -> AccountId {
+    let readings = address.readings(&Delimiters::default());
+    let bare = readings.last().expect("a reading").bare();
     let mut id = [0; 16];
     for (target, byte) in id.iter_mut().zip(bare.as_str().bytes()) {
         *target = byte;

@@ -71,7 +71,7 @@ impl Node {
     /// Delivers a message to [`DEMO`].
     pub(super) async fn deliver(&self, subject: &str) {
         let (router, content) = (self.world.router(), message("ada@example.net", subject));
-        let recipient = [router.resolve(&demo(), 0).await.expect("a recipient")];
+        let recipient = [router.resolve(&demo().into(), 0).await.expect("a recipient")];
         let upload = Delivery::upload(&router, &recipient, content.len() as u64).await;
         let mut upload = upload.expect("an upload");
         upload.push(content.into()).await.expect("uploaded");

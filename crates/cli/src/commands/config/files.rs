@@ -24,6 +24,16 @@ const SERVICE_DIRECTORIES: [&str; 4] = [
     "/var/cache/facteur",
 ];
 
+/// The settings whose files must hold a secret. A database or rspamd may need no password.
+const REQUIRED_SECRETS: [&str; 6] = [
+    "backup.s3_secret_file",
+    "ldap.password_file",
+    "oauth.client_secret_file",
+    "passthrough.master_password_file",
+    "submission.password_file",
+    "submission.srs_secret_file",
+];
+
 /// The context of the file checks.
 pub struct FileCheck<'a> {
     pub settings: &'a Settings,
@@ -192,6 +202,10 @@ impl FileCheck<'_> {
                     &problem,
                     "correct the path or create the file",
                 ));
+            } else if let Some(file) = file.filter(|_| REQUIRED_SECRETS.contains(&setting))
+                && let Err(failure) = options::read_required_secret(setting, file)
+            {
+                found.push(failure.lines().join("; "));
             }
         }
     }

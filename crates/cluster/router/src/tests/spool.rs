@@ -17,7 +17,7 @@ const MESSAGE_BYTES_MAX: u64 = 150 * 1024 * 1024;
 
 fn recipient(number: u8) -> Recipient {
     Recipient {
-        address: Address::parse("demo@example.org").expect("an address"),
+        address: Address::parse("demo@example.org").expect("an address").into(),
         account: AccountId([number; 16]),
         detail: None,
         backend: None,

@@ -192,6 +192,7 @@ impl Wire<proto::Account> for AccountInfo {
             login_rules: OrDefault::decode(wire.login_rules, "login_rules")?,
             app_passwords: Wire::from_wire(wire.app_passwords)?,
             source_key: None,
+            unsettled_address: None,
             domain_policy: DomainPolicy::default(),
             is_suspended_by_domain: wire.suspended_by_domain,
         })

@@ -31,7 +31,7 @@ messages! {
     DomainLookup => DomainResponse {
         is_supported => supported, is_complete => complete, keeps_borders, domain => encoded_domain,
     };
-    SourceValues => SourceValuesResponse { address, quota_bytes };
+    SourceValues => SourceValuesResponse { has_user, address, quota_bytes };
     Member => DomainMember { account, storage_bytes };
 }
 

@@ -72,6 +72,7 @@ pub(super) fn workspace_for<'a>(
         restoration: None,
         domain_policy: DomainPolicy::default(),
         marks: AccountMarks::default(),
+        unsettled_address: None,
     };
     Workspace::create(rows, counters, profile)
 }
@@ -97,14 +98,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
             return Ok(Reply::Done);
         }
         AccountCommand::SetSuspended(suspended) => suspend(&mut work.profile, *suspended)?,
-        AccountCommand::SetAddress(address) => {
-            if DomainName::of(address) != DomainName::of(&work.profile.address) {
-                set_domain_policy(work, DomainPolicy::default());
-            }
-            work.profile.address = address.clone();
-            work.profile.marks.set(AccountMarks::FORMER, false);
-            remove_alias(work, address)?;
-        }
+        AccountCommand::SetAddress(address) => set_address(work, address)?,
         AccountCommand::AddAlias(alias) => add_alias(work, alias)?,
         AccountCommand::RemoveAlias(alias) => remove_alias(work, alias)?,
         AccountCommand::SetLimits(limits) => work.profile.limits = *limits,
@@ -151,9 +145,25 @@ fn create_initial_mailboxes(work: &mut Workspace<'_>, account: &NewAccount) -> R
     Ok(())
 }
 
+pub(super) fn set_address(work: &mut Workspace<'_>, address: &Address) -> Result<(), Abort> {
+    if DomainName::of(address) != DomainName::of(&work.profile.address) {
+        set_domain_policy(work, DomainPolicy::default());
+    }
+    work.profile.address = address.clone();
+    work.profile.marks.set(AccountMarks::FORMER, false);
+    remove_alias(work, address)
+}
+
 fn add_alias(work: &mut Workspace<'_>, alias: &Address) -> Result<(), Abort> {
     if *alias == work.profile.address {
         return Err(Rejection::AddressTaken.into());
+    }
+    // The caller may have had a right to the account only in the domain that it is leaving.
+    let (domain, unsettled) = (DomainName::of(alias), work.profile.unsettled_address.as_ref());
+    if unsettled.is_some_and(|other| DomainName::of(other) == domain)
+        && domain != DomainName::of(&work.profile.address)
+    {
+        return Err(Rejection::from(BorderError::BeingRenamed).into());
     }
     let mut aliases = read::aliases(work.stored())?;
     aliases.insert(alias.clone());

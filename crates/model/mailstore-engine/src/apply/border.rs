@@ -1,4 +1,6 @@
-//! Changes of an account by customers and help desks, and the end of a customer's domain.
+//! Changes of an account by customers and help desks, renames, and the end of a customer's domain.
+
+use std::collections::BTreeSet;
 
 use super::workspace::Workspace;
 use super::{Abort, account, rights};
@@ -46,12 +48,41 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
             profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, *is_temporary);
         }
         BorderCommand::ReleaseDomain(domain) => release_domain(work, *domain, is_removed)?,
+        BorderCommand::BeginRename { from, to } => {
+            if profile.address != *from
+                || profile
+                    .unsettled_address
+                    .as_ref()
+                    .is_some_and(|other| other != to)
+            {
+                return refuse(BorderError::BeingRenamed);
+            }
+            profile.unsettled_address = Some(to.clone());
+        }
+        BorderCommand::FinishRename { to, aliases } => finish_rename(work, to, aliases)?,
+        BorderCommand::Settle(address) => drop(profile.unsettled_address.take_if(|other| other == address)),
     }
     Ok(())
 }
 
 fn refuse(error: BorderError) -> Result<(), Abort> {
     Err(Rejection::from(error).into())
+}
+
+fn finish_rename(work: &mut Workspace<'_>, to: &Address, checked: &BTreeSet<Address>) -> Result<(), Abort> {
+    let from = work.profile.address.clone();
+    if work.profile.unsettled_address.as_ref() != Some(to) {
+        return if from == *to {
+            Ok(())
+        } else {
+            refuse(BorderError::BeingRenamed)
+        };
+    }
+    if DomainName::of(&from) != DomainName::of(to) && !read::aliases(work.stored())?.is_subset(checked) {
+        return refuse(BorderError::Crosses);
+    }
+    work.profile.unsettled_address = Some(from).filter(|from| from != to);
+    account::set_address(work, to)
 }
 
 fn release_domain(work: &mut Workspace<'_>, domain: DomainId, is_removed: bool) -> Result<(), Abort> {

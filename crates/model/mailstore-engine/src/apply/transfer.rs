@@ -14,8 +14,8 @@ use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::flags::{FlagBits, KEYWORDS_MAX};
 use mailstore::ids::{MailboxId, ModSeq, Uid};
 use mailstore::limits::{
-    SHARED_COPIES_MAX, TRANSFER_BYTES_MAX, TRANSFER_COPY_MESSAGES_MAX, TRANSFER_MESSAGES_MAX,
-    TRANSFER_OUTCOMES_MAX, TRANSFERS_MAX,
+    EARLIER_TRANSFER_COPY_MESSAGES_MAX, SHARED_COPIES_MAX, TRANSFER_BYTES_MAX, TRANSFER_COPY_MESSAGES_MAX,
+    TRANSFER_MESSAGES_MAX, TRANSFER_OUTCOMES_MAX, TRANSFERS_MAX,
 };
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::MessageState;
@@ -153,6 +153,13 @@ fn is_atomic(new: &NewTransfer) -> bool {
     new.sender.is_some() && new.kind == TransferKind::Copy
 }
 
+fn copy_messages_max(work: &Workspace<'_>) -> usize {
+    match work.has_wide_limits {
+        true => TRANSFER_COPY_MESSAGES_MAX,
+        false => EARLIER_TRANSFER_COPY_MESSAGES_MAX,
+    }
+}
+
 pub(super) fn next_number(counters: &mut Counters) -> Result<TransferNumber, Rejection> {
     let next = counters.transfer_newest.0.checked_add(1);
     let next = next.ok_or(Rejection::TransferQueueFull)?;
@@ -168,7 +175,7 @@ fn build_payload(work: &mut Workspace<'_>, new: &NewTransfer) -> Result<(Transfe
         TransferKind::Move => new.uids.difference(&leaving(work, new.mailbox)?),
     };
     let (messages_max, mut capacity) = match is_atomic(new) {
-        true => (TRANSFER_COPY_MESSAGES_MAX, u64::MAX),
+        true => (copy_messages_max(work), u64::MAX),
         false => (TRANSFER_MESSAGES_MAX, TRANSFER_BYTES_MAX),
     };
     let states = work.select_first(new.mailbox, &staying, messages_max + 1)?;
@@ -250,7 +257,7 @@ pub(super) fn check_not_in_transfer(
 /// Atomically adds messages from another account. Flags, keywords, INTERNALDATE and EMAILID are preserved.
 fn receive(work: &mut Workspace<'_>, payload: &TransferPayload) -> Result<Reply, Abort> {
     let messages_max = match payload.sender {
-        Some(_) => TRANSFER_COPY_MESSAGES_MAX,
+        Some(_) => copy_messages_max(work),
         None => TRANSFER_MESSAGES_MAX,
     };
     if payload.messages.len() > messages_max {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::messages::Incoming;
 use super::virtual_mailbox::{self, SourceRefs};
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, expunge, keywords, mailbox};
+use super::{Abort, eviction, expunge, keywords, mailbox};
 use crate::layout::key;
 use crate::layout::row::{MailboxRow, NameRow};
 use crate::layout::undelete::DeletedMailboxRow;
@@ -161,8 +161,7 @@ fn pending_deletions(
     Ok(pending_deletions)
 }
 
-/// Adds messages to the mailbox of deleted messages and returns their new UIDs. If it overflows, its oldest messages
-/// are purged.
+/// Adds messages to the mailbox of deleted messages and returns their new UIDs. If it overflows, others are purged.
 fn retain_messages(
     work: &mut Workspace<'_>,
     pending_deletions: Vec<PendingDeletion>,
@@ -175,8 +174,13 @@ fn retain_messages(
     ensure_mailbox(work, modseq)?;
     show(work, self_service.mailbox.as_ref())?;
     let (mut incoming, mut locations) = (Vec::new(), Vec::new());
+    let mut new_drafts = QuotaUsage::default();
     for some in pending_deletions {
         for (flags, record) in &some.messages {
+            if eviction::is_draft(work, *flags, some.mailbox)? {
+                new_drafts.messages += 1;
+                new_drafts.storage_bytes += u64::from(record.size);
+            }
             let flags = keywords::translated_lossy(work, &some.keywords, DELETED_MAILBOX, unmarked(*flags))?;
             incoming.push(Incoming::from_record(record, flags));
             locations.push(MessageLocation {
@@ -190,7 +194,7 @@ fn retain_messages(
     for (uid, location) in uids.iter().zip(locations) {
         origins.insert(work, uid, location)?;
     }
-    let surplus = surplus(work)?;
+    let surplus = eviction::surplus(work, &uids, new_drafts)?;
     if !surplus.is_empty() {
         remove_messages(work, &mut origins, &surplus, modseq)?;
     }
@@ -245,34 +249,6 @@ fn show(work: &mut Workspace<'_>, name: Option<&MailboxName>) -> Result<(), Abor
         work.notify(WorkEvent::Tree);
     }
     Ok(())
-}
-
-/// Returns the oldest deleted messages that must be purged for the rest to fit. Deleted messages get a separate
-/// allowance equal to the account's quota.
-fn surplus(work: &mut Workspace<'_>) -> Result<UidSet, Abort> {
-    let limits = work.limits();
-    let fits = |usage: &QuotaUsage| {
-        limits
-            .storage_bytes
-            .is_none_or(|limit| usage.storage_bytes <= limit)
-            && limits.messages.is_none_or(|limit| usage.messages <= limit)
-    };
-    let here = &work.mailbox(DELETED_MAILBOX)?.mailbox;
-    let mut usage = QuotaUsage {
-        storage_bytes: here.size_bytes,
-        messages: u64::from(here.messages),
-    };
-    if fits(&usage) {
-        return Ok(UidSet::new());
-    }
-    // This entry's own additions are not in the stored rows, so they stay.
-    let first = read::first_messages(work.stored(), DELETED_MAILBOX, &mut |record| {
-        let is_surplus = !fits(&usage);
-        usage.messages = usage.messages.saturating_sub(1);
-        usage.storage_bytes = usage.storage_bytes.saturating_sub(u64::from(record.size));
-        is_surplus
-    })?;
-    Ok(first)
 }
 
 /// Removes existing messages from the mailbox of deleted messages.

@@ -50,6 +50,8 @@ pub(super) struct Workspace<'a> {
     pub(super) trigger: Option<Trigger>,
     /// Whether the entry has a [policy](mailstore::policy::EntryPolicy).
     pub(super) has_policy: bool,
+    /// Whether its policy selects the limits of feature level 11.
+    pub(super) has_wide_limits: bool,
     /// Who caused the entry, if its policy says so.
     pub(super) origin: Option<Origin>,
     /// Whether a keyword that does not fit is dropped instead of failing the command.
@@ -142,6 +144,7 @@ impl<'a> Workspace<'a> {
             tracked_now: BTreeMap::new(),
             trigger: None,
             has_policy: false,
+            has_wide_limits: false,
             origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),

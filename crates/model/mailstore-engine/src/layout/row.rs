@@ -170,6 +170,7 @@ pub(crate) struct Profile {
     pub(crate) restoration: Option<Restoration>,
     pub(crate) domain_policy: DomainPolicy,
     pub(crate) marks: AccountMarks,
+    pub(crate) unsettled_address: Option<Address>,
 }
 
 impl Profile {
@@ -198,6 +199,7 @@ impl Profile {
                 .filter(|policy| **policy != DomainPolicy::default())
                 .map(Into::into),
             marks: self.marks.0,
+            unsettled_address: self.unsettled_address.as_ref().map(Address::to_string),
         })
     }
 
@@ -216,6 +218,11 @@ impl Profile {
             restoration: optional(row.restoration)?,
             domain_policy: optional(row.domain_policy)?.unwrap_or_default(),
             marks: AccountMarks(row.marks),
+            unsettled_address: row
+                .unsettled_address
+                .as_deref()
+                .map(codec::field::address)
+                .transpose()?,
         })
     }
 

@@ -20,7 +20,7 @@ pub(super) fn counters(rows: &dyn ReadRows) -> Result<Option<Counters>, ReadErro
     Ok(row.map(|row| Counters::decode(&row)).transpose()?)
 }
 
-fn profile_and_counters(rows: &dyn ReadRows) -> Result<Option<(Profile, Counters)>, ReadError> {
+pub(super) fn profile_and_counters(rows: &dyn ReadRows) -> Result<Option<(Profile, Counters)>, ReadError> {
     let Some(counters) = counters(rows)? else {
         return Ok(None);
     };
@@ -65,6 +65,7 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         mailboxes: counters.mailboxes,
         domain_policy: profile.domain_policy,
         is_suspended_by_domain: profile.state == AccountState::Suspended && !profile.is_suspended_itself(),
+        unsettled_address: profile.unsettled_address.clone(),
         account: profile.account(&counters),
         aliases: aliases(rows)?,
         login_rules: login_rules(rows)?,

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use super::account::profile_and_counters;
 use super::changes::scan;
-use super::{ReadError, account, aliases, all_grants};
+use super::{ReadError, aliases, all_grants};
 use crate::layout::domain::{DomainRow, MemberRow};
 use crate::layout::key;
 use crate::rows::ReadRows;
@@ -45,10 +46,14 @@ pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Re
 /// # Errors
 /// If the tables cannot be read.
 pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadError> {
-    let Some(account) = account(rows)? else {
+    let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(BTreeSet::new());
     };
-    let mut named = BTreeSet::from_iter(aliases(rows)?.iter().filter_map(DomainName::of));
+    let addresses = aliases(rows)?
+        .into_iter()
+        .chain(profile.unsettled_address.clone());
+    let mut named = BTreeSet::from_iter(addresses.filter_map(|address| DomainName::of(&address)));
+    let account = profile.account(&counters);
     for (_, grant) in all_grants(rows)? {
         if let Grantee::Domain(name) = grant.to
             && grant.rights != Rights::NONE

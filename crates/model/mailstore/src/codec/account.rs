@@ -294,6 +294,7 @@ impl From<&AccountInfo> for proto::AccountInfo {
             source_key: info.source_key.as_ref().map(|key| key.as_address().to_string()),
             domain_policy: Some((&info.domain_policy).into()),
             suspended_by_domain: info.is_suspended_by_domain,
+            unsettled_address: info.unsettled_address.as_ref().map(ToString::to_string),
         }
     }
 }
@@ -312,6 +313,7 @@ impl TryFrom<proto::AccountInfo> for AccountInfo {
             source_key: info.source_key.as_deref().and_then(SourceKey::parse),
             domain_policy: optional(info.domain_policy)?.unwrap_or_default(),
             is_suspended_by_domain: info.suspended_by_domain,
+            unsettled_address: info.unsettled_address.as_deref().map(address).transpose()?,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Commands that depend on who makes them.
 
 use super::domain::domain_id;
-use super::field::{account_id, bytes_of};
+use super::field::{account_id, address, addresses, bytes_of, texts};
 use super::proto;
 use crate::account::Credentials;
 use crate::border::BorderCommand;
@@ -24,6 +24,15 @@ impl From<&BorderCommand> for proto::BorderCommand {
                 false => Kind::SetPassword(credentials.0.clone()),
             },
             BorderCommand::ReleaseDomain(domain) => Kind::ReleaseDomain(bytes_of(&domain.0)),
+            BorderCommand::BeginRename { from, to } => Kind::BeginRename(proto::RenameBegin {
+                from: from.to_string(),
+                to: to.to_string(),
+            }),
+            BorderCommand::FinishRename { to, aliases } => Kind::FinishRename(proto::RenameFinish {
+                to: to.to_string(),
+                aliases: texts(aliases),
+            }),
+            BorderCommand::Settle(address) => Kind::Settle(address.to_string()),
         };
         Self { kind: Some(kind) }
     }
@@ -47,6 +56,15 @@ impl TryFrom<proto::BorderCommand> for BorderCommand {
                 Kind::SetPassword(bytes) => password(bytes, false),
                 Kind::SetTemporaryPassword(bytes) => password(bytes, true),
                 Kind::ReleaseDomain(id) => Self::ReleaseDomain(domain_id(&id)?),
+                Kind::BeginRename(begin) => Self::BeginRename {
+                    from: address(&begin.from)?,
+                    to: address(&begin.to)?,
+                },
+                Kind::FinishRename(finish) => Self::FinishRename {
+                    to: address(&finish.to)?,
+                    aliases: addresses(&finish.aliases)?,
+                },
+                Kind::Settle(text) => Self::Settle(address(&text)?),
             },
         )
     }

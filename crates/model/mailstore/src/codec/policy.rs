@@ -14,6 +14,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
         Self {
             special_names: names.collect(),
             is_from_user: policy.origin.map(|origin| origin == Origin::User),
+            has_wide_limits: policy.has_wide_limits,
         }
     }
 }
@@ -30,6 +31,7 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
                 true => Origin::User,
                 false => Origin::System,
             }),
+            has_wide_limits: policy.has_wide_limits,
         })
     }
 }

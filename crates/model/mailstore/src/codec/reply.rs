@@ -214,6 +214,7 @@ one_to_one! {
     Rejection::Border(BorderError::Former) => FormerAccount Rejection::Border(BorderError::Former),
     Rejection::Border(BorderError::SetBySource) => SetBySource Rejection::Border(BorderError::SetBySource),
     Rejection::Border(BorderError::TemporaryPassword) => TemporaryPassword Rejection::Border(BorderError::TemporaryPassword),
+    Rejection::Border(BorderError::BeingRenamed) => BeingRenamed Rejection::Border(BorderError::BeingRenamed),
     Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
     Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),
     Rejection::Domain(DomainError::InUse) => DomainInUse Rejection::Domain(DomainError::InUse),

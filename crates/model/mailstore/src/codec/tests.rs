@@ -190,6 +190,7 @@ proptest! {
         let is_suspended = mailboxes % 2 == 0;
         let domain_policy = crate::domain::DomainPolicy { version: account.modseq.0, is_suspended, sharing: None };
         let info = query::AccountInfo {
+            unsettled_address: aliases.first().cloned(),
             account, mailboxes, aliases, login_rules, app_passwords, source_key, domain_policy,
             is_suspended_by_domain: !is_suspended,
         };

@@ -6,19 +6,19 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::{BoxStream, StoredBlob};
-use crate::address::Address;
 use crate::backend::BackendServer;
+use crate::envelope_address::EnvelopeAddress;
 use crate::error::{Rejection, StoreError};
 use crate::ids::AccountId;
 
 /// A recipient that mail can be delivered to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recipient {
-    /// The address as given in RCPT TO, in lower case.
-    pub address: Address,
+    /// The address as given in RCPT TO, in lower case except for its detail.
+    pub address: EnvelopeAddress,
     /// The account that it resolves to.
     pub account: AccountId,
-    /// The subaddress detail after `+`, if any (RFC 5233): the preferred mailbox, if it exists.
+    /// The subaddress detail as it was sent, if any (RFC 5233).
     pub detail: Option<String>,
     /// The backend that serves the account and receives the mail, if any.
     pub backend: Option<BackendServer>,
@@ -91,7 +91,7 @@ pub trait Delivery: Send + Sync {
     ///
     /// # Errors
     /// The reason why the recipient is refused.
-    async fn resolve(&self, address: &Address, size: u64) -> Result<Recipient, RecipientRefusal>;
+    async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal>;
 
     /// Starts uploading one message for these recipients, once per group that holds any of them.
     ///
@@ -129,7 +129,7 @@ pub struct BackendMail<'a> {
     /// Its envelope.
     pub envelope: &'a DeliveryEnvelope,
     /// The recipients.
-    pub recipients: Vec<&'a Address>,
+    pub recipients: Vec<&'a EnvelopeAddress>,
     /// The size, in bytes.
     pub size: u64,
     /// The complete content. Lines end with CRLF.
@@ -143,7 +143,12 @@ pub trait BackendDelivery: Send + Sync {
     ///
     /// # Errors
     /// The reason why the recipient is refused.
-    async fn check(&self, backend: &BackendServer, address: &Address) -> Result<(), RecipientRefusal>;
+    async fn check(&self, backend: &BackendServer, address: &EnvelopeAddress)
+    -> Result<(), RecipientRefusal>;
+
+    /// Returns whether the backends look up a whole address before they remove its detail, as MTAs do. Mail stores remove the
+    /// detail first, so none of their users has a delimiter in their name.
+    fn tries_whole_address(&self) -> bool;
 
     /// Relays a message and returns the outcome for each recipient, in order.
     async fn relay(&self, backend: &BackendServer, mail: BackendMail<'_>) -> Vec<DeliveryOutcome>;

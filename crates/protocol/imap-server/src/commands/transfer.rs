@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mailstore::reply::Copied;
-use mailstore::transfer::{NewTransfer, TransferKind, TransferNumber, TransferState};
+use mailstore::reply::{Copied, TransferBegun};
+use mailstore::transfer::{NewTransfer, TransferKind, TransferState};
 use mailstore::{MailboxId, Reply, StoreError, UidSet};
 use tokio::time::Instant;
 
@@ -17,6 +17,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How long the client waits for a transfer. The transfer still completes after a timeout.
 const WAIT_MAX: Duration = Duration::from_secs(300);
+/// How much longer it waits for each message.
+const WAIT_PER_MESSAGE: Duration = Duration::from_millis(15);
 
 /// Transfers messages to a mailbox in another account, subject to the user's rights at both ends. A copy is atomic. A
 /// move may exceed one batch; the returned flag says whether messages remain.
@@ -39,7 +41,7 @@ pub(super) async fn transfer(
     let Reply::TransferBegun(begun) = store.begin_transfer(new).await? else {
         return Err(StoreError::Internal("unexpected reply to a transfer".to_owned()));
     };
-    let copied = arrived(store, mailbox, begun.number).await?;
+    let copied = arrived(store, mailbox, &begun).await?;
     Ok((copied, begun.more))
 }
 
@@ -47,11 +49,12 @@ pub(super) async fn transfer(
 async fn arrived(
     store: &Arc<AccountStore>,
     mailbox: MailboxId,
-    number: TransferNumber,
+    begun: &TransferBegun,
 ) -> Result<Copied, StoreError> {
-    let (mut pause, end) = (PAUSE_MIN, Instant::now() + WAIT_MAX);
+    let messages = u32::try_from(begun.uids.len()).unwrap_or(u32::MAX);
+    let (mut pause, end) = (PAUSE_MIN, Instant::now() + WAIT_MAX + WAIT_PER_MESSAGE * messages);
     loop {
-        match store.transferred(mailbox, number).await? {
+        match store.transferred(mailbox, begun.number).await? {
             Some(TransferState::Settled(outcome)) => return Ok(outcome?),
             Some(TransferState::Waiting) if Instant::now() < end => {}
             Some(TransferState::Waiting) | None => return Err(StoreError::OutcomeUnknown),

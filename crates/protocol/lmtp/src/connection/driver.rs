@@ -7,7 +7,7 @@ use bytes::Buf;
 use listener::{Peer, is_unexpected_header};
 use lmtp_wire::{Command, DataDecoder, DataProgress, Enhanced, Line, LineFramer, Reply, ReplyCode};
 use mailstore::StoreError;
-use mailstore::address::Address;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::RecipientRefusal;
 use mailstore::ports::content::UPLOAD_CHUNK_BYTES_MAX;
 use tokio::sync::mpsc;
@@ -160,7 +160,7 @@ impl Driver {
         Ok(Next::Command)
     }
 
-    async fn resolve(&mut self, address: &Address) {
+    async fn resolve(&mut self, address: &EnvelopeAddress) {
         let transaction = self.session.transaction();
         // RFC 1870 §6.1: a recipient without quota for the announced size can be refused before the message is sent.
         let announced = transaction.and_then(|transaction| transaction.mail.size_bytes);
@@ -175,7 +175,6 @@ impl Driver {
             "account",
             outcome.as_ref().ok().map(|recipient| display(recipient.account)),
         );
-        let outcome = outcome.and_then(|recipient| self.shared.rules.admit(recipient));
         let refused = outcome.is_err();
         let mut reply = self.session.resolved(outcome);
         if refused {
@@ -344,7 +343,7 @@ impl Driver {
             bytes_max,
             storage_max,
         };
-        let hops = Hops::new(only.map(|accepted| accepted.recipient.address.clone()));
+        let hops = Hops::new(only.map(|accepted| &accepted.recipient.address));
         Incoming::new((name, span), upload, limits, (&trace.encode(), hops))
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use mailstore::address::Address;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{
     BoxStream, Delivery, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload, Recipient, RecipientRefusal,
 };
@@ -66,7 +66,7 @@ impl Fake {
 
 #[async_trait]
 impl Delivery for Fake {
-    async fn resolve(&self, address: &Address, size: u64) -> Result<Recipient, RecipientRefusal> {
+    async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
         FakeRecipients.resolve(address, size).await
     }
 
@@ -141,7 +141,7 @@ impl DeliveryUpload for Upload {
         let recipients = done.filter_map(|(index, _)| self.recipients.get(*index));
         let message = Message {
             recipients: recipients
-                .map(|recipient| recipient.address.to_string())
+                .map(|recipient| recipient.address.as_str().to_owned())
                 .collect(),
             sender: envelope.sender,
             transaction: envelope.transaction,

@@ -49,7 +49,6 @@ fn set(options: &mut LmtpOptions, option: &str) {
     let number = || value.parse().expect("a number");
     match name {
         "over-quota-refuse" => options.over_quota = OverQuota::Refuse,
-        "no-subaddress" => options.subaddress = false,
         "recipients-max" => options.recipients_max = number(),
         "line-bytes-max" => options.line_bytes_max = number(),
         "message-bytes-max" => options.message_bytes_max = number() as u64,

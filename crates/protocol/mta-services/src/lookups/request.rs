@@ -4,7 +4,8 @@
 //! tcp_table(5), and an attribute for policy delegation (`SMTPD_POLICY_README`). One listener therefore serves all
 //! three.
 
-use mailstore::address::Address;
+use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::subaddress::Delimiters;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
 
 use crate::channel::CloseReason;
@@ -23,7 +24,7 @@ const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 pub(crate) struct LookupRequest {
     form: Form,
     /// The recipient; `None` if the key is not a valid address.
-    pub(crate) recipient: Option<Address>,
+    pub(crate) recipient: Option<EnvelopeAddress>,
     /// The message size in bytes, or 0 if the MTA did not give it.
     pub(crate) size: u64,
 }
@@ -71,7 +72,14 @@ impl LookupRequest {
     /// Formats the response. A table lookup returns the address itself, which works for existence checks and is a no-op
     /// for address rewriting.
     pub(crate) fn response(&self, status: RecipientStatus, over_quota: &str) -> String {
-        let address = self.recipient.as_ref().map_or("", Address::as_str);
+        let readings = self
+            .recipient
+            .iter()
+            .flat_map(|sent| sent.readings(&Delimiters::default()));
+        let address = readings
+            .last()
+            .map(|reading| reading.address().quoted())
+            .unwrap_or_default();
         match self.form {
             Form::Socketmap => netstring(&match status {
                 RecipientStatus::Exists | RecipientStatus::OverQuota => format!("OK {address}"),
@@ -82,7 +90,7 @@ impl LookupRequest {
             Form::OtherMap => netstring("PERM Unknown map; only `recipients` exists"),
             Form::Table => match status {
                 RecipientStatus::Exists | RecipientStatus::OverQuota => {
-                    format!("200 {}\n", utf8_percent_encode(address, ENCODED))
+                    format!("200 {}\n", utf8_percent_encode(&address, ENCODED))
                 }
                 RecipientStatus::Unknown => "500 There is no such recipient\n".to_owned(),
                 RecipientStatus::Unavailable | RecipientStatus::TimedOut => {
@@ -176,7 +184,7 @@ impl LookupRequest {
         let key = std::str::from_utf8(key).ok();
         Self {
             form,
-            recipient: key.and_then(Address::parse),
+            recipient: key.and_then(EnvelopeAddress::parse),
             size: 0,
         }
     }
@@ -278,7 +286,7 @@ mod tests {
     fn invalid_address_is_still_a_valid_request() {
         for request in [
             "23:recipients @example.org,",
-            "14:recipients a b,",
+            "14:recipients a\tb,",
             "get %FF@example.org\n",
             "get \n",
             "request=smtpd_access_policy\nprotocol_state=DATA\nrecipient=\n\n",

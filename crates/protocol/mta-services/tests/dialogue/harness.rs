@@ -38,9 +38,8 @@ pub fn logins(authentication: Arc<dyn Authentication>) -> MtaService {
 }
 
 /// Returns a lookup service.
-pub fn lookups(subaddress: bool) -> MtaService {
+pub fn lookups() -> MtaService {
     let rules = RecipientRules {
-        subaddress,
         over_quota: "452 4.2.2 Mailbox is full".to_owned(),
     };
     let parts = LookupParts {

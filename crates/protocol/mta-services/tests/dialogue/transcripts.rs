@@ -16,7 +16,7 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dialogue/transc
 fn connect(path: &Path) -> FakeMta {
     FakeMta::connect(&match path.extension().is_some_and(|ending| ending == "sasl") {
         true => harness::logins(Arc::new(harness::store())),
-        false => harness::lookups(true),
+        false => harness::lookups(),
     })
 }
 

@@ -86,7 +86,7 @@ impl LoginExchange {
                 backend: Some(backend),
             },
             None => SessionIdentity {
-                account: passthrough_account_id(name),
+                account: passthrough_account_id(name.as_str()),
                 address: name.clone(),
                 credentials_version: 0,
                 master: None,

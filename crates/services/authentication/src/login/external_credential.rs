@@ -103,6 +103,7 @@ impl LoginExchange {
                 asked.map_err(unanswered).ok()?
             }
         };
+        let user = user.map(|user| self.authenticator.options.names.qualified(user));
         let is_authorised = |user: &Address| self.authenticator.may_log_in_as(user, named);
         let proven = user.and_then(|user| is_authorised(&user).then_some(user).ok_or(AccessTokenFault::User));
         let mechanism = self.exchange.mechanism();
@@ -119,7 +120,8 @@ impl LoginExchange {
         let names = self.authenticator.verifiers.certificates.as_ref();
         let shown = names.zip(self.request.certificate.as_ref());
         let users = shown.map(|(names, certificate)| names.users_of(certificate));
-        let users = users.unwrap_or_default();
+        let qualified = |user| self.authenticator.options.names.qualified(user);
+        let users: Vec<_> = users.into_iter().flatten().map(qualified).collect();
         // One certificate may name several addresses of its owner.
         let chosen = users.iter().find(|user| Some(*user) == named);
         let user = chosen

@@ -6,9 +6,10 @@ use account_store::tables;
 use mailstore::address::Address;
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{Command, MailboxCommand, MessageCommand, NewDelivery};
+use mailstore::domain::DomainName;
 use mailstore::login::AppPasswordError;
 use mailstore::ports::{AccountExtras, Administration, Import, ImportedAnnotation, ImportedGrant};
-use mailstore::rights::Grantee;
+use mailstore::rights::{Grantee, Rights};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
@@ -159,6 +160,13 @@ impl Restorer {
     }
 
     async fn add_part(&self, target: &mut Target, what: &str, part: Part) -> Result<(), StoreError> {
+        if self.may_cross_border(target, &part).await? {
+            target.fail(format!(
+                "{what}: left out, because its domain is gone, or was created or changed after this backup; add it again if \
+                 the domain still has the same customer"
+            ));
+            return Ok(());
+        }
         match self.store_part(target, part).await {
             Err(StoreError::Rejected(rejection)) => {
                 // A grantee may be in the part of the backup that cannot be read, and an alias may be freed.
@@ -177,6 +185,26 @@ impl Restorer {
             }
             outcome => outcome,
         }
+    }
+
+    /// Returns whether a part names another domain than the account's, and that may have passed to another customer.
+    async fn may_cross_border(&self, target: &Target, part: &Part) -> Result<bool, StoreError> {
+        let named = match part {
+            Part::Alias(alias) => alias,
+            Part::Grant(ImportedGrant {
+                to: Some(to), rights, ..
+            }) if Grantee::for_wildcard(to).is_some() && *rights != Rights::NONE => to,
+            _ => return Ok(false),
+        };
+        if !self.is_own || DomainName::of(named) == target.step.address.as_ref().and_then(DomainName::of) {
+            return Ok(false);
+        }
+        let is_newer = self
+            .service
+            .router
+            .is_domain_newer(named, target.step.as_of)
+            .await?;
+        Ok(is_newer != Some(false))
     }
 
     async fn store_part(&self, target: &Target, part: Part) -> Result<(), StoreError> {

@@ -7,6 +7,7 @@ use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::annotation::Annotate;
 use mailstore::backend::{BackendAssignment, BackendChange, BackendState};
+use mailstore::border::{AccountMarks, BorderCommand};
 use mailstore::command::{AccountCommand, Command, Entry, MailboxCommand, Subject};
 use mailstore::import::ImportCommand;
 use mailstore::login::{LoginChange, NewAppPassword};
@@ -92,10 +93,18 @@ pub(super) fn parts_of(
         );
     }
     if is_suspended_itself(rows)? {
-        parts.push(change(
-            "suspension".to_owned(),
-            Command::Account(AccountCommand::SetSuspended(true)),
-        ));
+        let suspend = match account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER) {
+            true => AccountCommand::Border(BorderCommand::SetSuspended(true)),
+            false => AccountCommand::SetSuspended(true),
+        };
+        parts.push(change("suspension".to_owned(), Command::Account(suspend)));
+    }
+    if account.marks.has(AccountMarks::TEMPORARY_PASSWORD) {
+        let mark = AccountCommand::Border(BorderCommand::SetPassword {
+            credentials: tables::account(rows)?.credentials,
+            is_temporary: true,
+        });
+        parts.push(change("temporary password".to_owned(), Command::Account(mark)));
     }
     Ok(parts)
 }

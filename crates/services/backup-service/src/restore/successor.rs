@@ -6,6 +6,7 @@ use futures::TryStreamExt;
 use mailstore::account::{Account, AccountState, Restoration};
 use mailstore::address::Address;
 use mailstore::ports::{AccountSelector, Administration};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
 use super::counterparts::shares_message;
@@ -58,6 +59,21 @@ impl Restorer {
                  second account"
             ))),
             Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Refuses to create an account in a domain that may have passed to another customer since it was saved.
+    pub(super) async fn check_same_customer(
+        &self,
+        address: &Address,
+        saved_at: Timestamp,
+    ) -> Result<(), StoreError> {
+        match self.is_own && self.service.router.is_domain_newer(address, saved_at).await? == Some(true) {
+            true => Err(ambiguous(&format!(
+                "the domain of {address} was created or changed after this backup, and may have another customer; add `--to \
+                 {address}` if it does not, or `--to` with an address in another domain"
+            ))),
+            false => Ok(()),
         }
     }
 

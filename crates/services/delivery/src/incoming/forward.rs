@@ -12,6 +12,11 @@ use super::Incoming;
 const HEADER_BYTES_MAX: u32 = 256 * 1024;
 /// Maximum number of hops of a message that is redirected. Other servers reject at 30, and the message would be lost.
 const HOPS_MAX: usize = 25;
+/// The field that names each account that has redirected a message. Dovecot uses it too.
+const REDIRECTED_FROM: &str = "X-Sieve-Redirected-From";
+/// Maximum number of earlier deliveries to the account's address. An MTA and a mail store each record one in a message that
+/// fetchmail then brings here. More show a loop that has lost its [`REDIRECTED_FROM`].
+const DELIVERED_MAX: usize = 2;
 
 impl Incoming<'_> {
     /// Builds the redirect of the message, or of a script's modified version, leaving its bytes unchanged. Returns
@@ -32,10 +37,10 @@ impl Incoming<'_> {
         if is_looping(&header, own_address) {
             return Ok(None);
         }
-        let head = match was_delivered_to(changed.as_ref().unwrap_or(&header), own_address) {
-            true => Bytes::new(),
-            false => Bytes::from(format!("Delivered-To: {own_address}\r\n")),
-        };
+        let mut head = format!("{REDIRECTED_FROM}: {own_address}\r\n");
+        if count(changed.as_ref().unwrap_or(&header), "Delivered-To", own_address) == 0 {
+            head = format!("Delivered-To: {own_address}\r\n{head}");
+        }
         let content = match changed {
             None => DeliveryContent::Stored(self.content),
             Some(bytes) => self.own_content(bytes).await?,
@@ -51,7 +56,7 @@ impl Incoming<'_> {
             reported: None,
             envelope_id: None,
             deliver_by: None,
-            head,
+            head: head.into(),
             content,
             notify_owner: true,
             fallback: None,
@@ -59,10 +64,12 @@ impl Incoming<'_> {
     }
 }
 
-/// Returns whether a message was already delivered to an address (RFC 9228 §4) or has too many hops (RFC 5321 §6.3).
+/// Returns whether an account has already redirected a message (RFC 5228 §4.2), or it has too many hops (RFC 5321 §6.3).
 fn is_looping(header: &[u8], own_address: &str) -> bool {
     let came_with = header.get(trace_of(header).len()..).unwrap_or_default();
-    was_delivered_to(came_with, own_address) || fields_named(header, "Received").count() > HOPS_MAX
+    count(came_with, REDIRECTED_FROM, own_address) > 0
+        || count(came_with, "Delivered-To", own_address) > DELIVERED_MAX
+        || fields_named(header, "Received").count() > HOPS_MAX
 }
 
 /// Returns the trace fields that LMTP prepended, up to its own `Received`. They name the recipient if there is only
@@ -73,8 +80,12 @@ fn trace_of(header: &[u8]) -> &[u8] {
     header.get(..end.map_or(0, |end| end + 1)).unwrap_or_default()
 }
 
-fn was_delivered_to(header: &[u8], own_address: &str) -> bool {
-    fields_named(header, "Delivered-To").any(|field| field.text().eq_ignore_ascii_case(own_address))
+/// Counts the fields of this name that hold the address.
+fn count(header: &[u8], name: &str, address: &str) -> usize {
+    let fields = fields_named(header, name);
+    fields
+        .filter(|field| field.text().eq_ignore_ascii_case(address))
+        .count()
 }
 
 #[cfg(test)]
@@ -95,11 +106,11 @@ mod tests {
             );
         };
         check("Delivered-To: bob@example.org\r\n", HOPS_MAX, false);
-        check(
-            "Delivered-To: bob@example.org\r\ndelivered-to:\r\n Ada@example.org \r\n",
-            1,
-            true,
-        );
+        let delivered = "delivered-to:\r\n Ada@example.org \r\n";
+        check(&delivered.repeat(DELIVERED_MAX), 1, false);
+        check(&delivered.repeat(DELIVERED_MAX + 1), 1, true);
+        check("X-Sieve-Redirected-From: bob@example.org\r\n", 1, false);
+        check("X-Sieve-Redirected-From: ada@example.org\r\n", 1, true);
         check("", HOPS_MAX + 1, true);
     }
 
@@ -109,7 +120,7 @@ mod tests {
         let message = format!("{trace}Received: x\r\nSubject: y\r\n\r\n");
         assert_eq!(trace_of(message.as_bytes()), trace.as_bytes());
         assert!(!is_looping(message.as_bytes(), "ada@example.org"));
-        let back = format!("{trace}Received: z\r\n{message}");
+        let back = format!("{trace}Received: z\r\n{REDIRECTED_FROM}: ada@example.org\r\n{message}");
         assert!(is_looping(back.as_bytes(), "ada@example.org"));
     }
 }

@@ -42,6 +42,8 @@ pub struct ScriptEnvironment {
     pub envelope: Envelope,
     /// The addresses of the account, the primary one first.
     pub addresses: Vec<String>,
+    /// The local part by which the recipient was found, which an identity source may know without the account.
+    pub resolved_user: Option<String>,
     /// The time in seconds since 1970-01-01T00:00:00Z.
     pub now: i64,
     /// The time zone, unless the user has set their own.
@@ -198,12 +200,13 @@ impl ScriptContext for ScriptEnvironment {
     /// RFC 5233 §4. As in recipient lookup, a delimiter inside one of the account's own names does not begin a detail.
     fn split_detail<'l>(&self, local: &'l str) -> (&'l str, Option<&'l str>) {
         let is_own = |user: &str| {
-            let mut own = self
+            let own = self
                 .addresses
                 .iter()
-                .filter_map(|address| address.rsplit_once('@'));
+                .filter_map(|address| Some(address.rsplit_once('@')?.0));
+            let mut own = own.chain(self.resolved_user.as_deref());
             // `+` always separates, even in an alias such as `ada+shop`.
-            !user.contains('+') && own.any(|(own, _)| own.eq_ignore_ascii_case(user))
+            !user.contains('+') && own.any(|own| own.eq_ignore_ascii_case(user))
         };
         if is_own(local) {
             return (local, None);
@@ -289,6 +292,17 @@ impl ScriptContext for ScriptEnvironment {
     fn verdict(&self, about: VerdictKind) -> Option<u8> {
         self.scanner_headers.verdict(&self.message, about)
     }
+}
+
+/// Returns the user that the router found in a recipient address. Without a detail, that is unknown for the owner of a catch-all.
+pub(super) fn resolved_user(recipient: &str, detail: Option<&str>, own: &[String]) -> Option<String> {
+    let (local, _) = recipient.rsplit_once('@')?;
+    let user = match detail {
+        Some(detail) => local.get(..local.len().checked_sub(detail.len() + 1)?)?,
+        None if own.iter().any(|address| address.starts_with("*@")) => return None,
+        None => local,
+    };
+    Some(user.to_owned())
 }
 
 /// Returns the domain of an address, if it has one.

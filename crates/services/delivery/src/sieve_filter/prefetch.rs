@@ -36,14 +36,14 @@ impl Prefetched {
             Extension::Mboxmetadata,
             Extension::SpecialUse,
         ]);
-        let (account, detail) = (incoming.account, incoming.detail.map(str::to_owned));
+        let (account, detail_names) = (incoming.account, incoming.detail_names.clone());
         let known = incoming.query(move |rows| {
             let found = annotations
                 .iter()
                 .map(|query| tables::annotations(rows, account, query));
             let annotations = found.collect::<Result<Vec<_>, _>>()?.concat();
             let inbox = MailboxName::inbox();
-            if detail.is_none() && !asks_for_mailboxes {
+            if detail_names.is_empty() && !asks_for_mailboxes {
                 return Ok(Self {
                     mailboxes: KnownMailbox::read(rows, std::slice::from_ref(&inbox))?,
                     usual: inbox,
@@ -52,7 +52,7 @@ impl Prefetched {
             }
             let tree = read::mailbox_tree(rows)?;
             Ok(Self {
-                usual: detail.map_or(inbox, |detail| mailbox_of(&detail, &tree)),
+                usual: mailbox_of(&detail_names, &tree),
                 mailboxes: KnownMailbox::among(tree.entries.into_iter().filter_map(|entry| entry.mailbox)),
                 annotations,
             })

@@ -19,7 +19,7 @@ use crate::queues::AccountQueue;
 use crate::sieve_filter::NO_ACCESS;
 
 /// Number of blobs of one transfer that are copied concurrently.
-const CONCURRENT_BLOBS: usize = 4;
+const CONCURRENT_BLOBS: usize = 16;
 
 /// An item in an account's transfer queue.
 pub(super) enum TransferJob {

@@ -127,6 +127,58 @@ async fn expunged_mail_counts_until_it_can_be_collected() {
     }
 }
 
+/// Returns a single node with the default minimum budget and this much disk space.
+async fn node_with_disk(bytes: usize) -> (Site, ImapClient) {
+    let site = Site::with(1, |world| {
+        let machine = world.machine_mut("node-1");
+        machine.options.node.budgets.upload_bytes_min = 20 << 30;
+        machine.options.node.undelete.retention = Some(24 * HOUR);
+        machine.disk.set_capacity_bytes(bytes as u64);
+    });
+    let site = site.await;
+    site.world.start_proxy(PROXY);
+    let client = selected(&site.world).await;
+    (site, client)
+}
+
+#[tokio::test(start_paused = true)]
+async fn drafts_can_be_saved_all_day_and_evict_no_other_mail() {
+    let (site, mut client) = node_with_disk(1 << 30).await;
+    set_quota(&site.world, DEMO, 1000 * KIB).await;
+    append(&mut client, "INBOX", 0, 950 * KIB).await;
+    client.ok("EXPUNGE").await;
+    client.ok("SELECT Drafts").await;
+    for number in 1..=100 {
+        let answer = append(&mut client, "Drafts", number, 82 * KIB).await;
+        assert!(answer.starts_with("OK "), "{number}: {answer}");
+        client.ok("EXPUNGE").await;
+    }
+    let purged = site.world.router().deleted_purge(&by_address(DEMO)).await;
+    assert_eq!(purged, Ok(2), "the message from INBOX and the last draft");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_account_cannot_fill_a_node() {
+    for quota in [None, Some(1000 * KIB), Some(1 << 40)] {
+        let (site, _) = node_with_disk(32 * 1024 * KIB).await;
+        if let Some(quota) = quota {
+            set_quota(&site.world, DEMO, quota).await;
+        }
+        let (mut random, mut content) = (simulation::Random::new(1), vec![0; 500 * KIB]);
+        let session = site.world.session(DEMO, PASSWORD).await.expect("a login");
+        let refusal = loop {
+            random.fill(&mut content);
+            if let Err(refusal) = session.upload(&content).await {
+                break refusal;
+            }
+        };
+        assert_eq!(refusal, StoreError::UPLOAD_BUDGET, "{quota:?}");
+        site.world.add_account(ADA, PASSWORD).await.expect("an account");
+        let other = site.world.session(ADA, PASSWORD).await.expect("a login");
+        other.upload(&content).await.expect("there is room for others");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn abandoned_uploads_count() {
     let (site, session, _) = site(1).await;
@@ -420,4 +472,17 @@ async fn failure_of_a_script_records_no_control_characters() {
     deliver_to(&site.world, DEMO, 1, &mail("=?utf-8?q?=1B[2Jsecret?=", "text")).await;
     let failure = last_failure(&site.world).await.expect("a failure");
     assert_eq!(failure.cause, "\"[2Jsecret\" is not a valid email address.");
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_folder_can_be_copied_to_a_shared_mailbox() {
+    let mut users = TwoUsers::new(3).await;
+    users.grant("Work", "lrswite").await;
+    users.bob.append("INBOX", &[""]).await;
+    users.bob.ok("SELECT INBOX").await;
+    for _ in 0..16 {
+        users.bob.ok("COPY 1:* INBOX").await;
+    }
+    users.bob.ok(&format!("COPY 1:50000 {}", adas("Work"))).await;
+    assert_eq!(users.ada.count("Work").await, "50001");
 }

@@ -67,7 +67,7 @@ async fn legacy_account_names_still_resolve() {
         let login = log_in(&router, name, PASSWORD).await.expect("a response");
         let shown = router.account_show(&by_address(name)).await.expect("the account");
         let subaddress = address(&name.replace('@', "+Lists@"));
-        let recipient = router.resolve(&subaddress, 0).await.expect("a recipient");
+        let recipient = router.resolve(&subaddress.into(), 0).await.expect("a recipient");
         assert_eq!(recipient.detail.as_deref(), Some("lists"));
         let found = [
             login.expect("a login").account,

@@ -161,7 +161,7 @@ async fn interrupted_alias_change_is_completed_or_rolled_back() {
                 .settle_addresses(&router, &mut unsettled, &groups);
             settled.await.expect("the groups answer");
         }
-        let recipient = router.resolve(&address(NEW), 0).await.ok();
+        let recipient = router.resolve(&address(NEW).into(), 0).await.ok();
         let is_alias = (2..4).contains(&count);
         assert_eq!(
             recipient.map(|to| to.account),

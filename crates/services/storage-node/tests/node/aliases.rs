@@ -11,7 +11,7 @@ use crate::support::{DEMO, PASSWORD, address, by_address, world};
 
 /// Returns the account that an address delivers to, and the subaddress detail.
 async fn recipient(router: &Router, text: &str) -> Result<(AccountId, Option<String>), RecipientRefusal> {
-    let recipient = router.resolve(&address(text), 0).await?;
+    let recipient = router.resolve(&address(text).into(), 0).await?;
     Ok((recipient.account, recipient.detail))
 }
 

@@ -29,9 +29,9 @@ const JOHN: &str = "john.doe@example.org";
 
 /// A fake identity source that maps login names and mail addresses to users, and verifies their passwords.
 #[derive(Default)]
-struct FakeSource {
-    users: Mutex<BTreeMap<&'static str, UserProfile>>,
-    is_unreachable: Mutex<bool>,
+pub(crate) struct FakeSource {
+    pub(crate) users: Mutex<BTreeMap<&'static str, UserProfile>>,
+    pub(crate) is_unreachable: Mutex<bool>,
 }
 
 impl FakeSource {
@@ -146,7 +146,7 @@ async fn first_delivery_creates_account_which_outlives_user_removal() {
         let router = world.router();
         let work = async {
             let resolve = async |text: &str| {
-                let found = router.resolve(&address(text), 0).await;
+                let found = router.resolve(&address(text).into(), 0).await;
                 found.map(|recipient| recipient.account)
             };
             let john = resolve("john.doe+lists@example.org").await.expect("a recipient");
@@ -186,10 +186,10 @@ async fn unreachable_source_is_a_temporary_failure() {
             assert_eq!(refused, Err(LoginFailure::Unavailable));
         }
         assert!(
-            router.resolve(&address(JOHN), 0).await.is_ok(),
+            router.resolve(&address(JOHN).into(), 0).await.is_ok(),
             "the account exists"
         );
-        let new = router.resolve(&address("office@example.org"), 0).await;
+        let new = router.resolve(&address("office@example.org").into(), 0).await;
         assert_eq!(new, Err(RecipientRefusal::Temporary));
         assert_eq!(login(&router, DEMO, PASSWORD).await, Ok(DEMO.to_owned()));
         *source.is_unreachable.lock() = false;
@@ -262,9 +262,36 @@ async fn oauth_login_creates_account() {
             // The account has no password, but receives mail.
             let refused = login(&router, "new@example.org", "").await;
             assert!(refused.is_err());
-            assert!(router.resolve(&address("new@example.org"), 0).await.is_ok());
+            assert!(
+                router
+                    .resolve(&address("new@example.org").into(), 0)
+                    .await
+                    .is_ok()
+            );
         };
         world.with_maintenance(work).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn name_in_a_token_gets_the_default_domain() {
+    let mut world = world(1, &Arc::default()).await;
+    world.stop("node-1").await.expect("stopped");
+    world.machine_mut("node-1").options.node.names.default_domain = Some("example.org".into());
+    world.boot("node-1").await.expect("the node boots");
+    for (named, user) in [("demo", "demo"), (DEMO, "Demo"), ("demo", DEMO), ("", "demo")] {
+        let request = login_request(if named.is_empty() { "" } else { DEMO }, "XOAUTH2");
+        let login = async {
+            let mut exchange = world.router().begin_login(request).await.expect("an exchange");
+            exchange
+                .respond(format!("user={named}\u{1}auth=Bearer {user}\u{1}\u{1}").into())
+                .await
+        };
+        let outcome = world.with_maintenance(login).await;
+        assert!(
+            matches!(outcome, Ok(SaslOutcome::Success { login, .. }) if login.address == address(DEMO)),
+            "{named}, {user}"
+        );
     }
 }
 
@@ -284,7 +311,7 @@ async fn account_follows_its_user_and_not_its_address() {
         };
         let resolve = async |text: &str| {
             router
-                .resolve(&address(text), 0)
+                .resolve(&address(text).into(), 0)
                 .await
                 .map(|recipient| recipient.account)
         };
@@ -389,7 +416,7 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
             .unwrap();
         put(JOHN, Some("successor"));
         assert_eq!(
-            router.resolve(&address(JOHN), 0).await,
+            router.resolve(&address(JOHN).into(), 0).await,
             Err(RecipientRefusal::Temporary)
         );
     };
@@ -455,7 +482,7 @@ async fn source_that_ignores_the_domain_gets_no_mail_of_another() {
     }
     let world = world(1, &source).await;
     let router = world.router();
-    let is_delivered = async |to| router.resolve(&address(to), 0).await.is_ok();
+    let is_delivered = async |to| router.resolve(&address(to).into(), 0).await.is_ok();
     world
         .with_maintenance(async {
             assert!(is_delivered(JOHN).await && is_delivered("sales@acme.example").await);
@@ -495,4 +522,45 @@ async fn change_that_the_source_would_revert_is_refused() {
             );
         })
         .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn mail_waits_while_an_account_cannot_follow_its_user() {
+    const MOVED: &str = "john@acme.example";
+    let source = Arc::new(FakeSource::default());
+    source.add_john(0);
+    let world = world(1, &source).await;
+    let (router, john) = (world.router(), by_address(JOHN));
+    let deliver = async || router.resolve(&address(MOVED).into(), 0).await.map(drop);
+    let work = async {
+        login(&router, JOHN, PASSWORD).await.expect("a login");
+        let moved = UserProfile {
+            key: SourceKey::new("uuid", b"john"),
+            ..UserProfile::new(address(MOVED))
+        };
+        *source.users.lock() = [(MOVED, moved)].into();
+        assert_eq!(
+            deliver().await,
+            Err(RecipientRefusal::Temporary),
+            "an alias would cross"
+        );
+        crate::domains::configure(&router, "example.org", |settings| settings.is_suspended = true)
+            .await
+            .expect("suspended");
+        router
+            .alias_remove(&address("jd@example.org"))
+            .await
+            .expect("removed");
+        assert_eq!(
+            deliver().await,
+            Err(RecipientRefusal::Temporary),
+            "its domain is suspended"
+        );
+        crate::domains::configure(&router, "example.org", |settings| settings.is_suspended = false)
+            .await
+            .expect("resumed");
+        assert_eq!(deliver().await, Ok(()));
+        assert!(router.account_show(&john).await.is_err());
+    };
+    world.with_maintenance(work).await;
 }

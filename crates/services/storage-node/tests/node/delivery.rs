@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::account::QuotaLimits;
 use mailstore::command::MailboxCommand;
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::ports::{
@@ -31,7 +32,8 @@ use crate::support::{
 };
 
 pub(crate) async fn resolve(router: &Router, text: &str) -> Result<Recipient, RecipientRefusal> {
-    router.resolve(&address(text), 0).await
+    let address = EnvelopeAddress::parse(text).expect("an address");
+    router.resolve(&address, 0).await
 }
 
 /// Returns the envelope of a transaction that starts now.
@@ -314,7 +316,7 @@ async fn last_message_may_exceed_quota_by_grace() {
     };
     let limited = router.account_set_limits(&by_address(DEMO), limits).await;
     limited.expect("limits");
-    let resolve_with_size = async |size: u64| router.resolve(&address(DEMO), size).await;
+    let resolve_with_size = async |size: u64| router.resolve(&address(DEMO).into(), size).await;
     assert_eq!(resolve_with_size(3_001).await, Err(RecipientRefusal::OverQuota));
     let recipient = [resolve_with_size(3_000).await.expect("a recipient")];
     let message = mail("large", &"x".repeat(2_500));
@@ -458,7 +460,11 @@ async fn redirect_without_keep_is_queued_once() {
 #[tokio::test(start_paused = true)]
 async fn looping_or_unsendable_redirect_keeps_message() {
     let message = mail("news", "text");
-    let back = [format!("Delivered-To: {DEMO}\r\n").as_bytes(), &message].concat();
+    let back = [
+        format!("X-Sieve-Redirected-From: {DEMO}\r\n").as_bytes(),
+        &message,
+    ]
+    .concat();
     for (smarthost, message) in [(None, message), (Some(FakeSmarthost::default()), back)] {
         let (world, session) = world_with(Arc::<Forward>::default(), smarthost).await;
         let router = world.router();

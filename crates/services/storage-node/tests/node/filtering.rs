@@ -317,7 +317,8 @@ async fn redirect_is_sent_unless_it_loops() {
     let script = "require \"editheader\"; deleteheader \"Delivered-To\"; redirect \"eve@example.net\";";
     activate(&mut session, script).await;
     let content = mail("news", "text");
-    let trace = format!("Delivered-To: {DEMO}\r\nReceived: x\r\n");
+    // Fetchmail brings a message that another server has delivered to the same address.
+    let trace = format!("Delivered-To: {DEMO}\r\nReceived: x\r\n").repeat(2);
     deliver_to(&world, DEMO, 1, &[trace.as_bytes(), &content].concat()).await;
     let sent = take_outgoing(&world, session.caller.owner).await;
     let [sent] = sent.as_slice() else {

@@ -240,7 +240,7 @@ async fn account_is_unusable_until_restore_completes() {
             .await
             .expect("noted");
         assert_eq!(world.session(DEMO, PASSWORD).await.is_ok(), is_complete);
-        let refusal = router.resolve(&address(DEMO), 100).await.err();
+        let refusal = router.resolve(&address(DEMO).into(), 100).await.err();
         assert_eq!(refusal, (!is_complete).then_some(RecipientRefusal::Temporary));
     }
 }

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::StoreError;
-use mailstore::address::Address;
 use mailstore::backend::{BackendChange, BackendLoginResult, BackendServer, DefaultBackends};
+use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::login::{LoginRule, LoginRules, Protocols};
 use mailstore::ports::{
     Administration, Authentication, BackendDelivery, BackendMail, DeliveryOutcome, Login, LoginFailure,
@@ -166,21 +166,25 @@ async fn unknown_users_go_to_default_backend() {
 
 /// A fake backend that records deliveries and knows every user except `nobody`.
 #[derive(Default)]
-struct FakeBackend(Mutex<Vec<(Vec<Address>, Vec<u8>)>>);
+struct FakeBackend(Mutex<Vec<(Vec<EnvelopeAddress>, Vec<u8>)>>);
 
 #[async_trait]
 impl BackendDelivery for FakeBackend {
-    async fn check(&self, _: &BackendServer, address: &Address) -> Result<(), RecipientRefusal> {
+    async fn check(&self, _: &BackendServer, address: &EnvelopeAddress) -> Result<(), RecipientRefusal> {
         match address.as_str().starts_with("nobody") {
             true => Err(RecipientRefusal::Unknown),
             false => Ok(()),
         }
     }
 
+    fn tries_whole_address(&self) -> bool {
+        false
+    }
+
     async fn relay(&self, _: &BackendServer, mail: BackendMail<'_>) -> Vec<DeliveryOutcome> {
         let pieces: Vec<Bytes> = mail.content.try_collect().await.expect("content");
         let content = pieces.iter().flatten().copied().collect();
-        let recipients: Vec<Address> = mail.recipients.into_iter().cloned().collect();
+        let recipients: Vec<_> = mail.recipients.into_iter().cloned().collect();
         let delivered = recipients.iter().map(|_| DeliveryOutcome::Done).collect();
         self.0.lock().push((recipients, content));
         delivered
@@ -219,7 +223,7 @@ async fn mail_is_delivered_to_each_recipients_backend() {
             DeliveryOutcome::Done
         ]
     );
-    let there = vec![address(DEMO), address(UNKNOWN_USER)];
+    let there = vec![address(DEMO).into(), address(UNKNOWN_USER).into()];
     assert_eq!(*old_server.0.lock(), [(there, content.clone())]);
     let session = world.session(here, PASSWORD).await.expect("a login");
     assert_eq!(uids_in(&session, "INBOX").await, [1]);

@@ -128,10 +128,12 @@ section! {
         trash_allowance_bytes: ByteSize = "1GiB";
         /// Maximum number of messages by which COPY to Trash may exceed an account's message quota. 0 disables it.
         trash_allowance_messages: u64 = "10000";
-        /// Upload budget of an account that has a storage quota, as a multiple of that quota. Every upload counts, also if it
-        /// is abandoned or expunged, and the budget refills as such content is collected (`docs/operate/limits.md`). 0 disables
-        /// it.
+        /// Upload budget of an account, as a multiple of its storage quota. Every upload counts, also if it is abandoned or
+        /// expunged, and the budget refills as such content is collected (`docs/operate/limits.md`). With or without a quota, it
+        /// is at most a quarter of the node's free disk space. 0 disables the budget.
         upload_factor: u32 = "4" in "0" to "1000";
+        /// Minimum upload budget, so that an account with a small quota can save large drafts all day.
+        upload_bytes_min: ByteSize = "20GiB";
         /// Quota usage thresholds, in percent, at which the user gets a warning message, such as [80, 95]. The warning
         /// is stored in INBOX even if the account is full. Must match on all storage nodes.
         warnings: Vec<u32> = "";
@@ -158,6 +160,7 @@ section! {
     Account = "account" {
         /// Mailboxes that are created and subscribed for a new account, with their special-use attributes (RFC 6154).
         /// A mailbox that gets one of these names later gets the attribute too, unless another has it, and loses it with the name.
+        /// Of several mailboxes with the same attribute, the first gets it.
         mailboxes: Vec<NamedValue> =
             r"Drafts=\Drafts, Sent=\Sent, Archive=\Archive, Junk=\Junk, Trash=\Trash";
         /// Retention period during which a removed account can be restored. It is purged about a day later.

@@ -43,6 +43,9 @@ section! {
         /// Hierarchy separator in IMAP and Sieve: `/` or `.`. Other settings and `facteur` commands always use `/` and no
         /// prefix. Must match on all processes.
         hierarchy_separator: String = "/";
+        /// With the separator ".", shows a dot within a name as U+2024 instead of U+A4F8, as earlier versions did. NeoMutt cannot
+        /// open such names. Clients may send U+2024 either way.
+        dot_leader: bool = "false";
         /// Whether clients may compress the connection (RFC 4978).
         compress: bool = "true";
         /// Whether to allow UNAUTHENTICATE (RFC 8437), which lets a client reuse a connection for another user. Set
@@ -92,6 +95,9 @@ section! {
         over_quota: OverQuota = "defer";
         /// Whether mail for `name+detail` is delivered to `name` (RFC 5233).
         subaddress: bool = "true";
+        /// Whether mail for `name+detail` is kept in the mailbox `detail`, if that exists, instead of INBOX. Scripts see the
+        /// detail either way. Storage nodes read this setting.
+        file_by_detail: bool = "true";
         /// Characters that separate the user from the detail in a recipient address, such as "-" or "+-". Storage nodes need the
         /// same value for the Sieve tests `:user` and `:detail`.
         recipient_delimiter: String = "+";

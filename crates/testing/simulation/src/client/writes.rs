@@ -110,7 +110,7 @@ impl Client {
         };
         let address = Address::parse(&address).expect("invariant: an address");
         let router = self.session.router.clone();
-        let Ok(recipient) = router.resolve(&address, 0).await else {
+        let Ok(recipient) = router.resolve(&address.into(), 0).await else {
             return;
         };
         let bytes = self.bytes();

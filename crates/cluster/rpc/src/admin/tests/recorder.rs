@@ -87,6 +87,7 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
             used: Some(Timestamp(6)),
         }],
         source_key: None,
+        unsettled_address: None,
         domain_policy: Default::default(),
         is_suspended_by_domain: state == AccountState::Suspended,
     }

@@ -13,7 +13,7 @@ fn with_policy() -> Fixture {
     Fixture {
         policy: Some(EntryPolicy {
             special_names,
-            origin: None,
+            ..EntryPolicy::default()
         }),
         ..Fixture::new()
     }

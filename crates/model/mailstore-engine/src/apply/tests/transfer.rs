@@ -4,7 +4,7 @@ use super::*;
 use mailstore::command::{DeliveredCopy, SharedCopy};
 use mailstore::fallback::{Fallback, FallbackCopy};
 use mailstore::limits::{
-    SHARED_COPIES_MAX, TRANSFER_BYTES_MAX, TRANSFER_COPY_MESSAGES_MAX, TRANSFER_MESSAGES_MAX,
+    EARLIER_TRANSFER_COPY_MESSAGES_MAX, SHARED_COPIES_MAX, TRANSFER_BYTES_MAX, TRANSFER_MESSAGES_MAX,
     TRANSFER_OUTCOMES_MAX, TRANSFERS_MAX,
 };
 use mailstore::reply::TransferBegun;
@@ -346,19 +346,24 @@ fn user_copy_is_one_transfer_or_rejected() {
     assert_eq!((copied.uids.len(), copied.more), (3, false));
     let moved = begin(&mut source, TransferKind::Move).expect("within limits");
     assert_eq!((moved.uids.len(), moved.more), (1, true), "a move is split");
-    let mut rest = TRANSFER_COPY_MESSAGES_MAX - 3;
+    let mut rest = EARLIER_TRANSFER_COPY_MESSAGES_MAX - 3;
     while rest > 0 {
         let some = rest.min(600);
         source.fill("INBOX", some);
         rest -= some;
     }
     let copied = begin(&mut source, TransferKind::Copy).expect("within limits");
-    assert_eq!(copied.uids.len(), TRANSFER_COPY_MESSAGES_MAX as u64);
+    assert_eq!(copied.uids.len(), EARLIER_TRANSFER_COPY_MESSAGES_MAX as u64);
     source.fill("INBOX", 1);
     assert_eq!(
         begin(&mut source, TransferKind::Copy),
         Err(Rejection::TooManyMessages)
     );
+    source.policy = Some(EntryPolicy {
+        has_wide_limits: true,
+        ..EntryPolicy::default()
+    });
+    assert!(begin(&mut source, TransferKind::Copy).is_ok());
 }
 
 #[test]

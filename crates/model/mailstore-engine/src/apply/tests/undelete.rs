@@ -189,6 +189,43 @@ fn deleted_mail_is_bounded_by_quota() {
 }
 
 #[test]
+fn drafts_never_evict_other_deleted_mail() {
+    // The mailbox of the drafts, their flags, and how many of the other messages remain.
+    let cases = [
+        (true, "Drafts", &[][..], 3),
+        (true, "Sent", &[SystemFlag::Draft], 3),
+        (true, "Sent", &[], 0),
+        (false, "Drafts", &[], 0),
+    ];
+    for (has_wide_limits, mailbox, draft_flags, kept) in cases {
+        let mut fixture = Fixture::new();
+        fixture.policy = Some(EntryPolicy {
+            has_wide_limits,
+            ..EntryPolicy::default()
+        });
+        let create = MailboxCommand::Create {
+            name: name("Drafts"),
+            special_use: SpecialUse::DRAFTS,
+        };
+        fixture.run(Command::Mailbox(create)).expect("created");
+        let discard = |fixture: &mut Fixture, mailbox, size, system: &[SystemFlag]| {
+            let appended = fixture.append(mailbox, vec![message(size, flags(system, &[]))]);
+            let uid = appended.expect("within limits").uids.first().expect("a UID");
+            fixture.discard(mailbox, &[uid.get()], &no_self_service());
+        };
+        (0..3).for_each(|_| discard(&mut fixture, "INBOX", 3_000, &[]));
+        (0..20).for_each(|_| discard(&mut fixture, mailbox, 4_000, draft_flags));
+        assert_eq!(fixture.deleted(Some("INBOX")).messages.len(), kept);
+        if kept > 0 {
+            assert_eq!(fixture.count(DELETED_MAILBOX), 4, "the newest draft is kept too");
+            discard(&mut fixture, "INBOX", 1_000, &[]);
+            assert_eq!(fixture.deleted(Some("INBOX")).messages.len(), 4);
+            assert_eq!(fixture.count(DELETED_MAILBOX), 4);
+        }
+    }
+}
+
+#[test]
 fn owner_can_list_and_restore_deleted_mail() {
     let mut fixture = Fixture::new();
     fixture.fill("INBOX", 4);

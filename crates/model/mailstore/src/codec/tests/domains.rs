@@ -99,6 +99,12 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
             purge_after: crate::time::Timestamp(time)
         }),
         Just(BorderCommand::Restore),
+        (address(), address()).prop_map(|(from, to)| BorderCommand::BeginRename { from, to }),
+        (address(), address()).prop_map(|(to, alias)| BorderCommand::FinishRename {
+            to,
+            aliases: [alias].into()
+        }),
+        address().prop_map(BorderCommand::Settle),
         any::<(Vec<u8>, bool)>().prop_map(|(bytes, is_temporary)| BorderCommand::SetPassword {
             credentials: crate::account::Credentials(bytes.into()),
             is_temporary

@@ -4,9 +4,10 @@ use futures::TryStreamExt;
 use mailstore::domain::{DomainChange, DomainSettings};
 use mailstore::ports::{AclChange, Administration, TenantAdministration};
 use mailstore::rights::Rights;
+use mailstore::undelete::PointInTime;
 use topology::{Epoch, Topology};
 
-use super::{Site, all_accounts};
+use super::{RestoreRequest, Site, account, all_accounts};
 use crate::domains::{configure, domain};
 use crate::support::{DEMO, address, by_address, inbox};
 
@@ -84,4 +85,45 @@ async fn domains_return_with_their_settings_unless_configured_since() {
     steps.try_collect::<Vec<_>>().await.expect("applied");
     new.stored_by(all_accounts()).await;
     new.session(DEMO).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_brings_nothing_into_the_domain_of_the_next_customer() {
+    const INFO: &str = "info@acme.example";
+    let site = Site::new().await;
+    mark_indexed(&site);
+    let router = site.world.router();
+    site.add(DEMO, &["INBOX"]).await;
+    site.add(INFO, &["INBOX"]).await;
+    for alias in ["*@acme.example", "office@example.org"] {
+        router
+            .alias_add(&by_address(DEMO), address(alias))
+            .await
+            .expect("added");
+    }
+    site.back_up().await;
+    let at = Some(PointInTime::At(replicas::Environment::now(&*site.world.clock())));
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    site.purge(DEMO).await;
+    site.purge(INFO).await;
+    let acme = domain("acme.example");
+    router.domain_remove(&acme).await.expect("removed");
+    router
+        .domain_add(&acme, DomainSettings::default())
+        .await
+        .expect("added");
+
+    let refused = site.restore(RestoreRequest { at, ..account(INFO) }).await;
+    assert!(format!("{refused:?}").contains("another customer"), "{refused:?}");
+    let steps = site.restore(RestoreRequest { at, ..account(DEMO) }).await;
+    assert!(
+        format!("{steps:?}").contains("alias *@acme.example: left out"),
+        "{steps:?}"
+    );
+    let aliases = router
+        .account_show(&by_address(DEMO))
+        .await
+        .expect("restored")
+        .aliases;
+    assert_eq!(aliases, [address("office@example.org")].into());
 }

@@ -1,0 +1,267 @@
+//! Decides whom a recipient address belongs to, for LMTP, the MTA's lookups and Sieve.
+//!
+//! The longest user wins, wherever it exists. For the same user, an account or alias here comes first, then one in the target of
+//! an alias domain, then the domain's default backend or else the identity sources. The catch-all is the last resort.
+
+use mailstore::address::{Address, AddressState};
+use mailstore::backend::{BackendServer, passthrough_account_id};
+use mailstore::envelope_address::{EnvelopeAddress, Reading};
+use mailstore::ports::{BackendDelivery, Recipient, RecipientRefusal};
+use mailstore::{AccountId, StoreError};
+
+use crate::delivery::{log_outage, refusal};
+use crate::router::Router;
+
+/// A user and detail that nobody has, with which a backend is asked what it accepts.
+const UNUSED: &str = "facteur.probe";
+
+/// One reading of the address as it was sent, and the same reading in the target of its alias domain.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    sent: Reading<'a>,
+    /// Equals `sent` outside alias domains.
+    target: Reading<'a>,
+}
+
+/// An account that has a candidate's user as its address or alias.
+#[derive(Clone, Copy)]
+struct Found<'a> {
+    account: AccountId,
+    by: Candidate<'a>,
+}
+
+impl Router {
+    /// Finds the recipient of an address, and checks that they accept a message of this size.
+    pub(crate) async fn resolve_recipient(
+        &self,
+        sent: &EnvelopeAddress,
+        size: u64,
+    ) -> Result<Recipient, RecipientRefusal> {
+        let whole = sent.whole();
+        if let Some(account) = self.local_account(whole).await? {
+            let by = Candidate {
+                sent: whole,
+                target: whole,
+            };
+            return self.accept_recipient(Found { account, by }, size).await;
+        }
+        let target = self.in_target_domain(sent).await?;
+        let readings = sent.readings(self.delimiters()).into_iter();
+        let readings = readings.zip(target.readings(self.delimiters()));
+        let candidates: Vec<_> = readings
+            .map(|(sent, target)| Candidate { sent, target })
+            .collect();
+        let local = self.find_local(&candidates).await?;
+        let is_longer =
+            |candidate: &&Candidate<'_>| local.is_none_or(|found| found.by.sent != candidate.sent);
+        let longer: Vec<_> = candidates.iter().take_while(is_longer).copied().collect();
+        let found = match self.default_backend(&target) {
+            // The backend knows its own users, and asking an identity source would auto-provision an account here.
+            Some(backend) => match self.find_on_backend(backend, &longer, local).await? {
+                Some(recipient) => return Ok(recipient),
+                None => local,
+            },
+            None => self.find_in_sources(&longer).await?.or(local),
+        };
+        if let Some(found) = found {
+            return self.accept_recipient(found, size).await;
+        }
+        // Scripts find the detail after the first delimiter.
+        let by = *candidates.last().ok_or(RecipientRefusal::Unknown)?;
+        let account = self.find_catch_all([sent, &target]).await?;
+        let recipient = self.accept_recipient(Found { account, by }, size).await?;
+        Ok(Recipient {
+            detail: None,
+            ..recipient
+        })
+    }
+
+    async fn local_account(&self, reading: Reading<'_>) -> Result<Option<AccountId>, RecipientRefusal> {
+        for spelling in reading.spellings() {
+            let record = self.address_record(&spelling).await.map_err(temporary)?;
+            if let Some(record) = record.filter(|record| record.state != AddressState::Reserved) {
+                return Ok(Some(record.account));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the address that a recipient stands for, which differs in an alias domain.
+    async fn in_target_domain(&self, sent: &EnvelopeAddress) -> Result<EnvelopeAddress, RecipientRefusal> {
+        let domain = match sent.catch_all() {
+            Some(any) => self.domain_of(&any).await.map_err(temporary)?,
+            None => None,
+        };
+        let target = domain.and_then(|domain| domain.settings.alias_of);
+        Ok(target.map_or_else(|| sent.clone(), |target| sent.in_domain(&target)))
+    }
+
+    async fn find_local<'a>(
+        &self,
+        candidates: &[Candidate<'a>],
+    ) -> Result<Option<Found<'a>>, RecipientRefusal> {
+        for &by in candidates {
+            // The caller has looked up the whole address.
+            let sent = by.sent.detail().map(|_| by.sent);
+            let target = Some(by.target).filter(|target| *target != by.sent);
+            for reading in [sent, target].into_iter().flatten() {
+                if let Some(account) = self.local_account(reading).await? {
+                    return Ok(Some(Found { account, by }));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn find_in_sources<'a>(
+        &self,
+        candidates: &[Candidate<'a>],
+    ) -> Result<Option<Found<'a>>, RecipientRefusal> {
+        for &by in candidates {
+            for user in &by.target.spellings() {
+                let asked =
+                    self.at_leader(user.slot(), |node| async move { node.auto_provision(user).await });
+                if let Some(record) = asked.await.map_err(temporary)? {
+                    let account = record.account;
+                    return Ok(Some(Found { account, by }));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn default_backend(&self, address: &EnvelopeAddress) -> Option<&BackendServer> {
+        let any = address.catch_all().or_else(|| Address::parse(address.as_str()))?;
+        self.backends().default_backends.of(&any)
+    }
+
+    /// Looks on a backend for a user who is longer than the `local` one.
+    async fn find_on_backend(
+        &self,
+        backend: &BackendServer,
+        longer: &[Candidate<'_>],
+        local: Option<Found<'_>>,
+    ) -> Result<Option<Recipient>, RecipientRefusal> {
+        let Some(delivery) = self.backends().delivery.as_deref().filter(|_| !longer.is_empty()) else {
+            return Ok(None);
+        };
+        if let Some(local) = local
+            && !self.tells_users_apart(delivery, backend, local).await?
+        {
+            return Ok(None);
+        }
+        // The whole address keeps the detail of the shortest user, in case the backend splits it there.
+        let shortest = longer.last().map(|candidate| candidate.target.address());
+        let bare = longer.iter().skip(1).map(|candidate| candidate.target.bare());
+        for address in shortest.into_iter().chain(bare) {
+            if accepts(delivery, backend, &address).await? {
+                return Ok(Some(Recipient {
+                    account: passthrough_account_id(address.as_str()),
+                    address,
+                    detail: None,
+                    backend: Some(backend.clone()),
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether a backend that accepts a subaddress of `local` thereby shows that it has another user. It may still have
+    /// the old copy of that account instead, where the mail would never be read.
+    async fn tells_users_apart(
+        &self,
+        delivery: &dyn BackendDelivery,
+        backend: &BackendServer,
+        local: Found<'_>,
+    ) -> Result<bool, RecipientRefusal> {
+        let reading = local.by.target;
+        match delivery.check(backend, &reading.with_detail(UNUSED)).await {
+            Err(RecipientRefusal::Unknown) => return Ok(true),
+            Ok(()) | Err(RecipientRefusal::OverQuota) => {}
+            Err(other) => return Err(other),
+        }
+        // If the account is still on that backend, the mail goes there anyway.
+        let home = self
+            .backend_for_delivery(local.account)
+            .await
+            .map_err(temporary)?;
+        if home.as_ref() == Some(backend) || reading.has_plus() {
+            return Ok(false);
+        }
+        if !delivery.tries_whole_address() && !accepts(delivery, backend, &reading.with_user(UNUSED)).await? {
+            return Ok(false);
+        }
+        tracing::warn!(
+            address = reading.address().as_str(), %backend,
+            "deferring mail, because the backend does not show whether this is a user or a subaddress; run `facteur passthrough \
+             proxy` for a user or `facteur alias add` for a subaddress"
+        );
+        Err(RecipientRefusal::Temporary)
+    }
+
+    /// Returns the catch-all account of the first address's domain, or else of the second's.
+    async fn find_catch_all(&self, addresses: [&EnvelopeAddress; 2]) -> Result<AccountId, RecipientRefusal> {
+        let aliases = addresses.into_iter().filter_map(EnvelopeAddress::catch_all);
+        let mut spellings: Vec<_> = aliases.map(|alias| Address::candidates(alias.as_str())).collect();
+        spellings.dedup();
+        for alias in spellings.concat() {
+            let record = self.address_record(&alias).await.map_err(temporary)?;
+            if let Some(record) = record.filter(|record| record.state == AddressState::Alias) {
+                return Ok(record.account);
+            }
+        }
+        Err(RecipientRefusal::Unknown)
+    }
+
+    async fn accept_recipient(
+        &self,
+        Found { account, by }: Found<'_>,
+        size: u64,
+    ) -> Result<Recipient, RecipientRefusal> {
+        let backend = self.check_recipient(account, size).await;
+        let backend = self.log_refusal(Some(account), backend).inspect_err(log_outage);
+        let backend = backend.map_err(|error| refusal(&error))?;
+        // A backend does not know the alias domains of this cluster.
+        let reading = if backend.is_some() { by.target } else { by.sent };
+        Ok(Recipient {
+            address: reading.address(),
+            account,
+            detail: reading.detail().map(str::to_owned),
+            backend,
+        })
+    }
+
+    /// Returns the account's backend if it has one; otherwise checks that the account accepts a message of this size.
+    async fn check_recipient(
+        &self,
+        account: AccountId,
+        size: u64,
+    ) -> Result<Option<BackendServer>, StoreError> {
+        let backend = self.backend_for_delivery(account).await?;
+        if backend.is_none() {
+            self.at_leader(
+                account,
+                |node| async move { node.check_delivery(account, size).await },
+            )
+            .await?;
+        }
+        Ok(backend)
+    }
+}
+
+async fn accepts(
+    delivery: &dyn BackendDelivery,
+    backend: &BackendServer,
+    address: &EnvelopeAddress,
+) -> Result<bool, RecipientRefusal> {
+    match delivery.check(backend, address).await {
+        Err(RecipientRefusal::Unknown) => Ok(false),
+        checked => checked.map(|()| true),
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
+fn temporary(error: StoreError) -> RecipientRefusal {
+    log_outage(&error);
+    RecipientRefusal::Temporary
+}
