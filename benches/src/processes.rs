@@ -28,10 +28,17 @@ impl Processes {
         self.roots.is_empty()
     }
 
-    /// Returns the CPU time used so far, including that of reaped children.
-    pub fn cpu_time(&self) -> Duration {
-        let ticks: u64 = self.members().values().map(|stat| stat.ticks).sum();
-        Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
+    /// Returns the CPU time that each process has used so far, with its descendants, including reaped ones.
+    pub fn cpu_times(&self) -> Vec<Duration> {
+        let mut all = all();
+        let of_root = |root: &u32| {
+            let ticks: u64 = take_family(&mut all, vec![*root])
+                .values()
+                .map(|stat| stat.ticks)
+                .sum();
+            Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
+        };
+        self.roots.iter().map(of_root).collect()
     }
 
     /// Returns the proportional set size (PSS) in bytes, which divides shared pages among the processes that map them.
@@ -41,25 +48,28 @@ impl Processes {
             let line = text.lines().find_map(|line| line.strip_prefix("Pss:"));
             line.and_then(|rest| rest.trim().trim_end_matches(" kB").trim().parse::<u64>().ok())
         };
-        self.members().keys().filter_map(kibibytes).sum::<u64>() * 1024
+        take_family(&mut all(), self.roots.clone())
+            .keys()
+            .filter_map(kibibytes)
+            .sum::<u64>()
+            * 1024
     }
+}
 
-    fn members(&self) -> HashMap<u32, Stat> {
-        let mut all = all();
-        let mut members = HashMap::new();
-        let mut waiting = self.roots.clone();
-        while let Some(pid) = waiting.pop() {
-            if let Some(stat) = all.remove(&pid) {
-                members.insert(pid, stat);
-                waiting.extend(
-                    all.iter()
-                        .filter(|(_, stat)| stat.parent == pid)
-                        .map(|(child, _)| *child),
-                );
-            }
+/// Takes these processes and their descendants out of `all`.
+fn take_family(all: &mut HashMap<u32, Stat>, mut waiting: Vec<u32>) -> HashMap<u32, Stat> {
+    let mut members = HashMap::new();
+    while let Some(pid) = waiting.pop() {
+        if let Some(stat) = all.remove(&pid) {
+            members.insert(pid, stat);
+            waiting.extend(
+                all.iter()
+                    .filter(|(_, stat)| stat.parent == pid)
+                    .map(|(child, _)| *child),
+            );
         }
-        members
     }
+    members
 }
 
 /// Returns the time that the machine's CPUs have been idle or waiting for I/O, summed over all of them.

@@ -49,6 +49,8 @@ pub struct RowResult {
     pub values: Vec<f64>,
     /// Server CPU time per operation, in ms; requires --pid.
     pub processor_ms: Option<f64>,
+    /// The same for each --pid, in their order.
+    pub processor_ms_by_pid: Vec<f64>,
     /// Cores that the server used, and that were idle on this machine, as the median over the runs of a throughput row.
     pub server_cores: Option<f64>,
     pub idle_cores: Option<f64>,

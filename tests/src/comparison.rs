@@ -49,6 +49,8 @@ pub struct Options {
     pub cluster: bool,
     /// Another Facteur binary to compare with, instead of Dovecot.
     pub baseline: Option<PathBuf>,
+    /// Whether every row is measured on Dovecot and on one process and a cluster of each build.
+    pub side_by_side: bool,
     /// When set, the comparison stops after the current run.
     pub over: Arc<AtomicBool>,
 }
@@ -84,8 +86,8 @@ impl Comparison {
             let group: Vec<Row> = group
                 .iter()
                 .map(|row| match self.options.baseline {
-                    Some(_) => row.against_baseline(),
-                    None => row.clone(),
+                    Some(_) if !self.options.side_by_side => row.against_baseline(),
+                    Some(_) | None => row.clone(),
                 })
                 .map(|row| row.smaller(self.options.divisor))
                 .collect();
@@ -104,6 +106,19 @@ impl Comparison {
         let mut variants = group.first().map(Row::variants).unwrap_or_default();
         if self.options.cluster && group.iter().all(Row::suits_cluster) {
             variants.push(ServerVariant::Cluster);
+        }
+        if self.options.side_by_side {
+            let ours = [ServerVariant::Facteur, ServerVariant::Cluster];
+            let earlier = self
+                .options
+                .baseline
+                .iter()
+                .flat_map(|_| ours.map(ServerVariant::baseline));
+            variants = [ServerVariant::DovecotAlways]
+                .into_iter()
+                .chain(ours)
+                .chain(earlier)
+                .collect();
         }
         let differences: Vec<_> = group
             .iter()

@@ -67,6 +67,7 @@ const USAGE: &str = "usage: cargo xtask <task>
   bench compare [--dist] [options..]
                     benchmark Facteur against Debian's Dovecot and print one table: --quick, --runs N, --cluster,
                     --json FILE, row names; --list lists the rows; --baseline BINARY: against another build instead;
+                    --write-path: CPU time of APPEND, LMTP and FETCH by process, beside both;
                     --dist: build the server as for a package, instead of with profile `release`
   upgrade --from R  run a rolling upgrade from revision R (the last tag, for example) to this version and back,
                     under load

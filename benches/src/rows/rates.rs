@@ -19,6 +19,9 @@ use crate::throughput::Worker;
 /// Number of accounts that are populated concurrently.
 const POPULATING_MAX: usize = 16;
 
+/// Number of messages that each connection of `download` cycles through.
+const DOWNLOADED_MESSAGES: usize = 16;
+
 struct Login {
     target: Target,
     number: usize,
@@ -165,7 +168,7 @@ pub async fn populate(runs: &mut Runs<'_>, megabytes: usize) -> anyhow::Result<(
     runs.rate(count, all).await
 }
 
-/// A connection that fetches the messages of its INBOX round-robin.
+/// A connection that fetches the messages of one mailbox round-robin.
 struct Read {
     client: Imap,
     numbers: Cycle<RangeInclusive<usize>>,
@@ -196,6 +199,30 @@ pub async fn read(runs: &mut Runs<'_>, connections: usize) -> anyhow::Result<()>
         let numbers = (1..=client.select("INBOX").await?).cycle();
         workers.push(Read { client, numbers });
     }
+    for _ in 0..runs.count() {
+        workers = runs.throughput(workers).await?;
+    }
+    Ok(())
+}
+
+/// Like [`read`], from mailboxes that it fills on first use.
+pub async fn download(runs: &mut Runs<'_>, connections: usize) -> anyhow::Result<()> {
+    let open = |target: Target, number| async move {
+        let mailbox = format!("load-download-{number}-{}", target.message_bytes(number));
+        let mut client = target.session(number).await?;
+        if client.messages(&mailbox).await? != Some(DOWNLOADED_MESSAGES) {
+            client.recreate(&mailbox).await?;
+            for message in (number..).step_by(connections).take(DOWNLOADED_MESSAGES) {
+                client.append(&mailbox, &target.message(message)).await?;
+            }
+        }
+        let numbers = (1..=client.select(&mailbox).await?).cycle();
+        anyhow::Ok(Read { client, numbers })
+    };
+    let opening: JoinSet<_> = (0..connections)
+        .map(|number| open(runs.target.clone(), number))
+        .collect();
+    let mut workers = opening.join_all().await.into_iter().collect::<Result<_, _>>()?;
     for _ in 0..runs.count() {
         workers = runs.throughput(workers).await?;
     }

@@ -15,7 +15,8 @@ use crate::throughput::{self, Worker};
 pub struct Runs<'a> {
     pub target: &'a Target,
     samples: Vec<Sample>,
-    cpu_time_used: Duration,
+    /// By process.
+    cpu_times: Vec<Duration>,
     /// Cores used by the server, and idle cores, in each throughput run.
     cores: Vec<[f64; 2]>,
 }
@@ -25,7 +26,7 @@ impl<'a> Runs<'a> {
         Self {
             target,
             samples: Vec::new(),
-            cpu_time_used: Duration::ZERO,
+            cpu_times: Vec::new(),
             cores: Vec::new(),
         }
     }
@@ -36,7 +37,7 @@ impl<'a> Runs<'a> {
 
     /// Times one operation, in ms.
     pub async fn time<T>(&mut self, operation: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-        let used = self.target.processes.cpu_time();
+        let used = self.target.processes.cpu_times();
         let start = Instant::now();
         let done = operation.await?;
         let value = start.elapsed().as_secs_f64() * 1e3;
@@ -46,7 +47,7 @@ impl<'a> Runs<'a> {
                 operations: 1,
                 latency: None,
             },
-            used,
+            &used,
         );
         Ok(done)
     }
@@ -57,7 +58,7 @@ impl<'a> Runs<'a> {
         operations: usize,
         all: impl Future<Output = anyhow::Result<()>>,
     ) -> anyhow::Result<()> {
-        let used = self.target.processes.cpu_time();
+        let used = self.target.processes.cpu_times();
         let start = Instant::now();
         all.await?;
         #[expect(clippy::cast_precision_loss, reason = "an operation count fits in an f64")]
@@ -68,24 +69,20 @@ impl<'a> Runs<'a> {
                 operations,
                 latency: None,
             },
-            used,
+            &used,
         );
         Ok(())
     }
 
     /// Measures the throughput of `workers` for one run and returns them.
     pub async fn throughput<W: Worker>(&mut self, workers: Vec<W>) -> anyhow::Result<Vec<W>> {
-        let used = self.target.processes.cpu_time();
+        let used = self.target.processes.cpu_times();
         let duration = Duration::from_secs_f64(self.target.arguments.seconds);
         let (start, idle) = (Instant::now(), idle_time());
         let (sample, workers) = throughput::measure(workers, duration).await?;
-        let times = [
-            self.target.processes.cpu_time().saturating_sub(used),
-            idle_time().saturating_sub(idle),
-        ];
-        self.cores
-            .push(times.map(|time| time.div_duration_f64(start.elapsed())));
-        self.push(sample, used);
+        let (idle, elapsed) = (idle_time().saturating_sub(idle), start.elapsed());
+        let times = [self.push(sample, &used), idle];
+        self.cores.push(times.map(|time| time.div_duration_f64(elapsed)));
         Ok(workers)
     }
 
@@ -111,24 +108,35 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
-    fn push(&mut self, sample: Sample, used_before: Duration) {
-        self.cpu_time_used += self.target.processes.cpu_time().saturating_sub(used_before);
+    /// Records a run, and returns the CPU time that the server has used for it.
+    fn push(&mut self, sample: Sample, used_before: &[Duration]) -> Duration {
+        let times = self.target.processes.cpu_times().into_iter().zip(used_before);
+        let times: Vec<_> = times.map(|(now, before)| now.saturating_sub(*before)).collect();
+        self.cpu_times.resize(times.len(), Duration::ZERO);
+        for (sum, time) in self.cpu_times.iter_mut().zip(&times) {
+            *sum += *time;
+        }
         self.samples.push(sample);
+        times.iter().sum()
     }
 
     pub fn into_result(self, row: String, unit: Unit) -> anyhow::Result<RowResult> {
         let values: Vec<f64> = self.samples.iter().map(|sample| sample.value).collect();
         let operations: usize = self.samples.iter().map(|sample| sample.operations).sum();
-        let cpu_time_used = (!self.target.processes.is_empty() && operations > 0).then(|| {
-            #[expect(clippy::cast_precision_loss, reason = "an operation count fits in an f64")]
-            let operations = operations as f64;
-            self.cpu_time_used.as_secs_f64() * 1e3 / operations
-        });
+        #[expect(clippy::cast_precision_loss, reason = "an operation count fits in an f64")]
+        let each = |time: &Duration| time.as_secs_f64() * 1e3 / operations as f64;
+        let by_process: Vec<f64> = self
+            .cpu_times
+            .iter()
+            .filter(|_| operations > 0)
+            .map(each)
+            .collect();
         Ok(RowResult {
             summary: Summary::of(&values).context("no run was measured")?,
             p50_ms: median(self.samples.iter().filter_map(|sample| Some(sample.latency?.0))),
             p99_ms: median(self.samples.iter().filter_map(|sample| Some(sample.latency?.1))),
-            processor_ms: cpu_time_used,
+            processor_ms: by_process.iter().copied().reduce(|sum, time| sum + time),
+            processor_ms_by_pid: by_process,
             server_cores: median(self.cores.iter().map(|[server, _]| *server)),
             idle_cores: median(self.cores.iter().map(|[_, idle]| *idle)),
             row,

@@ -14,6 +14,7 @@ pub enum Kind {
     Deliver,
     DeliverFiled,
     Read,
+    Download,
     Populate,
     Fill,
     MultiAppend,
@@ -112,6 +113,13 @@ const ROWS: &[Description] = &[
         32,
         PerSecond,
         "FETCH of one body at a time over N connections, after populate",
+    ),
+    row(
+        Kind::Download,
+        "download",
+        32,
+        PerSecond,
+        "FETCH of one body at a time over N connections, one mailbox each",
     ),
     row(
         Kind::Fill,

@@ -26,7 +26,7 @@ struct Arguments {
     #[arg(long, default_value_t = 3)]
     runs: usize,
     /// Duration of each run of a throughput row, in seconds.
-    #[arg(long, default_value_t = 2.0)]
+    #[arg(long, default_value_t = 2.0, default_value_if("write_path", "true", "1.5"))]
     seconds: f64,
     /// Divide the numbers of messages and idle sessions by this.
     #[arg(long, default_value_t = 1)]
@@ -40,6 +40,9 @@ struct Arguments {
     /// Compare with this Facteur binary instead of Dovecot, to find regressions.
     #[arg(long, value_name = "BINARY")]
     baseline: Option<PathBuf>,
+    /// Measure the CPU time of each process for APPEND, LMTP and FETCH, beside both Dovecot and --baseline.
+    #[arg(long, conflicts_with = "cluster")]
+    write_path: bool,
     /// Write all results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
@@ -62,7 +65,12 @@ fn main() -> ExitCode {
     let mut comparison = Comparison::new(options(&arguments));
     let lines = comparison.run();
     let machine = machine::describe();
-    say(&format!("{machine}\n\n{}", table::text(&lines)));
+    let format = if arguments.write_path {
+        table::by_process
+    } else {
+        table::text
+    };
+    say(&format!("{machine}\n\n{}", format(&lines)));
     let Some(path) = arguments.json else {
         return ExitCode::SUCCESS;
     };
@@ -79,7 +87,11 @@ fn main() -> ExitCode {
 fn options(arguments: &Arguments) -> Options {
     let options = Options {
         load: load(),
-        chosen: arguments.rows.clone(),
+        chosen: match arguments.write_path && arguments.rows.is_empty() {
+            true => rows::WRITE_PATH.map(str::to_owned).into(),
+            false => arguments.rows.clone(),
+        },
+        side_by_side: arguments.write_path,
         runs: arguments.runs.max(1),
         seconds: arguments.seconds,
         divisor: arguments.divisor.max(1),

@@ -86,7 +86,8 @@ impl Load {
         let sample = |value| Sample {
             value,
             unit,
-            processor_ms: number("processor_ms"),
+            processor_ms: serde_json::from_value(measurement["processor_ms_by_pid"].clone())
+                .unwrap_or_default(),
         };
         Ok(values.into_iter().map(sample).collect())
     }

@@ -33,14 +33,14 @@ impl Unit {
 }
 
 /// One run, as reported by the load generator.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
     /// The value, in the unit of its row.
     pub value: f64,
     /// That unit.
     pub unit: Unit,
-    /// Server CPU time per operation, in milliseconds.
-    pub processor_ms: Option<f64>,
+    /// CPU time per operation of each server process, in milliseconds.
+    pub processor_ms: Vec<f64>,
 }
 
 /// All runs of a server in a row.
@@ -89,7 +89,24 @@ impl Measurement {
     /// Returns the server CPU time per operation, in milliseconds.
     #[must_use]
     pub fn processor_ms(&self) -> Option<f64> {
-        median(self.samples.iter().filter_map(|sample| sample.processor_ms))
+        let timed = self
+            .samples
+            .iter()
+            .filter(|sample| !sample.processor_ms.is_empty());
+        median(timed.map(|sample| sample.processor_ms.iter().sum()))
+    }
+
+    /// Returns the same for each process.
+    #[must_use]
+    pub fn processor_ms_by_process(&self) -> Vec<f64> {
+        let of = |process| {
+            median(
+                self.samples
+                    .iter()
+                    .filter_map(|sample| sample.processor_ms.get(process).copied()),
+            )
+        };
+        (0..).map_while(|process: usize| of(process)).collect()
     }
 
     /// Returns the results as JSON.
@@ -99,6 +116,7 @@ impl Measurement {
             "median": self.median(),
             "spread": self.spread(),
             "processor_ms": self.processor_ms(),
+            "processor_ms_by_process": self.processor_ms_by_process(),
             "values": self.samples.iter().map(|sample| sample.value).collect::<Vec<_>>(),
             "failure": self.failure,
         })
@@ -123,7 +141,7 @@ mod tests {
             measurement.add(Ok(vec![Sample {
                 value: *value,
                 unit: Unit::PerSecond,
-                processor_ms: None,
+                processor_ms: vec![*value, 1.0],
             }]));
         }
         measurement
@@ -135,6 +153,8 @@ mod tests {
         assert_eq!(measurement(&[3.0, 1.0, 2.0]).spread(), Some(1.0));
         assert_eq!(measurement(&[1.0, 4.0]).median(), Some(2.5));
         assert_eq!(measurement(&[]).median(), None);
+        assert_eq!(measurement(&[1.0, 4.0]).processor_ms(), Some(3.5));
+        assert_eq!(measurement(&[1.0, 4.0]).processor_ms_by_process(), [2.5, 1.0]);
     }
 
     #[test]

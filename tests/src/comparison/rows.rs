@@ -4,7 +4,7 @@ mod groups;
 
 use super::equivalence::EquivalenceCheck;
 use super::variant::ServerVariant;
-pub use groups::GROUPS;
+pub use groups::{GROUPS, WRITE_PATH};
 
 /// Setup that is done on each server before its first run, because it takes longer than a run may.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -175,6 +175,41 @@ fn cpu_times(lines: &[RowResult]) -> String {
     table(&header, rows)
 }
 
+/// Returns one line for each row and server, with its rate, its CPU time and any notes.
+#[must_use]
+pub fn by_process(lines: &[RowResult]) -> String {
+    let micros = |ms: f64| format!("{:.0}", ms * 1e3);
+    let rows = lines.iter().flat_map(|line| {
+        line.measurements.iter().map(move |(variant, measurement)| {
+            let parts = measurement.processor_ms_by_process();
+            let parts: Vec<_> = parts
+                .iter()
+                .filter(|_| parts.len() > 1)
+                .copied()
+                .map(micros)
+                .collect();
+            vec![
+                line.row.name(),
+                variant.name().to_owned(),
+                cell(measurement),
+                times(line.ratio(*variant, ServerVariant::DovecotAlways)),
+                measurement.processor_ms().map(micros).unwrap_or_default(),
+                parts.join(" + "),
+            ]
+        })
+    });
+    let header = [
+        "",
+        "Server",
+        "Per second",
+        "Ratio",
+        "CPU time, µs",
+        "Storage nodes, then proxies",
+    ];
+    let notes: Vec<String> = lines.iter().flat_map(notes).collect();
+    format!("{}\n\n{}\n", table(&header, rows), notes.join("\n"))
+}
+
 /// Returns the heading of the first column.
 fn reference_name(lines: &[RowResult]) -> &'static str {
     match lines.first().and_then(|line| line.row.sides().0) {
@@ -265,7 +300,7 @@ mod tests {
             measurement.add(Ok(vec![Sample {
                 value,
                 unit,
-                processor_ms: None,
+                processor_ms: Vec::new(),
             }]));
             measurement
         };

@@ -121,6 +121,7 @@ impl ServerVariant {
             Self::FacteurWithoutTextIndex => "Facteur, no text index",
             Self::FacteurFiling => "Facteur, scripts",
             Self::Cluster => "Facteur, cluster",
+            Self::Baseline(Self::Cluster) => "baseline, cluster",
             Self::Baseline(_) => "baseline",
         }
     }
@@ -131,6 +132,7 @@ impl ServerVariant {
         Self::Baseline(match self {
             Self::FacteurWithoutLoginCache => &Self::FacteurWithoutLoginCache,
             Self::FacteurFiling => &Self::FacteurFiling,
+            Self::Cluster => &Self::Cluster,
             _ => &Self::Facteur,
         })
     }
@@ -155,7 +157,8 @@ impl ServerVariant {
             Self::FacteurWithoutLoginCache => facteur(options.set("auth", "login_cache", "false")),
             Self::FacteurWithoutTextIndex => facteur(options.set("storage", "text_index", "false")),
             Self::FacteurFiling => facteur_filing(options),
-            Self::Cluster => cluster(),
+            Self::Cluster => cluster(None),
+            Self::Baseline(Self::Cluster) => cluster(baseline),
             Self::Baseline(variant) => {
                 let binary = baseline.expect("invariant: only used with a baseline binary");
                 variant.start_with(options.program(binary), None)
@@ -347,12 +350,16 @@ fn facteur_filing(options: ServerOptions) -> Box<dyn Contender> {
     server
 }
 
-fn cluster() -> Box<dyn Contender> {
+fn cluster(binary: Option<&Path>) -> Box<dyn Contender> {
     let plan = Plan {
         proxies: 2,
         ..Plan::default()
     };
-    let cluster = Cluster::build(plan, |_, options| lift_limits(options));
+    let cluster = Cluster::build(plan, |_, options| {
+        binary
+            .into_iter()
+            .fold(lift_limits(options), ServerOptions::program)
+    });
     add_accounts(cluster.nodes.first().expect("invariant: planned"));
     Box::new(cluster)
 }

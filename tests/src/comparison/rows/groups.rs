@@ -2,6 +2,18 @@
 
 use super::{EquivalenceCheck, Preparation, Row, ServerVariant, row};
 
+/// The rows of `--write-path`.
+pub const WRITE_PATH: [&str; 8] = [
+    "append:32",
+    "lmtp:32",
+    "download:32",
+    "append:32+mix",
+    "lmtp:32+mix",
+    "download:32+mix",
+    "append:32+mix+tls",
+    "download:32+mix+tls",
+];
+
 /// The rows of a group run sequentially on each server, since each may depend on the state left by the previous one.
 pub const GROUPS: &[&[Row]] = &[
     &[row("login and logout", "login", 1, EquivalenceCheck::Login)],
@@ -226,6 +238,36 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::Deliver,
     )
     .size_mix()],
+    &[row(
+        "APPEND of the size mix, 32 connections, TLS",
+        "append",
+        32,
+        EquivalenceCheck::Append,
+    )
+    .size_mix()
+    .tls()],
+    &[row(
+        "FETCH of 8 KiB, 32 connections",
+        "download",
+        32,
+        EquivalenceCheck::Bodies,
+    )
+    .writes()],
+    &[row(
+        "FETCH of the size mix, 32 connections",
+        "download",
+        32,
+        EquivalenceCheck::Bodies,
+    )
+    .size_mix()],
+    &[row(
+        "FETCH of the size mix, 32 connections, TLS",
+        "download",
+        32,
+        EquivalenceCheck::Bodies,
+    )
+    .size_mix()
+    .tls()],
     &[row(
         "SEARCH TEXT in 10,000, only Facteur with an index",
         "search-text",
