@@ -18,6 +18,9 @@ pub enum PatternError {
     /// User input within an SQL identifier.
     #[error("user input cannot be part of a table or column name; only %s and %c can")]
     Name,
+    /// Text that is not an LDAP filter.
+    #[error("not an LDAP filter such as (&(objectClass=person)(mail=%u)); check the parentheses")]
+    Filter,
 }
 
 /// A template variable.
@@ -118,7 +121,13 @@ impl FromStr for Pattern {
     type Err = PatternError;
 
     fn from_str(text: &str) -> Result<Self, PatternError> {
-        pieces(text).map(Self)
+        let pieces = pieces(text)?;
+        let example = pieces.iter().map(|piece| match piece {
+            Piece::Text(text) => text.as_str(),
+            Piece::Variable(_) => "x",
+        });
+        ldap3::parse_filter(example.collect::<String>()).map_err(|()| PatternError::Filter)?;
+        Ok(Self(pieces))
     }
 }
 
@@ -137,6 +146,13 @@ mod tests {
     fn check(pattern: &str, name: &str, expected: &str) {
         let pattern: Pattern = pattern.parse().expect("a pattern");
         assert_eq!(pattern.filter(&imap(name)), expected);
+    }
+
+    #[test]
+    fn malformed_filter_is_refused() {
+        for text in ["(mail=%u", "(&(uid=%n)(o=%d)))", "(mail)"] {
+            assert_eq!(text.parse::<Pattern>(), Err(PatternError::Filter), "{text}");
+        }
     }
 
     #[test]

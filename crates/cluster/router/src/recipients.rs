@@ -193,7 +193,7 @@ impl Router {
         }
         tracing::warn!(
             address = reading.address().as_str(), %backend,
-            "deferring mail, because the backend does not show whether this is a user or a subaddress; run `facteur passthrough \
+            "deferring mail, because the backend does not show whether this is a user or a subaddress; run `facteur account \
              proxy` for a user or `facteur alias add` for a subaddress"
         );
         Err(RecipientRefusal::Temporary)

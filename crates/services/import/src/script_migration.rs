@@ -126,9 +126,18 @@ impl ScriptMigration {
         language: &sieve::Options,
         findings: &mut Vec<Finding>,
     ) -> Bytes {
+        let mut computed = None;
         let migrated = sieve::migrate(source, language, |mailbox| {
+            computed = computed.or(mailbox.is_computed.then_some(mailbox.line));
             Some(self.rename(mailbox, &location(script, mailbox.line), findings))
         });
+        if let Some(line) = computed
+            && let Some(root) = self.old_shared_root(&migrated.source)
+        {
+            let reason =
+                format!("a variable may hold {root:?}, the old server's prefix for shared mailboxes");
+            findings.push(Finding::changed(location(script, line), reason));
+        }
         findings.extend(
             migrated
                 .conversions
@@ -139,6 +148,14 @@ impl ScriptMigration {
                 }),
         );
         migrated.source.into()
+    }
+
+    /// Returns a prefix of shared mailboxes that starts a string of the script, but does not work here.
+    fn old_shared_root(&self, source: &[u8]) -> Option<String> {
+        let source = String::from_utf8_lossy(source);
+        let spellings = |root: &str| [root.to_owned(), root.replace(SEPARATOR, ".")];
+        let mut roots = self.shared.renamed_roots().flat_map(spellings);
+        roots.find(|root| source.contains(&format!("\"{root}")))
     }
 
     fn rename(&self, mailbox: MailboxReference<'_>, location: &str, findings: &mut Vec<Finding>) -> String {
@@ -333,6 +350,17 @@ mod tests {
             let mailboxes = [("INBOX.INBOX.Old", "INBOX/Old"), ("INBOX.Lists.go", "Lists/go")];
             let (extras, findings) = import_to(&site, naming, &mailboxes, script);
             assert_eq!((&*extras.scripts[0].1, findings), (script.as_bytes(), Vec::new()));
+        }
+    }
+
+    #[test]
+    fn shared_mailbox_in_a_variable_is_reported() {
+        for (base, kinds) in [("shared/ada@example.org", &[Changed][..]), ("Lists", &[])] {
+            let script =
+                format!(r#"require ["fileinto", "variables"]; set "a" "{base}"; fileinto "${{a}}/Work";"#);
+            let (_, findings) = import(Naming::default(), &[], &script);
+            let found: Vec<FindingKind> = findings.iter().map(|finding| finding.kind).collect();
+            assert_eq!(found, kinds, "{findings:?}");
         }
     }
 

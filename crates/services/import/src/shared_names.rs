@@ -60,6 +60,15 @@ impl SharedNames {
         }
     }
 
+    /// Returns the source's prefixes that are different here.
+    pub(crate) fn renamed_roots(&self) -> impl Iterator<Item = &str> {
+        let renamed = |(prefix, root): &&(String, &str)| prefix.strip_suffix(SEPARATOR) != Some(root);
+        self.roots
+            .iter()
+            .filter(renamed)
+            .map(|(prefix, _)| prefix.as_str())
+    }
+
     /// Returns the name here of a shared mailbox, or why it has none. Returns `None` for a personal name.
     pub(crate) fn map(&self, name: &str) -> Option<Result<MailboxName, &'static str>> {
         let below = |(prefix, root): &(String, &'static str)| Some((name.strip_prefix(prefix)?, *root));

@@ -144,8 +144,12 @@ impl<L: Location> FileReader<L> {
                 uidl::lost(open.count(), "the files have no UIDs to compute UIDLs from"),
             );
         };
+        let unlisted = open.clone().filter(|(_, one)| one.uid.is_none()).count() as u64;
+        let reason = "these messages have no UIDL yet; a POP3 client that downloads them from the old server will \
+                      download them again";
+        let notice = (unlisted > 0).then(|| Finding::notice("INBOX", reason).with_messages(unlisted));
         let computed = open.filter_map(|(uid, one)| Some((*uid, form.of(validity, one.uid?)?)));
-        (computed.collect(), None)
+        (computed.collect(), notice)
     }
 }
 
