@@ -9,6 +9,8 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::ports::{BlobUpload, BoxStream, Caller, StorageNode, StoredBlob};
 use mailstore::{AccountId, GroupId, StoreError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 
 use crate::retry::{Attempts, should_retry};
 use crate::router::Router;
@@ -20,6 +22,11 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a node to make the upload durable on a quorum.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// An upload that takes longer gives its shared memory back, because a slow client would hold it for long.
+const SHARED_MEMORY_TIME_MAX: Duration = Duration::from_secs(2);
+/// One upload takes at most the shared memory divided by this.
+const SHARED_MEMORY_SHARES: u64 = 4;
+
 /// Spool location and limits.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SpoolOptions {
@@ -29,6 +36,8 @@ pub struct SpoolOptions {
     pub is_encrypted: bool,
     /// Content up to this size is kept in memory.
     pub memory_bytes_max: u64,
+    /// Memory that all uploads share for larger content, while it arrives quickly.
+    pub shared_memory_bytes: u64,
     /// Maximum total size of spooled content.
     pub total_bytes_max: u64,
     /// Maximum share of one account.
@@ -44,6 +53,7 @@ impl Default for SpoolOptions {
             directory: std::env::temp_dir(),
             is_encrypted: false,
             memory_bytes_max: 256 * 1024,
+            shared_memory_bytes: 0,
             total_bytes_max: 4 * 1024 * 1024 * 1024,
             account_bytes_max: 1024 * 1024 * 1024,
             delivery_bytes_max: 3 * 1024 * 1024 * 1024,
@@ -55,6 +65,8 @@ impl Default for SpoolOptions {
 pub(crate) struct Spool {
     options: SpoolOptions,
     budget: Arc<SpoolBudget>,
+    /// One permit for each KiB of shared memory.
+    shared_memory: Arc<Semaphore>,
 }
 
 /// Spooled content, freed on drop. It reserves space for the bytes received rather than the announced size: many
@@ -64,6 +76,9 @@ pub(crate) struct Spooled {
     backing: Backing,
     bytes: u64,
     room: SpoolReservation,
+    began: Instant,
+    /// Its part of the shared memory.
+    borrowed: Vec<OwnedSemaphorePermit>,
 }
 
 enum Backing {
@@ -75,6 +90,9 @@ impl Spool {
     pub(crate) fn new(options: SpoolOptions) -> Self {
         Self {
             budget: Arc::new(SpoolBudget::new(&options)),
+            shared_memory: Arc::new(Semaphore::new(
+                usize::try_from(options.shared_memory_bytes / 1024).unwrap_or(0),
+            )),
             options,
         }
     }
@@ -91,6 +109,8 @@ impl Spool {
             spool: Arc::clone(self),
             backing: Backing::Memory(Vec::new()),
             bytes: 0,
+            began: Instant::now(),
+            borrowed: Vec::new(),
         })
     }
 }
@@ -119,7 +139,7 @@ impl Spooled {
     pub(crate) async fn push(&mut self, bytes: &Bytes) -> Result<(), StoreError> {
         self.bytes += bytes.len() as u64;
         self.room.grow_to(self.bytes)?;
-        if self.bytes > self.spool.options.memory_bytes_max {
+        if self.bytes > self.spool.options.memory_bytes_max && !self.borrow_memory(bytes.len()) {
             self.spill().await?;
         }
         match &mut self.backing {
@@ -127,6 +147,20 @@ impl Spooled {
             Backing::File(file) => file.write(bytes).await.map_err(|_| StoreError::NoSpace)?,
         }
         Ok(())
+    }
+
+    /// Takes shared memory for one more piece, and returns whether the content can stay in memory.
+    fn borrow_memory(&mut self, bytes: usize) -> bool {
+        let may_borrow = matches!(self.backing, Backing::Memory(_))
+            && self.bytes <= self.spool.options.shared_memory_bytes / SHARED_MEMORY_SHARES
+            && self.began.elapsed() <= SHARED_MEMORY_TIME_MAX;
+        let permits = u32::try_from(bytes.div_ceil(1024)).ok().filter(|_| may_borrow);
+        let taken = permits.and_then(|permits| {
+            Arc::clone(&self.spool.shared_memory)
+                .try_acquire_many_owned(permits)
+                .ok()
+        });
+        taken.map(|taken| self.borrowed.push(taken)).is_some()
     }
 
     /// Moves the content from memory to a file.
@@ -141,6 +175,7 @@ impl Spooled {
             file.write(chunk).await.map_err(|_| StoreError::NoSpace)?;
         }
         self.backing = Backing::File(file);
+        self.borrowed.clear();
         Ok(())
     }
 
@@ -372,6 +407,46 @@ mod tests {
         async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {
             std::future::pending().await
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn shared_memory_is_bounded_and_only_for_quick_uploads() {
+        const PIECE: usize = 16 * 1024;
+        let spool = Arc::new(Spool::new(SpoolOptions {
+            memory_bytes_max: PIECE as u64,
+            shared_memory_bytes: 16 * PIECE as u64,
+            ..SpoolOptions::default()
+        }));
+        let push = async |spooled: &mut Spooled, pieces| {
+            for _ in 0..pieces {
+                spooled
+                    .push(&Bytes::from_static(&[7; PIECE]))
+                    .await
+                    .expect("kept");
+            }
+            matches!(spooled.backing, Backing::Memory(_))
+        };
+        let begin = || {
+            spool
+                .keep(SpoolOwner::Deliveries)
+                .expect("the spool has free space")
+        };
+        assert!(!push(&mut begin(), 5).await, "more than its share");
+        let (mut uploads, mut in_memory) = (Vec::new(), 0);
+        for _ in 0..100 {
+            let mut spooled = begin();
+            in_memory += u32::from(push(&mut spooled, 3).await);
+            uploads.push(spooled);
+        }
+        assert_eq!(in_memory, 8);
+        tokio::time::advance(2 * SHARED_MEMORY_TIME_MAX).await;
+        assert!(!push(&mut uploads[0], 1).await, "too slow");
+        assert!(push(&mut begin(), 3).await, "it has given its memory back");
+        let pieces: Vec<_> = uploads[0].content().await.expect("readable").collect().await;
+        assert_eq!(
+            pieces.iter().flatten().flatten().collect::<Vec<_>>(),
+            [&7; 4 * PIECE]
+        );
     }
 
     #[tokio::test(start_paused = true)]

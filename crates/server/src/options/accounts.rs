@@ -14,8 +14,13 @@ use router::{AccountDefaults, RequestLimits, RetryPolicy, RouterOptions, SpoolOp
 use settings::SharingScope;
 use settings::{ByteSize, Settings};
 
+use super::memory::MemoryBudget;
 use super::storage::message_bytes_max;
 use crate::machine::Machine;
+
+/// The part of the memory budget that uploads share, and its upper bound.
+const SPOOL_MEMORY_DIVISOR: u64 = 32;
+const SPOOL_MEMORY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The special uses by name (RFC 6154 §2, RFC 8457).
 const USES: &[(&str, SpecialUse)] = &[
@@ -162,6 +167,12 @@ fn spool_options(settings: &Settings, directory: PathBuf) -> SpoolOptions {
         directory,
         is_encrypted: settings.encryption.spool || settings.encryption.keys_file.is_some(),
         memory_bytes_max: limits.append_memory_bytes_max.bytes(),
+        shared_memory_bytes: match settings.is_set("limits.append_memory_bytes_max") {
+            true => 0,
+            false => {
+                (MemoryBudget::of(settings).bytes.bytes() / SPOOL_MEMORY_DIVISOR).min(SPOOL_MEMORY_BYTES_MAX)
+            }
+        },
         total_bytes_max,
         account_bytes_max: share(limits.spool_bytes_per_account_max),
         delivery_bytes_max: share(limits.spool_bytes_for_lmtp_max),
