@@ -97,7 +97,12 @@ fn put(store: &BlobStore, numbers: Range<u64>) {
         bytes: vec![1; 400].into(),
     };
     let group = group(numbers.start);
-    let bodies = numbers.map(|number| (PackedBlob::of(&body(number)), summary.clone()));
+    let bodies = numbers.map(|number| {
+        (
+            PackedBlob::of(&body(number), blobstore::Packing::Zstd),
+            summary.clone(),
+        )
+    });
     let bodies: Vec<_> = bodies.collect();
     store
         .put_unsynced(group, &bodies, UnixSeconds(1_800_000_000))

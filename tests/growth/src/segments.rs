@@ -81,5 +81,5 @@ fn body(number: u64) -> (PackedBlob, Summary) {
         version: SummaryVersion(1),
         bytes: number.to_le_bytes().to_vec().into(),
     };
-    (PackedBlob::of(&bytes), summary)
+    (PackedBlob::of(&bytes, blobstore::Packing::Zstd), summary)
 }

@@ -19,8 +19,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use async_trait::async_trait;
-use blobstore::{BlobStore, SummaryVersion, UnixSeconds};
+use blobstore::{BlobStore, Packing, SummaryVersion, UnixSeconds};
 use bytes::Bytes;
+use consensus::Formats;
 use mailstore::body_key::BodyKey;
 use mailstore::command::InlineBlob;
 use mailstore::ids::ReplicaId;
@@ -31,6 +32,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use topology::FeatureLevel;
 
 use crate::content::{Content, ContentUsage, Reconciled, ReferencedBlobs};
 use crate::environment::Environment;
@@ -61,6 +63,7 @@ pub struct StoredContent {
 
 struct Inner {
     store: BlobStore,
+    formats: Formats,
     summaries: summaries::SummaryCache,
     headers: encryption::HeaderCache,
     replicated: replicated::RecentAcks,
@@ -88,6 +91,8 @@ struct Inner {
 pub struct StoredContentParts {
     /// The segments.
     pub store: BlobStore,
+    /// The cluster's feature level.
+    pub formats: Formats,
     /// Locates each group's leader and followers.
     pub placement: Arc<dyn ContentPlacement>,
     /// The clock.
@@ -107,6 +112,7 @@ impl StoredContent {
         let mode = parts.environment.blocking_work();
         let inner = Inner {
             store: parts.store,
+            formats: parts.formats,
             summaries: summaries::SummaryCache::new(parts.summary_cache_bytes),
             headers: encryption::HeaderCache::default(),
             replicated: replicated::RecentAcks::default(),
@@ -125,6 +131,14 @@ impl StoredContent {
         Self {
             inner: Arc::new(inner),
         }
+    }
+
+    /// Lets the store pack chunks as well as the feature level allows, and returns how it does.
+    fn packing(&self) -> Packing {
+        if self.inner.formats.level() >= FeatureLevel::BORDERS {
+            self.inner.store.decode_base64();
+        }
+        self.inner.store.packing()
     }
 
     /// Waits until a content write or fsync has failed. Durability is then unknown, so the process should stop and
@@ -169,7 +183,7 @@ impl Content for StoredContent {
 
     fn inline_blob(&self, data: &Bytes) -> Result<InlineBlob, StoreError> {
         encryption::check_prefix(data)?;
-        inline_blobs::inline_blob(data)
+        inline_blobs::inline_blob(data, self.packing())
     }
 
     fn encrypt_inline(

@@ -430,6 +430,7 @@ fn stored_content(
     let disk = context.data.disk();
     StoredContent::new(StoredContentParts {
         store: blobs.clone(),
+        formats: context.formats.clone(),
         placement: Arc::new(placement.clone()),
         environment: Arc::new(Machine),
         summary_cache_bytes: MemoryBudget::of(&context.settings).summary_cache.as_usize(),

@@ -1,25 +1,26 @@
 //! Splits blobs into chunks that are compressed and checksummed individually.
 
+mod base64;
+mod zstd;
+
 use std::borrow::Cow;
-use std::cell::RefCell;
 
 use bytes::Bytes;
-use zstd::bulk::{Compressor, Decompressor};
 
 /// Size of a chunk; a blob's last chunk may be shorter. A range read loads only the chunks that it needs.
 pub const CHUNK_BYTES: usize = 64 * 1024;
-
-/// Level 1 is the fastest that still halves mail text; the disk is rarely the bottleneck.
-const COMPRESSION_LEVEL: i32 = 1;
 
 /// Shorter chunks are stored uncompressed. Most messages are this short, yet they make up only a few percent of a
 /// site's mail: compressing them saves almost nothing and took a sixth of the work of an APPEND.
 const COMPRESSED_BYTES_MIN: usize = 16 * 1024;
 
-thread_local! {
-    /// Creating these contexts takes as long as processing a small message.
-    static COMPRESSOR: RefCell<Option<Compressor<'static>>> = RefCell::new(Compressor::new(COMPRESSION_LEVEL).ok());
-    static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = RefCell::new(Decompressor::new().ok());
+/// How new chunks are compressed. Both forms can always be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Packing {
+    /// With zstd, which every version reads.
+    Zstd,
+    /// As before, but base64 is stored decoded.
+    DecodedBase64,
 }
 
 /// A chunk in its stored form. It borrows the blob's bytes if it is uncompressed.
@@ -42,13 +43,15 @@ impl StoredChunk<'_> {
 }
 
 /// Compresses a chunk if it is long enough and shrinks by more than 10%.
-pub(crate) fn store(raw: &[u8]) -> StoredChunk<'_> {
+pub(crate) fn store(raw: &[u8], packing: Packing) -> StoredChunk<'_> {
     let raw_len = u32::try_from(raw.len()).expect("invariant: a chunk is at most 64 KiB");
-    let packed = match raw.len() >= COMPRESSED_BYTES_MIN {
-        true => COMPRESSOR.with_borrow_mut(|compressor| compressor.as_mut()?.compress(raw).ok()),
-        false => None,
+    let packed = match packing {
+        _ if raw.len() < COMPRESSED_BYTES_MIN => None,
+        Packing::Zstd => zstd::compress(raw),
+        Packing::DecodedBase64 => base64::pack(raw)
+            .filter(|packed| has_shrunk(packed, raw))
+            .or_else(|| zstd::compress(raw)),
     };
-    let packed = packed.filter(|packed| packed.len() * 10 < raw.len() * 9);
     let compressed = packed.is_some();
     let bytes = packed.map_or(Cow::Borrowed(raw), Cow::Owned);
     let crc = crc32c::crc32c(&bytes);
@@ -60,17 +63,19 @@ pub(crate) fn store(raw: &[u8]) -> StoredChunk<'_> {
     }
 }
 
+fn has_shrunk(packed: &[u8], raw: &[u8]) -> bool {
+    packed.len() * 10 < raw.len() * 9
+}
+
 /// Verifies and decompresses a chunk; `None` if it is corrupt.
 pub(crate) fn load(stored: Bytes, compressed: bool, crc: u32, raw_len: usize) -> Option<Bytes> {
     if crc32c::crc32c(&stored) != crc {
         return None;
     }
-    let raw = if compressed {
-        let raw = DECOMPRESSOR
-            .with_borrow_mut(|decompressor| decompressor.as_mut()?.decompress(&stored, raw_len).ok());
-        Bytes::from(raw?)
-    } else {
-        stored
+    let raw = match stored.split_first() {
+        _ if !compressed => stored,
+        Some((&base64::TAG, rest)) => base64::unpack(rest, raw_len)?.into(),
+        Some(_) | None => zstd::decompress(&stored, raw_len)?.into(),
     };
     (raw.len() == raw_len).then_some(raw)
 }
@@ -104,7 +109,7 @@ mod tests {
             (b"x".to_vec(), false),
             (vec![], false),
         ] {
-            let stored = store(&raw);
+            let stored = store(&raw, Packing::DecodedBase64);
             assert_eq!(stored.compressed, compressed);
             let back = load(
                 stored.bytes.into_owned().into(),
@@ -117,8 +122,19 @@ mod tests {
     }
 
     #[test]
+    fn earlier_versions_can_read_base64_until_it_may_be_decoded() {
+        let raw = format!("{}\r\n", "QUJD".repeat(19)).repeat(300);
+        for (packing, first) in [(Packing::Zstd, 0x28), (Packing::DecodedBase64, base64::TAG)] {
+            let stored = store(raw.as_bytes(), packing);
+            assert_eq!(stored.bytes[0], first);
+            let back = load(stored.bytes.into_owned().into(), true, stored.crc, raw.len());
+            assert_eq!(back, Some(raw.clone().into()));
+        }
+    }
+
+    #[test]
     fn corrupt_chunks_do_not_load() {
-        let stored = store(b"some bytes that are worth keeping");
+        let stored = store(b"some bytes that are worth keeping", Packing::Zstd);
         let mut bad = stored.bytes.to_vec();
         bad[3] ^= 1;
         assert_eq!(load(bad.into(), stored.compressed, stored.crc, 33), None);

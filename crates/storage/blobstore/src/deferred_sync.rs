@@ -18,7 +18,7 @@ use crate::packed;
 use crate::queue::commit;
 use crate::store::Shared;
 use crate::write_buffer::BufferedFile;
-use crate::{BlobId, BlobStore, Engine, GroupId, Result, SegmentId, Summary, UnixSeconds};
+use crate::{BlobId, BlobStore, Engine, GroupId, Packing, Result, SegmentId, Summary, UnixSeconds};
 
 /// Unsynced bytes after which the writer syncs in the background. This bounds the wait for an explicit sync.
 const UNSYNCED_BYTES_MAX: u64 = 8 * 1024 * 1024;
@@ -40,8 +40,8 @@ pub struct PackedBlob {
 impl PackedBlob {
     /// Packs the bytes of a blob.
     #[must_use]
-    pub fn of(bytes: &[u8]) -> Self {
-        let Body { len, content, .. } = Body::of(bytes);
+    pub fn of(bytes: &[u8], packing: Packing) -> Self {
+        let Body { len, content, .. } = Body::of(bytes, packing);
         Self {
             blob: BlobId::of(bytes),
             len,
@@ -235,7 +235,7 @@ mod tests {
     }
 
     fn put_unsynced(store: &BlobStore, bytes: &[u8]) -> BlobId {
-        let packed = PackedBlob::of(bytes);
+        let packed = PackedBlob::of(bytes, Packing::DecodedBase64);
         let summary = Summary {
             version: SummaryVersion(1),
             bytes: Bytes::copy_from_slice(bytes),
@@ -280,7 +280,7 @@ mod tests {
             version: SummaryVersion(1),
             bytes: Bytes::new(),
         };
-        let blobs = [(PackedBlob::of(b"small"), summary)];
+        let blobs = [(PackedBlob::of(b"small", Packing::DecodedBase64), summary)];
         let put = || {
             let is_stored = store
                 .try_put_unsynced(GROUP, &blobs, UnixSeconds(5))
@@ -328,7 +328,7 @@ mod tests {
                 version: SummaryVersion(1),
                 bytes: Bytes::copy_from_slice(bytes.get(..5).expect("long enough")),
             };
-            (PackedBlob::of(bytes), summary)
+            (PackedBlob::of(bytes, Packing::DecodedBase64), summary)
         });
         store
             .put_unsynced(GROUP, &kept, UnixSeconds(5))

@@ -19,6 +19,8 @@
 //! * *touch*, *delete*, *forget group*: nothing;
 //! * *summary*: the bytes of the summary.
 //!
+//! A compressed chunk is a zstd frame or, if it starts with the byte 1, has its base64 decoded (`chunk/base64.rs`).
+//!
 //! Records are ordered by location. A later body or manifest of a blob supersedes an earlier one, so a copy made by
 //! compaction needs no special marker. The copy carries the latest touch time and is followed by the blob's summary.
 //! Compacting away a delete record may resurrect a blob. That is harmless: its bytes still match its id, nothing

@@ -156,7 +156,7 @@ impl Shared {
             Change::Put {
                 key,
                 time,
-                body: Body::of(bytes),
+                body: Body::of(bytes, self.packing()),
             },
         ))
     }

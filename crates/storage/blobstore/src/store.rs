@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use disk::{Disk, DiskPath};
 use parking_lot::Mutex;
 
+use crate::chunk::Packing;
 use crate::compaction::Backlog;
 use crate::engine::{Change, Outcome};
 use crate::index::{Index, Key, keys_of};
@@ -40,6 +42,7 @@ pub(crate) struct Shared {
     /// Held during a compaction step.
     pub(crate) compacting: Mutex<Backlog>,
     pub(crate) queue: Queue,
+    decodes_base64: AtomicBool,
     /// Wakes the thread that maintains the index; `None` if the store has no threads.
     pub(crate) wake_indexer: Option<SyncSender<()>>,
 }
@@ -87,6 +90,17 @@ pub struct Summary {
 }
 
 impl BlobStore {
+    /// Returns how new chunks are packed.
+    #[must_use]
+    pub fn packing(&self) -> Packing {
+        self.shared.packing()
+    }
+
+    /// Switches to [`Packing::DecodedBase64`], which earlier versions would take for corruption.
+    pub fn decode_base64(&self) {
+        self.shared.decodes_base64.store(true, Ordering::Relaxed);
+    }
+
     /// Starts the store with one thread that writes blobs and one that maintains the index.
     ///
     /// # Errors
@@ -300,10 +314,18 @@ impl Shared {
             segments: Arc::clone(&engine.segments),
             queue: Queue::new(options.queue_changes_max, options.queue_bytes_max),
             engine: Mutex::new(engine),
+            decodes_base64: AtomicBool::new(false),
             indexing: Mutex::default(),
             compacting: Mutex::default(),
             options,
             wake_indexer,
+        }
+    }
+
+    pub(crate) fn packing(&self) -> Packing {
+        match self.decodes_base64.load(Ordering::Relaxed) {
+            true => Packing::DecodedBase64,
+            false => Packing::Zstd,
         }
     }
 

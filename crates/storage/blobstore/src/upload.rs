@@ -102,7 +102,7 @@ impl Upload {
             Change::Put {
                 key,
                 time: now,
-                body: Body::of(&self.buffer),
+                body: Body::of(&self.buffer, self.store.packing()),
             }
         };
         self.store.shared.submit_and_wait(change)?;
@@ -140,7 +140,7 @@ impl Upload {
         while self.buffer.len() - sent >= least.max(1) {
             let rest = self.buffer.get(sent..).unwrap_or_default();
             let raw = rest.get(..CHUNK_BYTES).unwrap_or(rest);
-            let stored = chunk::store(raw).into_owned();
+            let stored = chunk::store(raw, self.store.packing()).into_owned();
             sent += raw.len();
             self.send(Change::Chunk(stored))?;
         }

@@ -243,14 +243,14 @@ impl Machine {
         let (engine, rows, tables) = self.tables();
         let peers = Peers::new(Arc::new(SimPeerLinks::new(network, &self.name, gone.clone())));
         let placement = ReplicaPlacement::new(peers.clone());
-        let (content, opened) = self.content(&disk, &placement)?;
+        let formats = Formats::default();
+        formats.raise(self.options.feature_level);
+        let (content, opened) = self.content(&disk, &placement, formats.clone())?;
         let events = NodeEvents::new(self.options.node.sessions);
         let initial_placement = match &self.initial_placement {
             Some(initial_placement) => initial_placement.clone(),
             None => fixed_layout(layout, nodes).placement(&self.name)?,
         };
-        let formats = Formats::default();
-        formats.raise(self.options.feature_level);
         let wal = open_log(&disk, self.options.wal.clone())?;
         let (log, log_writer) = self.slow_disk.write(wal, &self.disk);
         let groups = consensus::GroupsContext {
@@ -331,6 +331,7 @@ impl Machine {
         &self,
         disk: &Arc<dyn Disk>,
         placement: &ReplicaPlacement,
+        formats: Formats,
     ) -> Result<(StoredContent, blobstore::OpenReport), BootError> {
         let directory = DiskPath::new("blobs")?;
         disk.create_dir_all(&directory)?;
@@ -339,6 +340,7 @@ impl Machine {
         let free = Arc::clone(disk);
         let content = StoredContent::new(StoredContentParts {
             store: BlobStore::inline(engine),
+            formats,
             placement: Mutation::of_placement(self.mutation, Arc::new(placement.clone())),
             environment: Arc::clone(&self.environment) as Arc<dyn Environment>,
             summary_cache_bytes: 64 * 1024,

@@ -71,7 +71,10 @@ pub(super) fn encrypt_inline(
 ) -> Result<InlineBlob, StoreError> {
     let (packed, _) = inline_blobs::unpack(plain);
     let data = packed.unpack().ok_or(StoreError::ContentUnavailable)?;
-    let sealed = PackedBlob::of(&cipher_for(owner, plain.blob, plain.size).seal(0, &data));
+    let sealed = PackedBlob::of(
+        &cipher_for(owner, plain.blob, plain.size).seal(0, &data),
+        blobstore::Packing::Zstd,
+    );
     Ok(InlineBlob {
         blob: BlobId(sealed.blob.0),
         size: u32::try_from(sealed.len).map_err(|_| mailstore::Rejection::MessageTooLarge)?,

@@ -5,7 +5,7 @@
 //! counts and before the log is purged. Anything after the newest snapshot is still in the log, from which the next
 //! start restores what the segments lack.
 
-use blobstore::{PackedBlob, Summary, SummaryVersion};
+use blobstore::{PackedBlob, Packing, Summary, SummaryVersion};
 use bytes::Bytes;
 use consensus::{CallCost, InlineBlobSink};
 use mailstore::command::InlineBlob;
@@ -15,9 +15,9 @@ use super::read::summarise;
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_group};
 
 /// Packs content and its summary.
-pub(super) fn inline_blob(data: &Bytes) -> Result<InlineBlob, StoreError> {
+pub(super) fn inline_blob(data: &Bytes, packing: Packing) -> Result<InlineBlob, StoreError> {
     let size = u32::try_from(data.len()).map_err(|_| Rejection::MessageTooLarge)?;
-    let packed = PackedBlob::of(data);
+    let packed = PackedBlob::of(data, packing);
     Ok(InlineBlob {
         blob: BlobId(packed.blob.0),
         size,

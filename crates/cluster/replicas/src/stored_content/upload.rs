@@ -39,6 +39,7 @@ pub(super) enum LocalUpload {
 
 impl LocalUpload {
     pub(super) fn begin(content: &StoredContent, group: GroupId, size: u64) -> Self {
+        content.packing();
         if size <= MEMORY_BYTES_MAX {
             Self::Memory(BytesMut::with_capacity(usize::try_from(size).unwrap_or(0)))
         } else {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::chunk::{self, CHUNK_BYTES, StoredChunk};
+use crate::chunk::{self, CHUNK_BYTES, Packing, StoredChunk};
 use crate::format::{CHUNK_ENTRY_BYTES, ChunkEntry, MANIFEST_ENTRY_BYTES, ManifestEntry};
 use crate::index::{Blob, Key, Location, Parts, State};
 use crate::segments::SegmentTable;
@@ -18,8 +18,11 @@ pub(crate) struct Body {
 
 impl Body {
     /// Chunks and compresses the bytes of a blob.
-    pub(crate) fn of(bytes: &[u8]) -> Self {
-        let chunks: Vec<StoredChunk<'_>> = bytes.chunks(CHUNK_BYTES).map(chunk::store).collect();
+    pub(crate) fn of(bytes: &[u8], packing: Packing) -> Self {
+        let chunks: Vec<StoredChunk<'_>> = bytes
+            .chunks(CHUNK_BYTES)
+            .map(|raw| chunk::store(raw, packing))
+            .collect();
         let stored_bytes: usize = chunks.iter().map(|chunk| chunk.bytes.len()).sum();
         let mut content = Vec::with_capacity(chunks.len() * CHUNK_ENTRY_BYTES + stored_bytes);
         content.extend(chunks.iter().flat_map(|chunk| chunk.line().encode()));

@@ -179,7 +179,7 @@ impl CrashTest {
 
     fn keep(&mut self, store: &BlobStore) -> Result<()> {
         let (bytes, time) = (self.body(), UnixSeconds(self.now));
-        let packed = PackedBlob::of(&bytes);
+        let packed = PackedBlob::of(&bytes, crate::Packing::DecodedBase64);
         let summary = Summary {
             version: SummaryVersion(1),
             bytes: self.body().into(),
@@ -338,7 +338,7 @@ fn dir() -> DiskPath {
 }
 
 fn put(key: Key, time: UnixSeconds, bytes: &[u8]) -> Change {
-    let body = Body::of(bytes);
+    let body = Body::of(bytes, crate::Packing::DecodedBase64);
     Change::Put { key, time, body }
 }
 

@@ -51,7 +51,10 @@ fn fill(store: &BlobStore, count: usize) {
                         version: SummaryVersion(1),
                         bytes: number.to_le_bytes().to_vec().into(),
                     };
-                    (PackedBlob::of(&body(*number)), summary)
+                    (
+                        PackedBlob::of(&body(*number), blobstore::Packing::DecodedBase64),
+                        summary,
+                    )
                 })
                 .collect();
             store.put_unsynced(GROUP, &blobs, time).unwrap();
