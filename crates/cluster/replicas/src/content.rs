@@ -60,6 +60,18 @@ pub trait Content: Send + Sync + 'static {
     /// [`StoreError::ContentUnavailable`] when it is corrupt or missing here and on the other replicas.
     fn read(&self, group: GroupId, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError>;
 
+    /// Like [`read`](Self::read), but returns the range compressed, and only if it is stored as one compressed chunk.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    fn read_compressed(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        offset: u32,
+        length: u32,
+    ) -> Result<Option<Bytes>, StoreError>;
+
     /// Returns the bytes that the blob id is the hash of. Blocks.
     ///
     /// # Errors

@@ -215,6 +215,20 @@ impl Content for StoredContent {
         )
     }
 
+    fn read_compressed(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        offset: u32,
+        length: u32,
+    ) -> Result<Option<Bytes>, StoreError> {
+        self.compressed_chunk(
+            group,
+            blob,
+            u64::from(offset)..u64::from(offset) + u64::from(length),
+        )
+    }
+
     fn read_as_stored(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
         self.read_stored(group, blob, 0..u64::MAX)
     }

@@ -10,7 +10,7 @@ use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{
     BlobUpload, BoxStream, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload,
-    Recipient, RecipientRefusal,
+    Packer, Piece, Recipient, RecipientRefusal,
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
@@ -60,6 +60,7 @@ impl Delivery for Router {
         let upload = GroupUploads {
             router: self.clone(),
             recipients: recipients.iter().cloned().zip(groups).collect(),
+            packer: self.packer(),
             uploads,
         };
         upload.check()?;
@@ -188,6 +189,8 @@ struct GroupUploads {
     /// Each with the account's group at the start of the upload. If the account moves, its new group fetches the
     /// content from that one.
     recipients: Vec<(Recipient, GroupId)>,
+    /// Packs the content once for all groups.
+    packer: Packer,
     uploads: BTreeMap<GroupId, GroupUpload>,
 }
 
@@ -202,16 +205,13 @@ impl GroupUploads {
         let error = self.uploads.values().find_map(|upload| upload.as_ref().err());
         Err(error.cloned().unwrap_or(StoreError::unavailable("no recipient")))
     }
-}
 
-#[async_trait]
-impl DeliveryUpload for GroupUploads {
-    async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+    async fn send(&mut self, piece: Piece) {
         let push = |(group, upload): (GroupId, GroupUpload)| {
-            let bytes = bytes.clone();
+            let piece = piece.clone();
             async move {
                 let pushed = match upload {
-                    Ok(mut open) => open.push(bytes).await.map(|()| open),
+                    Ok(mut open) => open.push_piece(piece).await.map(|()| open),
                     Err(error) => Err(error),
                 };
                 (group, pushed)
@@ -219,17 +219,30 @@ impl DeliveryUpload for GroupUploads {
         };
         let uploads = std::mem::take(&mut self.uploads);
         self.uploads = per_group(uploads.into_iter().map(push).collect()).await;
+    }
+}
+
+#[async_trait]
+impl DeliveryUpload for GroupUploads {
+    async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+        for piece in self.packer.push(bytes.into()) {
+            self.send(piece).await;
+        }
         self.check()
     }
 
     async fn deliver(
-        self: Box<Self>,
+        mut self: Box<Self>,
         envelope: DeliveryEnvelope,
     ) -> Result<BoxStream<(usize, DeliveryOutcome)>, StoreError> {
+        if let Some(last) = self.packer.finish() {
+            self.send(last).await;
+        }
         let Self {
             router,
             recipients,
             uploads,
+            ..
         } = *self;
         let finish = |(group, upload): (GroupId, GroupUpload)| async move {
             let stored = match upload {

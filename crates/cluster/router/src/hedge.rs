@@ -39,7 +39,10 @@ pub(crate) fn hedged_content(
         router,
         caller,
         mailbox,
-        ticket: Arc::new(ticket),
+        ticket: Arc::new(ContentTicket {
+            accepts_packed: true,
+            ..ticket
+        }),
         remaining: RemainingRanges { first: 0, ranges },
         source: None,
         leader: false,
@@ -171,7 +174,8 @@ impl HedgedReader {
 
 async fn next_chunk(mut source: Source) -> NextChunk {
     match source.stream.next().await {
-        Some(Ok(mut chunk)) => {
+        Some(Ok(chunk)) => {
+            let mut chunk = chunk.unpacked().ok_or(StoreError::ContentUnavailable)?;
             chunk.range += source.base;
             Ok((chunk, source))
         }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use mailstore::ports::content::{Packer, Packing};
 use mailstore::{GroupId, Slot};
-use topology::{SlotMap, Topology};
+use topology::{FeatureLevel, SlotMap, Topology};
 
 /// The layout of a cluster: its slot map, and the nodes that hold a replica of each group.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,6 +15,8 @@ pub struct Layout {
     /// Slots with a newer owner learned from a redirect, and the epoch of that redirect.
     redirects: BTreeMap<Slot, u64>,
     replicas: BTreeMap<GroupId, Vec<String>>,
+    /// Whether the feature level lets nodes accept packed chunks.
+    accepts_packed: bool,
 }
 
 /// Why a layout is invalid.
@@ -57,6 +60,7 @@ impl Layout {
             replicas: replicas.collect(),
             slots,
             redirects: BTreeMap::new(),
+            accepts_packed: false,
         })
     }
 
@@ -68,6 +72,7 @@ impl Layout {
             slots: SlotMap::even(1),
             redirects: BTreeMap::new(),
             replicas: BTreeMap::new(),
+            accepts_packed: false,
         }
     }
 
@@ -87,6 +92,7 @@ impl Layout {
             epoch: topology.epoch.0,
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
+            accepts_packed: topology.feature_level >= FeatureLevel::BORDERS,
             redirects: BTreeMap::new(),
         }
     }
@@ -107,6 +113,11 @@ impl Layout {
         for (slot, epoch) in &earlier.redirects {
             self.learn(*slot, earlier.slots.group_of(*slot), *epoch);
         }
+    }
+
+    /// Returns what prepares an upload's content for the nodes.
+    pub(crate) fn packer(&self) -> Packer {
+        Packer::new(self.accepts_packed.then_some(Packing::DecodedBase64))
     }
 
     /// Returns the slot map.

@@ -317,6 +317,10 @@ impl Router {
         f64::from(u32::from_le_bytes(self.random())) / (f64::from(u32::MAX) + 1.0)
     }
 
+    pub(crate) fn packer(&self) -> mailstore::ports::Packer {
+        self.routes().layout.packer()
+    }
+
     pub(crate) fn groups(&self) -> Vec<GroupId> {
         self.routes().layout.slots().groups()
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use mailstore::ports::{BlobUpload, BoxStream, Caller, StorageNode, StoredBlob};
+use mailstore::ports::{BlobUpload, BoxStream, Caller, Packer, Piece, StorageNode, StoredBlob};
 use mailstore::{AccountId, GroupId, StoreError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -221,6 +221,8 @@ pub(crate) struct SpooledUpload {
     router: Router,
     target: Target,
     size: u64,
+    /// Holds the bytes that are neither spooled nor sent yet.
+    packer: Packer,
     spooled: Spooled,
     upload: Box<dyn BlobUpload>,
     /// The node receiving the content.
@@ -238,6 +240,7 @@ impl SpooledUpload {
         let mut begun = Self {
             spooled: router.log_refusal(target.account(), spooled)?,
             candidates: router.candidates(target.group(&router)),
+            packer: router.packer(),
             router,
             target,
             size,
@@ -297,6 +300,17 @@ impl SpooledUpload {
         Ok(())
     }
 
+    /// Spools a piece unpacked, and sends it.
+    async fn send(&mut self, piece: Piece) -> Result<(), StoreError> {
+        let spooled = self.spooled.push(piece.raw()).await;
+        self.router.log_refusal(self.target.account(), spooled)?;
+        match within(CALL_TIMEOUT, self.upload.push_piece(piece)).await {
+            Ok(()) => self.attempts = None,
+            Err(error) => self.restart(error).await?,
+        }
+        Ok(())
+    }
+
     /// Restarts the upload on the current leader and replays the spooled content.
     async fn restart(&mut self, cause: StoreError) -> Result<(), StoreError> {
         self.on_node_failure(cause)?;
@@ -350,16 +364,20 @@ impl Target {
 #[async_trait]
 impl BlobUpload for SpooledUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        let spooled = self.spooled.push(&bytes).await;
-        self.router.log_refusal(self.target.account(), spooled)?;
-        match within(CALL_TIMEOUT, self.upload.push(bytes)).await {
-            Ok(()) => self.attempts = None,
-            Err(error) => self.restart(error).await?,
+        self.push_piece(bytes.into()).await
+    }
+
+    async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
+        for piece in self.packer.push(piece) {
+            self.send(piece).await?;
         }
         Ok(())
     }
 
     async fn finish(mut self: Box<Self>) -> Result<StoredBlob, StoreError> {
+        if let Some(last) = self.packer.finish() {
+            self.send(last).await?;
+        }
         loop {
             let upload = std::mem::replace(&mut self.upload, Box::new(NoUpload));
             let timed = self.router.time(&self.node);

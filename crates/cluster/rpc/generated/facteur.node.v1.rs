@@ -248,7 +248,7 @@ pub struct CheckAppendRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadPiece {
-    #[prost(oneof = "upload_piece::Piece", tags = "1, 2, 3")]
+    #[prost(oneof = "upload_piece::Piece", tags = "1, 2, 3, 4")]
     pub piece: ::core::option::Option<upload_piece::Piece>,
 }
 /// Nested message and enum types in `UploadPiece`.
@@ -262,7 +262,24 @@ pub mod upload_piece {
         /// The content is complete. A stream that ends without this stores nothing.
         #[prost(message, tag = "3")]
         End(super::Empty),
+        /// Requires feature level 11.
+        #[prost(message, tag = "4")]
+        Packed(super::PackedChunk),
     }
+}
+/// A chunk of at most 64 KiB, in the form in which it is stored.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackedChunk {
+    /// Compressed if it is shorter than `size`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub stored: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "2")]
+    pub size: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WholeUpload {
+    #[prost(message, repeated, tag = "1")]
+    pub pieces: ::prost::alloc::vec::Vec<UploadPiece>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadStart {
@@ -355,6 +372,9 @@ pub struct TicketContentRequest {
     pub messages: ::prost::alloc::vec::Vec<TicketMessage>,
     #[prost(bytes = "bytes", tag = "4")]
     pub encoded_ranges: ::prost::bytes::Bytes,
+    /// Whether chunks may be sent compressed. Earlier versions ignore this.
+    #[prost(bool, tag = "5")]
+    pub accepts_packed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TicketMessage {
@@ -455,6 +475,10 @@ pub mod mail {
         crate::call::Streamed<super::UploadPiece>,
         super::UploadResponse,
     > = Method::new("/facteur.node.v1.Mail/Upload");
+    /// Upload in one message. Requires feature level 11.
+    pub const UPLOAD_WHOLE: Method<super::WholeUpload, super::UploadResponse> = Method::new(
+        "/facteur.node.v1.Mail/UploadWhole",
+    );
     pub const WATCH: Method<
         super::WatchRequest,
         crate::call::Streamed<super::EncodedResponse>,
@@ -896,6 +920,46 @@ pub mod node_admin {
         super::AccountRequest,
         super::SourceValuesResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/SourceValues");
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CallEnvelope {
+    /// Identifies the call within its stream.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// Such as /facteur.node.v1.Delivery/Deliver.
+    #[prost(string, tag = "2")]
+    pub method: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub request: ::prost::bytes::Bytes,
+    /// The caller's trace context (W3C Trace Context).
+    #[prost(map = "string, string", tag = "4")]
+    pub trace: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallAnswer {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// The gRPC status of the call.
+    #[prost(int32, tag = "2")]
+    pub code: i32,
+    #[prost(string, tag = "3")]
+    pub message: ::prost::alloc::string::String,
+    /// The response if the code is OK, and otherwise the details of the status.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub content: ::prost::bytes::Bytes,
+}
+/// Carries the frequent unary calls of the other services over one stream, where a gRPC call each would cost more than the work.
+/// Each is authorised as if it were made directly, which a client does if the server lacks this service.
+pub mod calls {
+    use crate::call::Method;
+    /// Responses may arrive in any order.
+    pub const EXCHANGE: Method<
+        crate::call::Streamed<super::CallEnvelope>,
+        crate::call::Streamed<super::CallAnswer>,
+    > = Method::new("/facteur.node.v1.Calls/Exchange");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupStatusRequest {
@@ -1462,6 +1526,10 @@ pub mod delivery {
         crate::call::Streamed<super::UploadPiece>,
         super::UploadResponse,
     > = Method::new("/facteur.node.v1.Delivery/UploadToGroup");
+    /// UploadToGroup in one message. Requires feature level 11.
+    pub const UPLOAD_WHOLE_TO_GROUP: Method<super::WholeUpload, super::UploadResponse> = Method::new(
+        "/facteur.node.v1.Delivery/UploadWholeToGroup",
+    );
     pub const DELIVER: Method<super::DeliverRequest, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.Delivery/Deliver",
     );

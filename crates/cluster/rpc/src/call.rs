@@ -8,6 +8,7 @@
 
 mod client;
 mod server;
+mod shared_stream;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -20,12 +21,13 @@ use bytes::{Buf, Bytes};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, future};
 use prost::Message;
+use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::{Status, Streaming};
 
 pub(crate) use client::{Channel, DefaultIfUnimplemented, Upload};
 pub use server::PerActor;
 pub(crate) use server::{CallError, Context, PortSource, Service};
+pub(crate) use shared_stream::{SharedRoutes, SharedStream, serve_shared_stream};
 pub(crate) use table::{Collected, Items, ResponseFormat, calls, invoke, own, source};
 
 /// Maximum size of a received message, unless a channel or service sets another.
@@ -85,7 +87,7 @@ impl<M> Stream for Streamed<M> {
 pub(crate) trait Payload: Sized + Send + 'static {
     fn send(self) -> Streamed<Frame>;
 
-    fn receive(frames: Streaming<Bytes>) -> impl Future<Output = Result<Self, Status>> + Send;
+    fn receive(frames: Streamed<Bytes>) -> impl Future<Output = Result<Self, Status>> + Send;
 }
 
 impl<M: Message + Default + 'static> Payload for M {
@@ -93,7 +95,7 @@ impl<M: Message + Default + 'static> Payload for M {
         Frame(Box::new(self)).into_stream()
     }
 
-    async fn receive(frames: Streaming<Bytes>) -> Result<Self, Status> {
+    async fn receive(frames: Streamed<Bytes>) -> Result<Self, Status> {
         decode(only_frame(frames).await?)
     }
 }
@@ -103,16 +105,16 @@ impl<M: Message + Default + 'static> Payload for Streamed<M> {
         Streamed::new(self.map_ok(|message| Frame(Box::new(message))))
     }
 
-    async fn receive(frames: Streaming<Bytes>) -> Result<Self, Status> {
+    async fn receive(frames: Streamed<Bytes>) -> Result<Self, Status> {
         Ok(Self::new(frames.map(|frame| decode(frame?))))
     }
 }
 
 /// Reads a unary payload, and the trailers, which may still fail the call.
-async fn only_frame(mut frames: Streaming<Bytes>) -> Result<Bytes, Status> {
+async fn only_frame(mut frames: Streamed<Bytes>) -> Result<Bytes, Status> {
     let frame = frames.message().await?;
     let frame = frame.ok_or_else(|| Status::internal("message is missing"))?;
-    frames.trailers().await?;
+    while frames.message().await?.is_some() {}
     Ok(frame)
 }
 
@@ -134,11 +136,17 @@ impl Frame {
 
 trait ErasedMessage: Send + Sync {
     fn encode_into(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError>;
+
+    fn to_bytes(&self) -> Bytes;
 }
 
 impl<M: Message> ErasedMessage for M {
     fn encode_into(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError> {
         self.encode(buffer)
+    }
+
+    fn to_bytes(&self) -> Bytes {
+        self.encode_to_vec().into()
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use mailstore::ports::BoxStream;
+use mailstore::ports::{self, BoxStream};
 use mailstore::{BlobId, GroupId, StoreError};
 use tonic::{Code, Status};
 
@@ -18,7 +18,7 @@ use crate::transport::{Access, Dialer, Services};
 use crate::wire::{Wire, decode, encode, messages};
 
 /// Content up to this size is sent in one gRPC message.
-const WHOLE_BYTES_MAX: u64 = 64 * 1024;
+pub(crate) const WHOLE_BYTES_MAX: u64 = 256 * 1024;
 
 /// A request for a blob that another node stores.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,7 +53,7 @@ pub trait ContentHandler: Send + Sync + 'static {
         &self,
         group: GroupId,
         size: u64,
-        chunks: BoxStream<Result<Bytes, StoreError>>,
+        chunks: BoxStream<Result<ports::Piece, StoreError>>,
     ) -> Result<BlobId, StoreError>;
 
     /// Streams locally stored content.
@@ -111,7 +111,7 @@ impl ContentClient {
             true => Mode::Whole(Box::new(Whole {
                 client: self.clone(),
                 group,
-                bytes: Bytes::new(),
+                pieces: Vec::new(),
             })),
             false => {
                 let start = Piece::Start(encode!(ReplicateStart { group, size }));
@@ -161,13 +161,18 @@ impl Replication {
     /// # Errors
     ///
     /// Fails if the peer aborted the call.
-    pub async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+    pub async fn push(&mut self, content: ports::Piece) -> Result<(), StoreError> {
         match &mut self.mode {
             Mode::Whole(whole) => {
-                whole.push(bytes);
+                whole.pieces.push(content);
                 Ok(())
             }
-            Mode::Chunked(chunks) => chunks.send(piece(Piece::Octets(bytes))).await,
+            Mode::Chunked(chunks) => {
+                let plain = || Piece::Octets(content.raw().clone());
+                chunks
+                    .send(piece(packed_chunk(&content).map_or_else(plain, Piece::Packed)))
+                    .await
+            }
         }
     }
 
@@ -188,24 +193,26 @@ impl Replication {
 struct Whole {
     client: ContentClient,
     group: GroupId,
-    bytes: Bytes,
+    pieces: Vec<ports::Piece>,
 }
 
 impl Whole {
-    fn push(&mut self, bytes: Bytes) {
-        self.bytes = match self.bytes.is_empty() {
-            true => bytes,
-            false => [&self.bytes[..], &bytes].concat().into(),
-        };
-    }
-
     async fn finish(self, blob: BlobId) -> Result<(), StoreError> {
-        let bytes = self.bytes.clone();
+        let (chunks, octets) = match (self.pieces.iter().map(packed_chunk).collect(), &self.pieces[..]) {
+            (Some(chunks), _) => (chunks, Bytes::new()),
+            (None, [only]) => (Vec::new(), only.raw().clone()),
+            (None, pieces) => {
+                let pieces: Vec<&[u8]> = pieces.iter().map(|piece| &piece.raw()[..]).collect();
+                (Vec::new(), pieces.concat().into())
+            }
+        };
+        drop(self.pieces);
         let stored = self.client.whole.call(|number| proto::WholeContent {
             number,
             group: self.group.0,
             blob: Bytes::copy_from_slice(&blob.0),
-            octets: bytes,
+            octets,
+            chunks,
         });
         match stored.await {
             Ok(stored) if stored.error.is_empty() => Ok(()),
@@ -223,6 +230,21 @@ impl NumberedResponse for proto::ContentStored {
     fn number(&self) -> u64 {
         self.number
     }
+}
+
+/// Returns the stored form and the size of a packed piece.
+pub(crate) fn pack(piece: &ports::Piece) -> Option<(Bytes, u32)> {
+    Some((piece.stored()?.clone(), u32::try_from(piece.raw().len()).ok()?))
+}
+
+/// Reverses [`pack`] for what a peer has sent.
+pub(crate) fn unpack(stored: Bytes, size: u32) -> Result<ports::Piece, StoreError> {
+    let piece = ports::Piece::unpack(stored, size as usize);
+    piece.ok_or_else(|| StoreError::Internal("received a chunk that cannot be unpacked".into()))
+}
+
+fn packed_chunk(piece: &ports::Piece) -> Option<proto::PackedChunk> {
+    pack(piece).map(|(stored, size)| proto::PackedChunk { stored, size })
 }
 
 fn piece(piece: Piece) -> proto::ReplicatePiece {
@@ -289,9 +311,14 @@ async fn serve_fetch_batch(
 }
 
 async fn store_whole(handler: &dyn ContentHandler, content: proto::WholeContent) -> Result<(), StoreError> {
-    let (group, size) = (GroupId(content.group), content.octets.len() as u64);
-    let chunks = futures::stream::once(std::future::ready(Ok(content.octets)));
-    let stored = handler.store(group, size, chunks.boxed()).await?;
+    let packed_bytes: u64 = content.chunks.iter().map(|chunk| u64::from(chunk.size)).sum();
+    let (group, size) = (GroupId(content.group), content.octets.len() as u64 + packed_bytes);
+    let packed = content
+        .chunks
+        .into_iter()
+        .map(|chunk| unpack(chunk.stored, chunk.size));
+    let pieces = futures::stream::iter([Ok(content.octets.into())].into_iter().chain(packed));
+    let stored = handler.store(group, size, pieces.boxed()).await?;
     match stored.0[..] == content.blob[..] {
         true => Ok(()),
         false => Err(StoreError::ContentUnavailable),
@@ -303,7 +330,7 @@ async fn store_whole(handler: &dyn ContentHandler, content: proto::WholeContent)
 fn content_bytes(
     chunks: Streamed<proto::ReplicatePiece>,
     name: tokio::sync::oneshot::Sender<Bytes>,
-) -> BoxStream<Result<Bytes, StoreError>> {
+) -> BoxStream<Result<ports::Piece, StoreError>> {
     futures::stream::try_unfold((chunks, name), |(mut chunks, name)| async move {
         match chunks
             .message()
@@ -311,7 +338,8 @@ fn content_bytes(
             .map_err(|status| store_error(&status))?
             .and_then(|piece| piece.piece)
         {
-            Some(Piece::Octets(bytes)) => Ok(Some((bytes, (chunks, name)))),
+            Some(Piece::Octets(bytes)) => Ok(Some((bytes.into(), (chunks, name)))),
+            Some(Piece::Packed(chunk)) => Ok(Some((unpack(chunk.stored, chunk.size)?, (chunks, name)))),
             Some(Piece::End(blob)) => {
                 // The receiver is gone if the write has already failed.
                 let _ = name.send(blob);

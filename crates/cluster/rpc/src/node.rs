@@ -18,7 +18,7 @@ use bytes::Bytes;
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::{AccountId, DecodeError, SessionId};
 
-use crate::call::{Channel, Context, DefaultIfUnimplemented};
+use crate::call::{Channel, Context, DefaultIfUnimplemented, SharedStream, serve_shared_stream};
 use crate::generated::node as proto;
 use crate::multiplexer::Multiplexer;
 use crate::transport::{Dialer, Services};
@@ -46,6 +46,7 @@ pub fn serve_node(services: &mut Services, node: Arc<dyn StorageNode>) {
     delivery::routes(services, Arc::clone(&node) as _);
     tenants::routes(services, Arc::clone(&node) as _);
     admin::serve(services, node);
+    serve_shared_stream(services);
 }
 
 /// Implements a storage node's ports over gRPC. Requests and bulk content use separate connections to avoid
@@ -58,11 +59,13 @@ pub struct NodeClient {
     /// For searches and filters: one message may take long, and the node bounds the whole command.
     untimed: Channel,
     domain_lookups: DefaultIfUnimplemented,
+    checks: SharedStream,
     changes: Changes,
     subscriptions: Subscriptions,
 
     // On the connection for bulk content.
     bulk: Channel,
+    bulk_calls: SharedStream,
     bulk_changes: Changes,
     imports: Channel,
     import_status: DefaultIfUnimplemented,
@@ -87,6 +90,8 @@ impl NodeClient {
         Self {
             slow: requests.clone().timeout(SLOW_CALL_TIMEOUT),
             changes: Multiplexer::over(requests.clone(), proto::mail::EXCHANGE),
+            checks: SharedStream::over(requests.clone()),
+            bulk_calls: SharedStream::over(bulk.clone()),
             subscriptions: Subscriptions::default(),
             domain_lookups: DefaultIfUnimplemented(requests.clone()),
             bulk_changes: Multiplexer::over(bulk.clone(), proto::mail::EXCHANGE),

@@ -28,6 +28,9 @@ pub use replaceable::ReplaceableServices;
 pub(crate) use roles::{Access, Peer};
 pub(crate) use trace::{current_trace_context, multiplexed_span};
 
+/// Maximum size of a received HTTP/2 frame. A chunk of a message fits into one.
+const FRAME_BYTES_MAX: u32 = 80 * 1024;
+
 /// Connect timeout. Bounds how long it takes to detect that a node is down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// TLS handshake timeout on the accepting side.

@@ -1696,6 +1696,9 @@ pub struct ContentChunk {
     pub last: bool,
     #[prost(bool, tag = "4")]
     pub missing: bool,
+    /// If set, the bytes are a compressed chunk that holds this many. Only for a request with `accepts_packed`.
+    #[prost(uint32, optional, tag = "5")]
+    pub unpacked_size: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AccountInfo {

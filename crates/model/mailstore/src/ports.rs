@@ -19,7 +19,7 @@ pub use admin::{
     AccountAdd, AccountSelector, Administration, GroupStatus, LeaderStatus, NodeStatus, SecretChange,
     SessionInfo, StartedTransfer, TextIndexStatus, TransferRequest,
 };
-pub use content::{BlobUpload, StoredBlob, push_content, store_content};
+pub use content::{BlobUpload, Packer, Piece, StoredBlob, push_content, store_content};
 pub use delivery::{
     BackendDelivery, BackendMail, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     DeliveryUpload, Recipient, RecipientRefusal,

@@ -121,6 +121,8 @@ pub struct ContentTicket {
     pub signed: Bytes,
     /// The messages that the ticket covers, in batch order.
     pub messages: Vec<TicketMessage>,
+    /// Whether the reader unpacks chunks. The router sets it; see [`ContentChunk::unpacked_size`].
+    pub accepts_packed: bool,
 }
 
 /// One message that a ticket covers.
@@ -143,7 +145,11 @@ impl ContentTicket {
             .iter()
             .map(|message| TicketMessage::of(&message.record))
             .collect();
-        Some(Self { signed, messages })
+        Some(Self {
+            signed,
+            messages,
+            accepts_packed: false,
+        })
     }
 }
 
@@ -182,6 +188,19 @@ pub struct ContentChunk {
     pub last: bool,
     /// Set on the only chunk of a range whose message no longer exists.
     pub missing: bool,
+    /// If set, the data is a compressed chunk that holds this many bytes. Only a reader that asks for them gets such chunks.
+    pub unpacked_size: Option<u32>,
+}
+
+impl ContentChunk {
+    /// Decompresses the data if it is packed. Returns `None` if it is corrupt.
+    #[must_use]
+    pub fn unpacked(mut self) -> Option<Self> {
+        if let Some(size) = self.unpacked_size.take() {
+            self.bytes = chunks::decompress(&self.bytes, size as usize)?;
+        }
+        Some(self)
+    }
 }
 
 /// An account as shown to its administrator.

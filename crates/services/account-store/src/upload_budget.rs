@@ -7,7 +7,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use mailstore::ports::{BlobUpload, StoredBlob};
+use mailstore::ports::{BlobUpload, Piece, StoredBlob};
 use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::budgets::{AccountLimit, Bucket, Cost};
@@ -127,8 +127,12 @@ struct MeteredUpload {
 #[async_trait]
 impl BlobUpload for MeteredUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.budget.take(bytes.len() as u64)?;
-        self.upload.push(bytes).await
+        self.push_piece(bytes.into()).await
+    }
+
+    async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
+        self.budget.take(piece.raw().len() as u64)?;
+        self.upload.push_piece(piece).await
     }
 
     async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {

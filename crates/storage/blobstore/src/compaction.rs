@@ -314,7 +314,7 @@ impl BlobStore {
         Ok(Some((change, bytes)))
     }
 
-    fn load_stored(&self, line: &ManifestEntry, raw_len: usize) -> Result<Option<StoredChunk<'static>>> {
+    fn load_stored(&self, line: &ManifestEntry, raw_len: usize) -> Result<Option<StoredChunk>> {
         let Some(file) = self.shared.segments.file(line.segment)? else {
             return Ok(None);
         };

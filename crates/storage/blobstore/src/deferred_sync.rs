@@ -54,7 +54,7 @@ impl PackedBlob {
     pub fn unpack(&self) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
         for chunk in packed::unpack(&self.content, self.len) {
-            bytes.extend_from_slice(&chunk?.1);
+            bytes.extend_from_slice(chunk?.raw());
         }
         Some(bytes)
     }

@@ -43,7 +43,7 @@ mod sweep;
 mod upload;
 mod write_buffer;
 
-pub use chunk::{CHUNK_BYTES, Packing};
+pub use chunk::{CHUNK_BYTES, Packing, Piece};
 pub use compaction::CompactionStep;
 pub use deferred_sync::PackedBlob;
 pub use disk::ErrorKind;

@@ -1,10 +1,8 @@
 //! Chunks in their stored form, which another store can write without compressing them again.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
 
-use crate::chunk::{self, CHUNK_BYTES, StoredChunk};
+use crate::chunk::{self, Piece};
 use crate::format::{CHUNK_ENTRY_BYTES, ChunkEntry};
 
 /// Consecutive chunks of a blob, in their stored form.
@@ -16,9 +14,9 @@ pub struct PackedChunks {
     pub content: Bytes,
 }
 
-/// Verifies packed content of `len` bytes, and yields each chunk in its stored and its original form. An item is `None`
+/// Verifies packed content of `len` bytes, and yields its chunks. An item is `None`
 /// if the content is corrupt; the caller must then stop.
-pub(crate) fn unpack(content: &Bytes, len: u64) -> impl Iterator<Item = Option<(StoredChunk<'_>, Bytes)>> {
+pub(crate) fn unpack(content: &Bytes, len: u64) -> impl Iterator<Item = Option<Piece>> {
     let count = chunk::count(len);
     let mut offset = count.saturating_mul(CHUNK_ENTRY_BYTES);
     let table = content.get(..offset).and_then(ChunkEntry::decode_table);
@@ -28,22 +26,13 @@ pub(crate) fn unpack(content: &Bytes, len: u64) -> impl Iterator<Item = Option<(
             compressed,
             crc,
         } = *table.as_ref()?.get(number)?;
-        let bytes = content.get(offset..)?.get(..stored_bytes as usize);
-        // A reader would reject a longer chunk.
-        let bytes = bytes.filter(|bytes| bytes.len() <= CHUNK_BYTES)?;
+        let bytes = content.get(offset..)?.get(..stored_bytes as usize)?;
         offset += bytes.len();
-        let raw = chunk::load(
+        chunk::load(
             content.slice_ref(bytes),
             compressed,
             crc,
             chunk::len_of(len, number),
-        )?;
-        let stored = StoredChunk {
-            bytes: Cow::Borrowed(bytes),
-            compressed,
-            crc,
-            raw_len: u32::try_from(raw.len()).ok()?,
-        };
-        Some((stored, raw))
+        )
     })
 }

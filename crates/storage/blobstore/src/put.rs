@@ -48,23 +48,6 @@ impl BlobStore {
         Ok(stored.pop().expect("invariant: one ID for each blob"))
     }
 
-    /// Like [`BlobStore::put_with_summary`], but non-blocking: returns as soon as the blob is queued, and calls `done`
-    /// when it is durable.
-    ///
-    /// # Errors
-    /// [`Error::QueueFull`] and the errors of [`BlobStore::put`]; `done` is then dropped without being called. Later
-    /// failures are passed to `done`.
-    pub fn put_with_summary_then(
-        &self,
-        group: GroupId,
-        content: BlobWithSummary<'_>,
-        now: UnixSeconds,
-        done: Callback,
-    ) -> Result<()> {
-        let jobs = self.shared.put_jobs(group, content, now, done)?;
-        self.shared.try_submit_all(jobs)
-    }
-
     /// Like [`BlobStore::put_with_summary`] for several blobs, with one fsync for all. Returns their IDs in order.
     ///
     /// # Errors
@@ -83,7 +66,8 @@ impl BlobStore {
             let sender = sender.clone();
             // The receiver is gone if an earlier blob has failed.
             let done = Box::new(move |result| drop(sender.send(result)));
-            jobs.extend(self.shared.put_jobs(group, *blob, now, done)?);
+            let (id, put) = self.shared.put_change(group, blob.bytes, now)?;
+            jobs.extend(self.shared.put_jobs((group, id), put, blob.summary, done)?);
         }
         drop(sender);
         self.shared.submit_all(jobs)?;
@@ -95,21 +79,20 @@ impl BlobStore {
 }
 
 impl Shared {
-    /// Builds the jobs that store an in-memory blob and its summary.
-    fn put_jobs(
+    /// Builds the jobs that make the change `put`, which stores a blob, and store its summary.
+    pub(crate) fn put_jobs(
         &self,
-        group: GroupId,
-        content: BlobWithSummary<'_>,
-        now: UnixSeconds,
+        key: Key,
+        put: Change,
+        summary: &Summary,
         done: Callback,
     ) -> Result<Vec<Job>> {
-        let (blob, put) = self.put_change(group, content.bytes, now)?;
-        let attach = self.summary_change((group, blob), content.summary)?;
+        let attach = self.summary_change(key, summary)?;
         let put = Job {
             change: put,
-            done: Box::new(move |result| done(result.map(|_| blob))),
+            done: Box::new(move |result| done(result.map(|_| key.1))),
         };
-        if self.has_summary(&(group, blob), content.summary.version)? {
+        if self.has_summary(&key, summary.version)? {
             return Ok(vec![put]);
         }
         // The summary follows the blob in the same batch, so both become durable together. Its outcome is ignored,

@@ -93,6 +93,11 @@ impl Queue {
         self.enqueue(&mut state, jobs, bytes)
     }
 
+    /// Queues a change without content, even if the queue is full.
+    pub(crate) fn push_empty(&self, job: Job) -> Result<()> {
+        self.enqueue(&mut self.state.lock(), vec![job], 0)
+    }
+
     /// An empty queue admits any change, however large.
     fn has_capacity(&self, state: &State, bytes: usize) -> bool {
         state.jobs.is_empty()

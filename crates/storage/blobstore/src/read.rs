@@ -94,6 +94,28 @@ impl BlobReader {
         self.advance(Self::pack_chunks)
     }
 
+    /// Returns the range in its compressed form, if it is exactly one compressed chunk. Its checksum is verified.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] and disk errors.
+    pub fn compressed_chunk(&self) -> Result<Option<Bytes>> {
+        let number = chunk::count(self.range.start);
+        let is_whole = self.range.start.is_multiple_of(CHUNK_BYTES as u64)
+            && self.remaining() == chunk::len_of(self.blob.len, number) as u64;
+        let chunk = self
+            .chunks
+            .get(number)
+            .filter(|chunk| is_whole && chunk.line.compressed);
+        chunk.map(|chunk| self.checked_chunk(chunk)).transpose()
+    }
+
+    fn checked_chunk(&self, chunk: &ChunkLocation) -> Result<Bytes> {
+        match read_chunk(chunk)? {
+            Some(stored) if crc32c::crc32c(&stored) == chunk.line.crc => Ok(stored),
+            Some(_) | None => self.report_corruption(),
+        }
+    }
+
     /// Runs `read` unless the range is exhausted. An error exhausts it.
     fn advance<T>(&mut self, read: fn(&mut Self) -> Result<T>) -> Option<Result<T>> {
         (self.remaining() > 0).then(|| read(self).inspect_err(|_| self.range.start = self.range.end))
@@ -109,12 +131,7 @@ impl BlobReader {
         let mut content = Vec::with_capacity(chunks.len() * (CHUNK_ENTRY_BYTES + CHUNK_BYTES));
         content.extend(chunks.iter().flat_map(|chunk| chunk.line.encode()));
         for chunk in chunks {
-            match read_chunk(chunk)? {
-                Some(stored) if crc32c::crc32c(&stored) == chunk.line.crc => {
-                    content.extend_from_slice(&stored)
-                }
-                Some(_) | None => return self.report_corruption(),
-            }
+            content.extend_from_slice(&self.checked_chunk(chunk)?);
         }
         self.range.start = self.blob.len.min(end as u64 * CHUNK_BYTES as u64);
         Ok(PackedChunks {
@@ -271,7 +288,8 @@ fn record_address(shared: &Shared, location: Location) -> RecordAddress {
 /// Reads and verifies a chunk; `None` if it is corrupt.
 fn load_chunk(address: &ChunkLocation, raw_len: usize) -> Result<Option<Bytes>> {
     let ChunkEntry { compressed, crc, .. } = address.line;
-    Ok(read_chunk(address)?.and_then(|stored| chunk::load(stored, compressed, crc, raw_len)))
+    let chunk = read_chunk(address)?.and_then(|stored| chunk::load(stored, compressed, crc, raw_len));
+    Ok(chunk.map(|chunk| chunk.raw().clone()))
 }
 
 /// Reads a chunk's stored bytes without verifying them; `None` if its location is invalid.

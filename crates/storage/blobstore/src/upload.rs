@@ -1,14 +1,19 @@
 //! Streaming uploads.
 
 use std::collections::VecDeque;
-use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
-use crate::chunk::{self, CHUNK_BYTES};
+use bytes::Bytes;
+use chunks::Packer;
+
+use crate::chunk::{CHUNK_BYTES, Piece, StoredChunk};
 use crate::engine::{Body, Change, Outcome};
 use crate::format::ManifestEntry;
 use crate::packed::{self, PackedChunks};
 use crate::queue::Job;
-use crate::{BlobId, BlobStore, Error, GroupId, Result, UnixSeconds};
+use crate::store::Shared;
+use crate::{BlobId, BlobStore, Callback, Error, GroupId, Result, Summary, UnixSeconds};
 
 /// Maximum number of queued chunks per upload. Together with the queue's limit, this bounds its memory.
 const CHUNKS_IN_FLIGHT_MAX: usize = 8;
@@ -21,8 +26,9 @@ pub struct Upload {
     group: GroupId,
     hasher: Box<blake3::Hasher>,
     len: u64,
-    /// Bytes that have not been sent to the disk.
-    buffer: Vec<u8>,
+    packer: Packer,
+    /// Chunks that have not been sent to the disk.
+    held: VecDeque<Piece>,
     in_flight: VecDeque<Receiver<Result<Outcome>>>,
     written: Vec<ManifestEntry>,
     streaming: bool,
@@ -31,15 +37,21 @@ pub struct Upload {
 impl Upload {
     pub(crate) fn new(store: BlobStore, group: GroupId) -> Self {
         Self {
+            packer: Packer::new(Some(store.packing())),
             store,
             group,
             hasher: Box::default(),
             len: 0,
-            buffer: Vec::new(),
+            held: VecDeque::new(),
             in_flight: VecDeque::new(),
             written: Vec::new(),
             streaming: false,
         }
+    }
+
+    /// Writes the chunks from now on, instead of holding them while the upload is short.
+    pub fn stream(&mut self) {
+        self.streaming = true;
     }
 
     /// Appends bytes. Blocks when the writer applies back-pressure.
@@ -47,35 +59,96 @@ impl Upload {
     /// # Errors
     /// [`Error::TooLarge`], [`Error::NoSpace`] and disk errors; the upload should then be dropped.
     pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
-        self.accept(bytes)?;
-        let buffer_bytes_max = self.store.shared.options.upload_buffer_bytes_max;
-        for piece in bytes.chunks(CHUNK_BYTES) {
-            self.buffer.extend_from_slice(piece);
-            self.streaming |= self.buffer.len() > buffer_bytes_max;
-            if self.streaming {
-                self.send_chunks(CHUNK_BYTES)?;
-            }
-        }
-        Ok(())
+        bytes.chunks(CHUNK_BYTES).try_for_each(|bytes| {
+            self.add(Bytes::copy_from_slice(bytes).into())?;
+            self.flush()
+        })
     }
 
     /// Like [`Upload::push`], for the result of [`crate::BlobReader::next_packed`]. The chunks are decompressed for the
-    /// hash, but a long upload writes the full ones as they are.
+    /// hash, and written as they are.
     ///
     /// # Errors
     /// [`Error::InvalidChunks`], and as [`Upload::push`].
     pub fn push_packed(&mut self, chunks: &PackedChunks) -> Result<()> {
-        self.streaming |= chunks.len > self.store.shared.options.upload_buffer_bytes_max as u64;
-        for chunk in packed::unpack(&chunks.content, chunks.len) {
-            let (stored, raw) = chunk.ok_or(Error::InvalidChunks)?;
-            if self.streaming && self.buffer.is_empty() && raw.len() == CHUNK_BYTES {
-                self.accept(&raw)?;
-                self.send(Change::Chunk(stored.into_owned()))?;
-            } else {
-                self.push(&raw)?;
+        packed::unpack(&chunks.content, chunks.len).try_for_each(|chunk| {
+            self.add(chunk.ok_or(Error::InvalidChunks)?)?;
+            self.flush()
+        })
+    }
+
+    /// Appends a piece without blocking. Returns `false` if the writer applies back-pressure; the caller must then call
+    /// [`Upload::flush`] before it adds more.
+    ///
+    /// # Errors
+    /// As [`Upload::push`].
+    pub fn offer(&mut self, piece: Piece) -> Result<bool> {
+        self.add(piece)?;
+        while let Some(oldest) = self.in_flight.front() {
+            let outcome = match oldest.try_recv() {
+                Err(TryRecvError::Empty) => break,
+                outcome => outcome.unwrap_or(Err(Error::Closed)),
+            };
+            self.in_flight.pop_front();
+            self.record(outcome?);
+        }
+        while self.streaming && !self.held.is_empty() {
+            if self.in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
+                return Ok(false);
+            }
+            match self.send_oldest(|store, job| store.shared.try_submit_all(vec![job])) {
+                Err(Error::QueueFull) => return Ok(false),
+                sent => sent?,
             }
         }
+        Ok(true)
+    }
+
+    /// Waits until the writer has accepted all chunks that are due.
+    ///
+    /// # Errors
+    /// As [`Upload::push`].
+    pub fn flush(&mut self) -> Result<()> {
+        while self.streaming && !self.held.is_empty() {
+            if self.in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
+                self.collect_oldest()?;
+            }
+            self.send_oldest(|store, job| store.shared.submit(job))?;
+        }
         Ok(())
+    }
+
+    /// Returns the ID of the bytes so far.
+    #[must_use]
+    pub fn id(&self) -> BlobId {
+        BlobId(*self.hasher.finalize().as_bytes())
+    }
+
+    /// Ends the content, and returns all of it if it is still in memory.
+    pub fn end(&mut self) -> Option<Bytes> {
+        self.held.extend(self.packer.finish());
+        match self.held.make_contiguous() {
+            _ if self.streaming => None,
+            [only] => Some(only.raw().clone()),
+            chunks => {
+                let chunks: Vec<&[u8]> = chunks.iter().map(|chunk| &chunk.raw()[..]).collect();
+                Some(chunks.concat().into())
+            }
+        }
+    }
+
+    /// Queues the content that [`Upload::end`] returned, with its summary, and calls `done` when it is durable. Does not block.
+    ///
+    /// # Errors
+    /// [`Error::QueueFull`] or [`Error::TooLarge`] if [`Upload::finish`] must be used instead, and the errors of that. Later
+    /// failures are passed to `done`.
+    pub fn finish_then(&mut self, summary: &Summary, now: UnixSeconds, done: Callback) -> Result<()> {
+        if self.streaming {
+            return Err(Error::QueueFull);
+        }
+        let (key, put) = ((self.group, self.id()), self.last_change(now)?);
+        let shared = &self.store.shared;
+        shared.try_submit_all(shared.put_jobs(key, put, summary, done)?)
     }
 
     /// Finishes the upload; the blob is durable on return. If the group already has it, durably renews its touch time
@@ -84,31 +157,11 @@ impl Upload {
     /// # Errors
     /// [`Error::NoSpace`] and disk errors; nothing has been stored.
     pub fn finish(mut self, now: UnixSeconds) -> Result<BlobId> {
-        let blob = BlobId(*self.hasher.finalize().as_bytes());
-        let key = (self.group, blob);
-        let change = if self.streaming {
-            self.send_chunks(1)?;
-            while !self.in_flight.is_empty() {
-                self.collect_oldest()?;
-            }
-            Change::Manifest {
-                key,
-                time: now,
-                len: self.len,
-                lines: self.written.clone(),
-            }
-        } else {
-            self.store.shared.require_space(self.buffer.len())?;
-            Change::Put {
-                key,
-                time: now,
-                body: Body::of(&self.buffer, self.store.packing()),
-            }
-        };
+        let change = self.last_change(now)?;
         self.store.shared.submit_and_wait(change)?;
         // The chunks now belong to the blob, or were discarded because it already existed.
         self.written.clear();
-        Ok(blob)
+        Ok(self.id())
     }
 
     /// Returns how many bytes have been added so far.
@@ -123,71 +176,147 @@ impl Upload {
         self.len == 0
     }
 
-    /// Adds bytes to the length and the hash.
-    fn accept(&mut self, bytes: &[u8]) -> Result<()> {
-        let bytes_max = self.store.shared.options.blob_bytes_max;
-        if self.len + bytes.len() as u64 > bytes_max {
-            return Err(Error::TooLarge { bytes_max });
+    fn add(&mut self, piece: Piece) -> Result<()> {
+        let (options, len) = (&self.store.shared.options, self.len + piece.raw().len() as u64);
+        if len > options.blob_bytes_max {
+            return Err(Error::TooLarge {
+                bytes_max: options.blob_bytes_max,
+            });
         }
-        self.hasher.update(bytes);
-        self.len += bytes.len() as u64;
+        self.hasher.update(piece.raw());
+        self.len = len;
+        self.streaming |= len > options.upload_buffer_bytes_max as u64;
+        self.held.extend(self.packer.push(piece));
         Ok(())
     }
 
-    /// Sends chunks to the writer while at least `least` bytes are buffered.
-    fn send_chunks(&mut self, least: usize) -> Result<()> {
-        let mut sent = 0;
-        while self.buffer.len() - sent >= least.max(1) {
-            let rest = self.buffer.get(sent..).unwrap_or_default();
-            let raw = rest.get(..CHUNK_BYTES).unwrap_or(rest);
-            let stored = chunk::store(raw, self.store.packing()).into_owned();
-            sent += raw.len();
-            self.send(Change::Chunk(stored))?;
+    /// Returns the change that completes the blob. Blocks until the chunks of a long upload are written.
+    fn last_change(&mut self, time: UnixSeconds) -> Result<Change> {
+        let key = (self.group, self.id());
+        self.held.extend(self.packer.finish());
+        if !self.streaming {
+            let body = Body::of_chunks(self.held.iter());
+            self.store.shared.require_space(body.content.len())?;
+            return Ok(Change::Put { key, time, body });
         }
-        self.buffer.drain(..sent);
-        Ok(())
-    }
-
-    fn send(&mut self, change: Change) -> Result<()> {
-        self.store.shared.require_space(change.content_len())?;
-        if self.in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
+        self.flush()?;
+        while !self.in_flight.is_empty() {
             self.collect_oldest()?;
         }
+        Ok(Change::Manifest {
+            key,
+            time,
+            len: self.len,
+            lines: self.written.clone(),
+        })
+    }
+
+    /// Sends the oldest held chunk to the writer. It stays held if that fails.
+    fn send_oldest(&mut self, submit: fn(&BlobStore, Job) -> Result<()>) -> Result<()> {
+        let Some(chunk) = self.held.front() else {
+            return Ok(());
+        };
+        let change = Change::Chunk(StoredChunk::of(chunk));
+        self.store.shared.require_space(change.content_len())?;
         let (sender, receiver) = sync_channel(1);
         let done = Box::new(move |result| {
             // A dropped upload still collects its outcomes, in order to discard the chunks.
             let _ = sender.send(result);
         });
-        self.store.shared.submit(Job { change, done })?;
+        submit(&self.store, Job { change, done })?;
+        self.held.pop_front();
         self.in_flight.push_back(receiver);
         Ok(())
+    }
+
+    fn record(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Placed(line) => self.written.push(line),
+            Outcome::Done | Outcome::Renewed | Outcome::Absent | Outcome::Skipped => (),
+        }
     }
 
     fn collect_oldest(&mut self) -> Result<()> {
         let Some(receiver) = self.in_flight.pop_front() else {
             return Ok(());
         };
-        match receiver.recv().unwrap_or(Err(Error::Closed))? {
-            Outcome::Placed(line) => self.written.push(line),
-            Outcome::Done | Outcome::Renewed | Outcome::Absent | Outcome::Skipped => (),
-        }
+        self.record(receiver.recv().unwrap_or(Err(Error::Closed))?);
         Ok(())
     }
 }
 
 impl Drop for Upload {
     fn drop(&mut self) {
-        while !self.in_flight.is_empty() {
-            // A chunk that failed need not be discarded.
-            let _ = self.collect_oldest();
+        let (lines, in_flight) = (
+            std::mem::take(&mut self.written),
+            std::mem::take(&mut self.in_flight),
+        );
+        discard(&self.store.shared, lines, in_flight);
+    }
+}
+
+/// Discards the chunks of an upload without blocking, since the disk may hang. Those that are still queued are discarded
+/// when the writer has passed them.
+fn discard(
+    shared: &Arc<Shared>,
+    mut lines: Vec<ManifestEntry>,
+    mut in_flight: VecDeque<Receiver<Result<Outcome>>>,
+) {
+    in_flight.retain(|chunk| match chunk.try_recv() {
+        Ok(Ok(Outcome::Placed(line))) => {
+            lines.push(line);
+            false
         }
-        if !self.written.is_empty() {
-            let lines = std::mem::take(&mut self.written);
-            // If this fails the store is closing, and a restart forgets unfinished uploads anyway.
-            let _ = self.store.shared.submit(Job {
-                change: Change::Discard { lines },
-                done: Box::new(|_| ()),
-            });
+        outcome => matches!(outcome, Err(TryRecvError::Empty)),
+    });
+    if lines.is_empty() && in_flight.is_empty() {
+        return;
+    }
+    let again = Arc::clone(shared);
+    let job = Job {
+        change: Change::Discard { lines },
+        done: Box::new(move |_| discard(&again, Vec::new(), in_flight)),
+    };
+    // If this fails the store is closing, and a restart forgets unfinished uploads anyway.
+    let _ = match shared.is_inline() {
+        true => shared.submit(job),
+        false => shared.queue.push_empty(job),
+    };
+}
+
+#[cfg(test)]
+mod tests {
+    use disk::DiskPath;
+    use sim_disk::SimDisk;
+
+    use super::*;
+    use crate::{BlobStoreOptions, Engine};
+
+    #[test]
+    fn upload_is_offered_and_dropped_without_waiting_for_the_writer() {
+        let options = BlobStoreOptions {
+            reserve_bytes: 0,
+            ..BlobStoreOptions::default()
+        };
+        let disk = Arc::new(SimDisk::new(1).mount());
+        let (engine, _) = Engine::open(disk, DiskPath::new("blobs").unwrap(), options).unwrap();
+        let store = BlobStore::spawn(engine).unwrap();
+        let hung = store.shared.engine.lock();
+        let mut upload = store.begin(GroupId(1));
+        upload.stream();
+        let chunk = || Bytes::from_static(&[7; CHUNK_BYTES]).into();
+        let accepted = std::iter::repeat_with(|| upload.offer(chunk()).unwrap());
+        assert_eq!(
+            accepted.take_while(|accepted| *accepted).count(),
+            CHUNKS_IN_FLIGHT_MAX
+        );
+        drop(upload);
+        drop(hung);
+        // The second change follows the one that discards the chunks.
+        for bytes in [b"a", b"b"] {
+            store.put(GroupId(1), bytes, UnixSeconds(1)).unwrap();
         }
+        let segments = store.shared.segments.lock();
+        assert!(segments.uses.values().all(|used| used.pending_bytes == 0));
     }
 }

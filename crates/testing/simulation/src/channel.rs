@@ -193,7 +193,13 @@ struct RemoteUpload {
 #[async_trait]
 impl BlobUpload for RemoteUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.channel.follow_up(self.inner.push(bytes), &self.gone).await
+        self.push_piece(bytes.into()).await
+    }
+
+    async fn push_piece(&mut self, piece: mailstore::ports::Piece) -> Result<(), StoreError> {
+        self.channel
+            .follow_up(self.inner.push_piece(piece), &self.gone)
+            .await
     }
 
     async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use consensus::{PeerCall, PeerCallKind, PeerTransport};
 use futures::StreamExt;
 use mailstore::command::Subject;
-use mailstore::ports::BoxStream;
+use mailstore::ports::{BoxStream, Piece};
 use mailstore::slots::{SlotCommand, SlotSet};
 use mailstore::{BlobId, GroupId, NodeId, StoreError};
 use replicas::{ContentPeer, ContentPush, NodeAddress, PeerLink, PeerLinks, StoredContentHandler};
@@ -240,13 +240,13 @@ struct RemotePush {
     line: SimPeerLink,
     group: GroupId,
     size: u64,
-    pieces: Vec<Result<Bytes, StoreError>>,
+    pieces: Vec<Result<Piece, StoreError>>,
 }
 
 #[async_trait]
 impl ContentPush for RemotePush {
-    async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.pieces.push(Ok(bytes));
+    async fn push(&mut self, piece: Piece) -> Result<(), StoreError> {
+        self.pieces.push(Ok(piece));
         Ok(())
     }
 

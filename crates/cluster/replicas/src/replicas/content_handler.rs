@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use mailstore::ports::BoxStream;
+use mailstore::ports::{BoxStream, Piece};
 use mailstore::{BlobId, GroupId, StoreError};
 use rpc::{ContentHandler, ContentPiece, ContentRequest};
 
@@ -28,7 +28,7 @@ impl ContentHandler for StoredContentHandler {
         &self,
         group: GroupId,
         size: u64,
-        mut chunks: BoxStream<Result<Bytes, StoreError>>,
+        mut chunks: BoxStream<Result<Piece, StoreError>>,
     ) -> Result<BlobId, StoreError> {
         let mut upload = self.content.receive(group, size);
         while let Some(data) = chunks.next().await {

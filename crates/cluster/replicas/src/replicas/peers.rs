@@ -254,7 +254,7 @@ struct RemotePush(rpc::Replication);
 
 #[async_trait]
 impl ContentPush for RemotePush {
-    async fn push(&mut self, data: Bytes) -> Result<(), StoreError> {
+    async fn push(&mut self, data: mailstore::ports::Piece) -> Result<(), StoreError> {
         self.0.push(data).await
     }
 

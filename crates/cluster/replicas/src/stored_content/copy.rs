@@ -7,9 +7,7 @@ use rpc::ContentRequest;
 use super::StoredContent;
 use super::receive::{Pieces, verify_id};
 use super::repair::{FETCH_TIMEOUT, FetchFailure};
-
-/// The size assumed for a blob of unknown size, so that it is streamed rather than buffered.
-const UNKNOWN_SIZE: u64 = u64::MAX;
+use super::upload::UNKNOWN_SIZE;
 
 impl StoredContent {
     /// Fetches a blob for `group` from a node that has it in `from`, this node first. Falls back to the group's own
@@ -59,7 +57,6 @@ impl StoredContent {
         blob: BlobId,
         from: GroupId,
     ) -> Result<(), StoreError> {
-        // Followers receive uploads unpacked.
         let request = ContentRequest {
             group: from,
             blob,

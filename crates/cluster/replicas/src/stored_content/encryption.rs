@@ -14,7 +14,7 @@ use bytes::Bytes;
 use encryption::{BODY_MAGIC, BODY_PIECE_BYTES, BodyCipher, BodyHeader};
 use mailstore::body_key::BodyKey;
 use mailstore::command::InlineBlob;
-use mailstore::ports::{BlobUpload, StoredBlob, push_content};
+use mailstore::ports::{BlobUpload, Piece, StoredBlob, push_content};
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use parking_lot::Mutex;
 
@@ -100,10 +100,14 @@ pub(super) struct CheckedUpload {
 #[async_trait]
 impl BlobUpload for CheckedUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
+        self.push_piece(bytes.into()).await
+    }
+
+    async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
         let missing = BODY_MAGIC.len() - self.prefix.len();
-        self.prefix.extend(bytes.iter().take(missing));
+        self.prefix.extend(piece.raw().iter().take(missing));
         check_prefix(&self.prefix)?;
-        self.upload.push(bytes).await
+        self.upload.push_piece(piece).await
     }
 
     async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {

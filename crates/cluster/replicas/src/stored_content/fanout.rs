@@ -3,11 +3,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use mailstore::ids::ReplicaId;
+use mailstore::ports::Piece;
 use mailstore::{BlobId, GroupId, StoreError};
 use tokio::time::Instant;
 
@@ -30,7 +30,7 @@ pub(super) struct Fanout {
 struct Lane {
     replica: ReplicaId,
     follower: Follower,
-    waiting: VecDeque<Bytes>,
+    waiting: VecDeque<Piece>,
 }
 
 enum Follower {
@@ -61,7 +61,7 @@ impl Fanout {
 
     /// Sends bytes, and waits until enough followers have accepted everything so far. A follower that lags too far is
     /// dropped and gets the blob through repair.
-    pub(super) async fn push(&mut self, data: &Bytes) -> Result<(), StoreError> {
+    pub(super) async fn push(&mut self, data: &Piece) -> Result<(), StoreError> {
         for lane in &mut self.lanes {
             lane.waiting.push_back(data.clone());
         }
@@ -113,7 +113,7 @@ impl Fanout {
 
 impl Lane {
     fn lags(&self) -> bool {
-        self.waiting.iter().map(Bytes::len).sum::<usize>() > LAG_BYTES_MAX
+        self.waiting.iter().map(|piece| piece.raw().len()).sum::<usize>() > LAG_BYTES_MAX
     }
 
     /// Waits until the follower has accepted all queued chunks. Cancel-safe: the next call resumes.
@@ -151,6 +151,7 @@ mod tests {
     use std::sync::Arc;
 
     use async_trait::async_trait;
+    use bytes::Bytes;
     use mailstore::ports::BoxStream;
     use parking_lot::Mutex;
 
@@ -187,13 +188,13 @@ mod tests {
 
     #[async_trait]
     impl ContentPush for Fake {
-        async fn push(&mut self, data: Bytes) -> Result<(), StoreError> {
+        async fn push(&mut self, data: Piece) -> Result<(), StoreError> {
             match self.piece_time {
                 Some(time) if time.is_zero() => {}
                 Some(time) => tokio::time::sleep(time).await,
                 None => std::future::pending().await,
             }
-            *self.taken.lock() += data.len();
+            *self.taken.lock() += data.raw().len();
             Ok(())
         }
 
@@ -217,7 +218,7 @@ mod tests {
         let began = tokio::time::Instant::now();
         let mut sending = Fanout::begin(&followers, GroupId(1), 0);
         for _ in 0..PIECES {
-            let data = Bytes::from_static(&[0; PIECE]);
+            let data = Bytes::from_static(&[0; PIECE]).into();
             sending.push(&data).await.expect("one follower is enough");
         }
         let took = began.elapsed();

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::body_key::BodyKey;
 use mailstore::ids::ReplicaId;
-use mailstore::ports::BoxStream;
+use mailstore::ports::{BoxStream, Piece};
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use rpc::{ContentPiece, ContentRequest};
 
@@ -40,7 +40,7 @@ pub trait ContentPush: Send {
     ///
     /// # Errors
     /// When the node aborted the upload.
-    async fn push(&mut self, data: Bytes) -> Result<(), StoreError>;
+    async fn push(&mut self, data: Piece) -> Result<(), StoreError>;
 
     /// Finishes the upload of the blob with this id, and waits until it is durable on the node.
     ///

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use encryption::BodyHeader;
 use mail_message::search::Casemap;
 use mail_message::{HeaderKeys, PARSER_VERSION, SummaryRef};
+use mailstore::ports::content::COMPRESSED_BYTES_MIN;
 use mailstore::{BlobId, GroupId, StoreError};
 
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_error, store_group};
@@ -49,6 +50,32 @@ impl StoredContent {
         }
         let clamp = |at: u64| usize::try_from(at).map_or(prefix.len(), |at| at.min(prefix.len()));
         Ok(prefix.slice(clamp(range.start)..clamp(range.end)))
+    }
+
+    /// See [`Content::read_compressed`](crate::Content::read_compressed). Ciphertext does not shrink, so a compressed chunk
+    /// holds the message itself.
+    pub(super) fn compressed_chunk(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        range: Range<u64>,
+    ) -> Result<Option<Bytes>, StoreError> {
+        let length = range.end - range.start;
+        if !range.start.is_multiple_of(blobstore::CHUNK_BYTES as u64) || length < COMPRESSED_BYTES_MIN as u64
+        {
+            return Ok(None);
+        }
+        let reader = self
+            .inner
+            .store
+            .reader(store_group(group), &store_blob(blob), range);
+        let whole = |reader: blobstore::BlobReader| match reader.remaining() == length {
+            true => reader.compressed_chunk(),
+            false => Ok(None),
+        };
+        reader
+            .and_then(whole)
+            .map_err(|error| self.unreadable(group, blob, &error))
     }
 
     /// Reads a byte range of a blob as stored. Blocks.

@@ -1,10 +1,9 @@
 //! Receives blobs from a group's leader, and serves blobs to other replicas.
 
 use blobstore::{BlobReader, PackedChunks};
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::try_unfold;
-use mailstore::ports::BoxStream;
+use mailstore::ports::{BoxStream, Piece};
 use mailstore::{BlobId, GroupId, StoreError};
 use rpc::{ContentPiece, ContentRequest};
 
@@ -23,7 +22,7 @@ pub(crate) struct IncomingBlob {
 
 impl IncomingBlob {
     /// Appends bytes.
-    pub(crate) async fn push(mut self, data: Bytes) -> Result<Self, StoreError> {
+    pub(crate) async fn push(mut self, data: Piece) -> Result<Self, StoreError> {
         self.upload = self.upload.push(&self.content, data).await?;
         Ok(self)
     }
@@ -63,7 +62,7 @@ impl StoredContent {
             });
             upload = pushed.await?;
         }
-        verify_id(LocalUpload::Streamed(upload).finish(self, group).await?, blob)
+        verify_id(LocalUpload(upload).finish_without_summary(self).await?, blob)
     }
 
     /// Streams a local blob.

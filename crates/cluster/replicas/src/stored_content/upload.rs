@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use blobstore::{BlobWithSummary, Summary, UnixSeconds, Upload};
-use bytes::{Bytes, BytesMut};
+use blobstore::{Packing, Summary, Upload};
+use bytes::Bytes;
 use encryption::BodyHeader;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use mailstore::ids::ReplicaId;
-use mailstore::ports::{BlobUpload, StoredBlob};
+use mailstore::ports::{BlobUpload, Packer, Piece, StoredBlob};
 use mailstore::{BlobId, GroupId, StoreError};
 use tokio::sync::oneshot;
 use tracing::Instrument;
@@ -18,71 +18,85 @@ use tracing::Instrument;
 use super::fanout::Fanout;
 use super::peers::{AckRequirements, Followers};
 use super::read::{SUMMARY_PENDING, summarise};
-use super::{SUMMARY_VERSION, StoredContent, store_group};
+use super::{SUMMARY_VERSION, StoredContent, store_blob, store_group};
 
 /// Content up to this size is buffered in memory and written in one go, with its summary.
 pub(super) const MEMORY_BYTES_MAX: u64 = 256 * 1024;
 
-/// Content up to this size is summarized and queued on the calling task, which is faster than waking another thread.
-const NONBLOCKING_BYTES_MAX: usize = 64 * 1024;
+/// The size to announce if it is not known.
+pub(super) const UNKNOWN_SIZE: u64 = u64::MAX;
 
 /// Interval at which an upload that waits for the disk checks that this node still leads.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// An upload to the local segments.
-pub(super) enum LocalUpload {
-    /// Buffered in memory until it is finished.
-    Memory(BytesMut),
-    /// Written as it arrives.
-    Streamed(Box<Upload>),
-}
+/// An upload to the local segments. It leaves the calling task only to wait for the writer.
+pub(super) struct LocalUpload(pub(super) Box<Upload>);
 
 impl LocalUpload {
     pub(super) fn begin(content: &StoredContent, group: GroupId, size: u64) -> Self {
         content.packing();
-        if size <= MEMORY_BYTES_MAX {
-            Self::Memory(BytesMut::with_capacity(usize::try_from(size).unwrap_or(0)))
-        } else {
-            Self::Streamed(Box::new(content.inner.store.begin(store_group(group))))
+        let mut upload = Box::new(content.inner.store.begin(store_group(group)));
+        if size > MEMORY_BYTES_MAX && size != UNKNOWN_SIZE {
+            upload.stream();
+        }
+        Self(upload)
+    }
+
+    pub(super) async fn push(mut self, content: &StoredContent, piece: Piece) -> Result<Self, StoreError> {
+        match self
+            .0
+            .offer(piece)
+            .map_err(|error| content.change_error(&error))?
+        {
+            true => Ok(self),
+            false => content.write_to(self.0, Upload::flush).await.map(Self),
         }
     }
 
-    /// Appends bytes. Streamed uploads are written on the pool.
-    pub(super) async fn push(self, content: &StoredContent, data: Bytes) -> Result<Self, StoreError> {
-        match self {
-            Self::Memory(mut memory) => {
-                memory.extend_from_slice(&data);
-                Ok(Self::Memory(memory))
-            }
-            Self::Streamed(upload) => {
-                let written = content.write_to(upload, move |upload| upload.push(&data));
-                written.await.map(Self::Streamed)
-            }
-        }
-    }
-
-    /// Finishes the upload and waits until it is durable locally.
-    pub(super) async fn finish(self, content: &StoredContent, group: GroupId) -> Result<BlobId, StoreError> {
-        let (content, now) = (content.clone(), content.now());
-        let this = match self {
-            Self::Memory(memory) if memory.len() <= NONBLOCKING_BYTES_MAX => {
-                let data = memory.freeze();
-                if let Some(stored) = content.put_nonblocking(group, &data, now).await {
-                    return stored;
-                }
-                Self::Memory(BytesMut::from(data))
-            }
-            other => other,
+    /// Finishes the upload and waits until it is durable locally. Short content is stored with its summary.
+    pub(super) async fn finish(
+        mut self,
+        content: &StoredContent,
+        group: GroupId,
+    ) -> Result<BlobId, StoreError> {
+        let is_short = self.0.len() <= MEMORY_BYTES_MAX;
+        let Some(data) = is_short.then(|| self.0.end()).flatten() else {
+            return self.finish_without_summary(content).await;
         };
-        let writers = content.inner.writers.clone();
-        let finished = writers.run(move || match this {
-            Self::Memory(memory) => content.put(group, &memory.freeze(), now),
-            Self::Streamed(upload) => {
-                let blob = upload.finish(now).map_err(|error| content.change_error(&error))?;
-                Ok(BlobId(blob.0))
-            }
+        let summary = summary(&data)?;
+        drop(data);
+        let (stored, outcome) = oneshot::channel();
+        let done = Box::new(move |result| {
+            // The receiver is gone if the client disconnected.
+            let _ = stored.send(result);
         });
-        finished.await?
+        match self.0.finish_then(&summary, content.now(), done) {
+            Ok(()) => {
+                drop(self);
+                content.stored(outcome.await.unwrap_or(Err(blobstore::Error::Closed)))
+            }
+            Err(blobstore::Error::QueueFull | blobstore::Error::TooLarge { .. }) => {
+                let (blob, store) = (
+                    self.finish_without_summary(content).await?,
+                    content.inner.store.clone(),
+                );
+                let attach = move || store.put_summary(store_group(group), &store_blob(blob), &summary);
+                // A summary that is not stored is computed when it is read.
+                let _ = content.inner.writers.run(attach).await;
+                Ok(blob)
+            }
+            Err(error) => Err(content.change_error(&error)),
+        }
+    }
+
+    /// Like [`Self::finish`], but the summary is computed when it is first read.
+    pub(super) async fn finish_without_summary(self, content: &StoredContent) -> Result<BlobId, StoreError> {
+        let (writer, now) = (content.clone(), content.now());
+        content
+            .inner
+            .writers
+            .run(move || writer.stored(self.0.finish(now)))
+            .await?
     }
 }
 
@@ -117,50 +131,6 @@ impl StoredContent {
         }
     }
 
-    /// Stores buffered content with its summary and waits until it is durable. Returns `None` if that would block.
-    async fn put_nonblocking(
-        &self,
-        group: GroupId,
-        data: &Bytes,
-        now: UnixSeconds,
-    ) -> Option<Result<BlobId, StoreError>> {
-        let (stored, outcome) = oneshot::channel();
-        let done = Box::new(move |result| {
-            // The receiver is gone if the client disconnected.
-            let _ = stored.send(result);
-        });
-        let summary = match summary(data) {
-            Ok(summary) => summary,
-            Err(error) => return Some(Err(error)),
-        };
-        let described = BlobWithSummary {
-            bytes: data,
-            summary: &summary,
-        };
-        let queued = self
-            .inner
-            .store
-            .put_with_summary_then(store_group(group), described, now, done);
-        let stored = match queued {
-            Ok(()) => outcome.await.unwrap_or(Err(blobstore::Error::Closed)),
-            Err(blobstore::Error::QueueFull | blobstore::Error::TooLarge { .. }) => return None,
-            Err(error) => Err(error),
-        };
-        Some(self.stored(stored))
-    }
-
-    /// Stores buffered content with its summary. Blocks until it is durable. If the summary is too large to store, it
-    /// is recomputed on each read.
-    fn put(&self, group: GroupId, data: &Bytes, now: UnixSeconds) -> Result<BlobId, StoreError> {
-        let summary = summary(data)?;
-        let (store, group) = (&self.inner.store, store_group(group));
-        let stored = match store.put_with_summary(group, data, &summary, now) {
-            Err(blobstore::Error::TooLarge { .. }) => store.put(group, data, now),
-            stored => stored,
-        };
-        self.stored(stored)
-    }
-
     fn stored(&self, stored: blobstore::Result<blobstore::BlobId>) -> Result<BlobId, StoreError> {
         let blob = stored.map_err(|error| self.change_error(&error))?;
         Ok(BlobId(blob.0))
@@ -186,7 +156,7 @@ pub(super) struct ReplicatedUpload {
     content: StoredContent,
     group: GroupId,
     size: u64,
-    hasher: blake3::Hasher,
+    packer: Packer,
     local: Option<LocalUpload>,
     followers: Fanout,
 }
@@ -197,32 +167,46 @@ impl ReplicatedUpload {
             local: Some(LocalUpload::begin(&content, group, size)),
             followers: Fanout::begin(followers, group, size),
             size: 0,
-            hasher: blake3::Hasher::new(),
+            // Followers accept packed chunks from the same feature level on.
+            packer: Packer::new(Some(content.packing()).filter(|packing| *packing == Packing::DecodedBase64)),
             content,
             group,
         }
+    }
+
+    async fn write(&mut self, piece: Piece) -> Result<(), StoreError> {
+        self.size += piece.raw().len() as u64;
+        let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
+        let (local, sent) = futures::join!(
+            self.content
+                .while_leader(self.group, local.push(&self.content, piece.clone())),
+            self.followers.push(&piece)
+        );
+        self.local = Some(local?);
+        sent
     }
 }
 
 #[async_trait]
 impl BlobUpload for ReplicatedUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.size += bytes.len() as u64;
-        self.hasher.update(&bytes);
-        let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
-        let (local, sent) = futures::join!(
-            self.content
-                .while_leader(self.group, local.push(&self.content, bytes.clone())),
-            self.followers.push(&bytes)
-        );
-        self.local = Some(local?);
-        sent
+        self.push_piece(bytes.into()).await
+    }
+
+    async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
+        for piece in self.packer.push(piece) {
+            self.write(piece).await?;
+        }
+        Ok(())
     }
 
     async fn finish(mut self: Box<Self>) -> Result<StoredBlob, StoreError> {
+        if let Some(last) = self.packer.finish() {
+            self.write(last).await?;
+        }
         let size = u32::try_from(self.size).map_err(|_| mailstore::Rejection::MessageTooLarge)?;
-        let blob = BlobId(*self.hasher.finalize().as_bytes());
         let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
+        let blob = BlobId(local.0.id().0);
         let needs = self.followers.needs().clone();
         let needed_now = || Ok(self.content.inner.placement.followers(self.group)?.needs);
         let majority = majority(self.followers.finish(blob), needs, needed_now, self.group);
@@ -230,14 +214,9 @@ impl BlobUpload for ReplicatedUpload {
             .content
             .while_leader(self.group, local.finish(&self.content, self.group));
         let span = tracing::debug_span!("blob.store");
-        let (stored, (acked_by, late)) = futures::future::try_join(local, majority)
+        let (_, (acked_by, late)) = futures::future::try_join(local, majority)
             .instrument(span)
             .await?;
-        if stored != blob {
-            return Err(StoreError::Internal(
-                "the stored blob has an unexpected id".into(),
-            ));
-        }
         self.content.inner.replicated.insert(self.group, blob, acked_by);
         // Slower followers continue in the background; those that fail get the blob through repair.
         self.content

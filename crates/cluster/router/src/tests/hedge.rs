@@ -27,6 +27,7 @@ fn chunks(size: usize) -> Vec<ContentChunk> {
         bytes: Bytes::copy_from_slice(piece),
         last: index + 1 == count,
         missing: false,
+        unpacked_size: None,
     };
     pieces.map(chunk).collect()
 }
@@ -59,6 +60,7 @@ async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
     let ticket = ContentTicket {
         signed: Bytes::new(),
         messages: Vec::new(),
+        accepts_packed: false,
     };
     let range = ContentRange {
         uid: Uid::MIN,

@@ -78,7 +78,7 @@ impl Channel {
         request: Q,
     ) -> BoxFuture<'static, Result<A, Status>> {
         let started = self.start(method.path, request.send());
-        Box::pin(async move { A::receive(started.await?.into_inner()).await })
+        Box::pin(async move { A::receive(Streamed::new(started.await?.into_inner())).await })
     }
 
     /// Like [`Self::send`], but also returns the response's headers.
@@ -90,7 +90,7 @@ impl Channel {
         let (headers, frames, extensions) = self.start(method.path, request.send()).await?.into_parts();
         Ok(Response::from_parts(
             headers,
-            A::receive(frames).await?,
+            A::receive(Streamed::new(frames)).await?,
             extensions,
         ))
     }
@@ -114,7 +114,10 @@ impl Channel {
         Upload { messages, call }
     }
 
-    async fn complete<A>(&self, call: impl Future<Output = Result<A, Status>>) -> Result<A, StoreError> {
+    pub(super) async fn complete<A>(
+        &self,
+        call: impl Future<Output = Result<A, Status>>,
+    ) -> Result<A, StoreError> {
         let response = match self.timeout {
             Some(timeout) => {
                 let timed = tokio::time::timeout(timeout, call).await;

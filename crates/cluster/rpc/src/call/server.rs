@@ -18,6 +18,7 @@ use crate::status::{reads_details, status, without_details};
 use crate::transport::{Access, Peer, Services, ShutdownSignal};
 
 /// What a handler knows about a call besides its request.
+#[derive(Clone)]
 pub(crate) struct Context {
     /// The calling process, which has passed the method's [`Access`] rule.
     pub(crate) peer: Peer,
@@ -188,21 +189,31 @@ fn as_bad_request(status: Status) -> Status {
     }
 }
 
-type Handler = dyn Fn(Context, Streaming<Bytes>) -> Handled + Send + Sync;
-type Handled = BoxFuture<'static, Result<Response<Streamed<Frame>>, Status>>;
+type Handler = dyn Fn(Context, Streamed<Bytes>) -> Handled + Send + Sync;
+pub(super) type Handled = BoxFuture<'static, Result<Response<Streamed<Frame>>, Status>>;
 
 /// A registered method, with its types erased.
 #[derive(Clone)]
-struct Route {
-    path: &'static str,
+pub(super) struct Route {
+    pub(super) path: &'static str,
     access: Access,
     request_bytes_max: usize,
     handler: Arc<Handler>,
 }
 
 impl Route {
+    /// Serves a call that arrived within another, if the rule of this method admits that one's caller.
+    pub(super) fn call_within(&self, context: Context, request: Bytes) -> Result<Handled, Status> {
+        self.access.check(&context.peer)?;
+        Ok((self.handler)(
+            context,
+            Streamed::of(futures::stream::iter([request])),
+        ))
+    }
+
     fn register(self, services: &mut Services) {
         let path = self.path;
+        services.shared.offer(&self);
         let service = tower::service_fn(move |request: http::Request<axum::body::Body>| {
             let route = self.clone();
             async move {
@@ -229,7 +240,7 @@ impl StreamingService<Bytes> for Route {
         let shutdown = extensions.remove();
         let is_audited = matches!(self.access, Access::AuditedAdmin) && peer.storage_node().is_none();
         let entry = is_audited.then(|| Entry::new(&peer.actor(), "grpc_call").with_detail(self.path));
-        let mut handled = (self.handler)(Context { peer, shutdown }, frames);
+        let mut handled = (self.handler)(Context { peer, shutdown }, Streamed::new(frames));
         if let Some(entry) = entry {
             let log =
                 |result: &Result<_, Status>| entry.finish_with(&result.as_ref().map_err(Status::message));

@@ -9,15 +9,20 @@ use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use super::{Channel, DefaultIfUnimplemented, MESSAGE_BYTES_MAX, Method, Service, Streamed};
+use super::{
+    Channel, DefaultIfUnimplemented, MESSAGE_BYTES_MAX, Method, Service, SharedStream, Streamed,
+    serve_shared_stream,
+};
 use crate::UNREACHABLE;
-use crate::generated::node::{Empty, EncodedResponse as Blob, KickResponse as Count};
+use crate::generated::node::{Empty, EncodedResponse as Blob, KickResponse as Count, delivery};
 use crate::status::status;
 use crate::transport::{Access, Dialer, Listener, Services};
 
 const ECHO: Method<Blob, Blob> = Method::new("/test.Test/Echo");
 const LARGE_ECHO: Method<Blob, Blob> = Method::new("/test.Test/LargeEcho");
 const FORBIDDEN: Method<Blob, Blob> = Method::new("/test.Test/Forbidden");
+const SHARED: Method<Blob, Blob> = Method::new(delivery::DELIVER.path);
+const SHARED_FORBIDDEN: Method<Blob, Blob> = Method::new(delivery::CHECK_DELIVERY.path);
 const MISSING: Method<Blob, Blob> = Method::new("/test.Test/Missing");
 const SILENT: Method<Empty, Empty> = Method::new("/test.Test/Silent");
 const COUNT: Method<Streamed<Blob>, Count> = Method::new("/test.Test/Count");
@@ -34,11 +39,23 @@ fn code<T>(result: Result<T, Status>) -> Code {
 
 /// Runs `test` with a channel to a server of the methods above.
 async fn with_server(test: impl AsyncFnOnce(Channel)) {
+    with_server_and(serve_shared_stream, test).await;
+}
+
+async fn with_server_and(more: fn(&mut Services), test: impl AsyncFnOnce(Channel)) {
     let mut services = Services::default();
     let echo = |(), _, blob| async { Ok(blob) };
     Service::new(&mut services, ())
         .route(ECHO, Access::Admin, echo)
         .route(FORBIDDEN, Access::Replication, echo)
+        .route(SHARED_FORBIDDEN, Access::Delivery, echo)
+        .route(SHARED, Access::Admin, |(), _, blob: Blob| async {
+            match blob.encoded.len() {
+                0 => Err(StoreError::NoSpace.into()),
+                1 => std::future::pending().await,
+                _ => Ok(blob),
+            }
+        })
         .route(SILENT, Access::Admin, |(), _, _| std::future::pending())
         .route(COUNT, Access::Admin, |(), _, mut blobs| async move {
             let mut ended = 0;
@@ -57,6 +74,7 @@ async fn with_server(test: impl AsyncFnOnce(Channel)) {
         })
         .request_bytes_max(2 * MESSAGE_BYTES_MAX)
         .route(LARGE_ECHO, Access::Admin, echo);
+    more(&mut services);
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("test.sock");
     let listener = Listener::Unix(UnixListener::bind(&path).expect("a socket"));
@@ -155,4 +173,27 @@ async fn stream_yields_its_items_before_its_error() {
         assert_eq!(items, [Ok(3), Err(StoreError::NoSpace)]);
     })
     .await;
+}
+
+#[tokio::test]
+async fn shared_stream_gives_the_results_of_direct_calls_even_if_the_server_lacks_it() {
+    for more in [serve_shared_stream, |_: &mut Services| ()] {
+        with_server_and(more, async |channel| {
+            let stream = SharedStream::over(channel);
+            let others = async {
+                assert_eq!(stream.call(SHARED, blob(9)).await, Ok(blob(9)));
+                assert_eq!(stream.call(SHARED, blob(0)).await, Err(StoreError::NoSpace));
+                assert_eq!(
+                    stream.call(SHARED_FORBIDDEN, blob(9)).await,
+                    Err(StoreError::Unauthorized)
+                );
+            };
+            tokio::select! {
+                biased;
+                answer = stream.call(SHARED, blob(1)) => panic!("{answer:?}"),
+                () = others => {}
+            }
+        })
+        .await;
+    }
 }

@@ -16,12 +16,12 @@ calls! {
     impl NodeDelivery for NodeClient, served by routes;
 
     fn check_delivery(account: AccountId, size: u64) -> ()
-        = delivery::CHECK_DELIVERY(CheckDeliveryRequest { account, size }) for Delivery via bulk;
+        = delivery::CHECK_DELIVERY(CheckDeliveryRequest { account, size }) for Delivery via checks;
     fn delivery_backend(account: AccountId) -> Option<BackendServer>
         = delivery::HOME(HomeRequest { account }) for Delivery via bulk;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome
-        = delivery::DELIVER((account, detail, content, envelope)) for Delivery via bulk;
+        = delivery::DELIVER((account, detail, content, envelope)) for Delivery via bulk_calls;
 
     client {
         async fn auto_provision(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
@@ -29,7 +29,7 @@ calls! {
         }
 
         async fn upload_to_group(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-            Ok(upload::begin(&self.bulk, proto::delivery::UPLOAD_TO_GROUP, Target::Group(group.0), size))
+            Ok(upload::begin(self, Target::Group(group.0), size))
         }
     }
 }

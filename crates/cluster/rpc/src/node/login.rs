@@ -66,7 +66,7 @@ impl NodeClient {
     ) -> Result<Option<AddressRecord>, StoreError> {
         let address = address.clone();
         let request = encode!(AddressRequest { address, auto_provision => for_newcomer });
-        decoded(self.requests.call(proto::login::ADDRESS_RECORD, request).await?)
+        decoded(self.checks.call(proto::login::ADDRESS_RECORD, request).await?)
     }
 
     async fn begin_exchange(&self, start: proto::ExchangeStart) -> Result<Box<dyn SaslExchange>, StoreError> {

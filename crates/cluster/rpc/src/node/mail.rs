@@ -70,7 +70,7 @@ calls! {
         = mail::FILTER(FilterRequest { caller, id => encoded_request_id, program => encoded_program })
         for Session via untimed;
     fn check_append(caller: &Caller, mailbox: &MailboxName, size: u64) -> ()
-        = mail::CHECK_APPEND(CheckAppendRequest { caller, mailbox, size }) for Session via requests;
+        = mail::CHECK_APPEND(CheckAppendRequest { caller, mailbox, size }) for Session via checks;
 
     client {
         async fn submit(&self, caller: &Caller, id: RequestId, command: Command) -> Result<Reply, StoreError> {
@@ -104,7 +104,7 @@ calls! {
 
         async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
             let target = Target::Caller(Claim::of(caller).into_wire());
-            Ok(upload::begin(&self.bulk, proto::mail::UPLOAD, target, size))
+            Ok(upload::begin(self, target, size))
         }
 
         async fn watch(&self, caller: &Caller, mailbox: Option<MailboxId>) -> Result<BoxStream<Event>, StoreError> {
@@ -160,12 +160,30 @@ wrappers! {
 /// The mailbox is not sent, because a ticket identifies content regardless of it.
 impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ContentTicket, Vec<ContentRange>) {
     fn into_wire(self) -> proto::TicketContentRequest {
-        let (caller, _, ContentTicket { signed, messages }, ranges) = self;
-        encode!(TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges })
+        let (
+            caller,
+            _,
+            ContentTicket {
+                signed,
+                messages,
+                accepts_packed,
+            },
+            ranges,
+        ) = self;
+        encode!(TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed })
     }
 
     fn from_wire(wire: proto::TicketContentRequest) -> Result<Self, DecodeError> {
-        decode!(wire => TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges });
-        Ok((caller, MailboxId(0), ContentTicket { signed, messages }, ranges))
+        decode!(wire => TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed });
+        Ok((
+            caller,
+            MailboxId(0),
+            ContentTicket {
+                signed,
+                messages,
+                accepts_packed,
+            },
+            ranges,
+        ))
     }
 }

@@ -135,6 +135,7 @@ impl Dialer {
             .http2_keep_alive_interval(keepalive)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(while_idle)
+            .max_frame_size(super::FRAME_BYTES_MAX)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         match self.target.clone() {

@@ -37,6 +37,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 #[derive(Clone, Default)]
 pub struct Services {
     pub(crate) routes: Routes,
+    pub(crate) shared: crate::call::SharedRoutes,
 }
 
 /// Notifies open-ended streaming calls that the listener is shutting down.
@@ -58,6 +59,7 @@ impl Services {
         let router = self.routes.into_axum_router().layer(axum::Extension(members));
         Self {
             routes: Routes::from(router),
+            shared: self.shared,
         }
     }
 }
@@ -98,6 +100,7 @@ impl Listener {
             .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
             .initial_stream_window_size(Some(STREAM_WINDOW_BYTES))
             .initial_connection_window_size(Some(CONNECTION_WINDOW_BYTES))
+            .max_frame_size(super::FRAME_BYTES_MAX)
             .add_routes(routes);
         let incoming = with_backoff(self.incoming()).map(Ok::<_, std::io::Error>);
         let served = server

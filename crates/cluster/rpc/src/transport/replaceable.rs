@@ -43,6 +43,7 @@ impl ReplaceableServices {
         }));
         Services {
             routes: Routes::from(router),
+            shared: crate::call::SharedRoutes::default(),
         }
     }
 }
@@ -54,6 +55,7 @@ impl Services {
         let router = axum::Router::new().fallback(unavailable);
         Self {
             routes: Routes::from(router),
+            shared: crate::call::SharedRoutes::default(),
         }
     }
 }

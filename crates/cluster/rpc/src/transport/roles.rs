@@ -47,7 +47,12 @@ impl Access {
             identity: identity.ok_or_else(|| Status::unauthenticated("connection has no identity"))?,
             members: request.get().cloned(),
         };
-        self.check_membership(&peer)?;
+        self.check(&peer).map(|()| peer)
+    }
+
+    /// Fails unless the rule admits the process.
+    pub(crate) fn check(self, peer: &Peer) -> Result<(), Status> {
+        self.check_membership(peer)?;
         let (roles, admits_local) = self.roles();
         match &peer.identity {
             Identity::Certified(identity, _) if !roles.contains(&identity.role) => Err(
@@ -56,7 +61,7 @@ impl Access {
             Identity::Local(_) if !admits_local => {
                 Err(Status::permission_denied("not permitted over the admin socket"))
             }
-            Identity::Certified(..) | Identity::Local(_) => Ok(peer),
+            Identity::Certified(..) | Identity::Local(_) => Ok(()),
         }
     }
 
@@ -104,6 +109,7 @@ pub(crate) enum Identity {
 }
 
 /// The process that made a call.
+#[derive(Clone)]
 pub(crate) struct Peer {
     identity: Identity,
     members: Option<Members>,

@@ -10,9 +10,10 @@ use tracing::Span;
 use crate::generated::{node, raft};
 
 /// Long-lived streams that multiplex many calls.
-const LONG_LIVED: [&str; 4] = [
+const LONG_LIVED: [&str; 5] = [
     raft::raft::EXCHANGE.path,
     raft::content::STORE.path,
+    node::calls::EXCHANGE.path,
     node::mail::EXCHANGE.path,
     node::mail::SUBSCRIBE.path,
 ];

@@ -193,6 +193,7 @@ impl From<&ContentChunk> for proto::ContentChunk {
             bytes: chunk.bytes.clone(),
             last: chunk.last,
             missing: chunk.missing,
+            unpacked_size: chunk.unpacked_size,
         }
     }
 }
@@ -206,6 +207,7 @@ impl TryFrom<proto::ContentChunk> for ContentChunk {
             bytes: chunk.bytes,
             last: chunk.last,
             missing: chunk.missing,
+            unpacked_size: chunk.unpacked_size,
         })
     }
 }

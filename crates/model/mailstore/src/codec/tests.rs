@@ -135,7 +135,7 @@ proptest! {
             .collect();
         check(&answers, |answers| encode_fetched_messages(answers), decode_fetched_messages);
         check(&ranges, |ranges| encode_content_ranges(ranges), decode_content_ranges);
-        let chunk = query::ContentChunk { range, bytes, last, missing };
+        let chunk = query::ContentChunk { range, bytes, last, missing, unpacked_size: last.then_some(range) };
         check(&chunk, encode_content_chunk, decode_content_chunk);
         let parts = query::MessageParts { summary, ticket, uidl: wants_uidl };
         check(&parts, encode_message_parts, decode_message_parts);

@@ -7,12 +7,13 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+pub use chunks::{COMPRESSED_BYTES_MIN, Packer, Packing, Piece};
 
 use crate::error::StoreError;
 use crate::ids::BlobId;
 
 /// Maximum size of one upload chunk, in bytes.
-pub const UPLOAD_CHUNK_BYTES_MAX: usize = 64 * 1024;
+pub const UPLOAD_CHUNK_BYTES_MAX: usize = chunks::CHUNK_BYTES;
 /// Maximum size of a message that is sent inline with its command, in bytes.
 pub const INLINE_MESSAGE_BYTES_MAX: u64 = 64 * 1024;
 /// Maximum total size of the messages sent inline with one command, in bytes. A separate upload for each would cost
@@ -39,6 +40,14 @@ pub trait BlobUpload: Send {
     /// # Errors
     /// If the content cannot be stored, which ends the upload.
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError>;
+
+    /// Like [`push`](Self::push), for a piece that may be packed. An upload that leads to a disk keeps the packed form.
+    ///
+    /// # Errors
+    /// As [`push`](Self::push).
+    async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
+        self.push(piece.raw().clone()).await
+    }
 
     /// Finishes the upload and returns the blob once it is durable on a quorum. Dropping an unfinished upload leaves
     /// nothing behind.

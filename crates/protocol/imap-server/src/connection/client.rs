@@ -2,6 +2,7 @@
 
 use std::io;
 
+use futures::FutureExt;
 use imap_wire::command::{Append, AppendMessage, Literal};
 use imap_wire::frame::{Event, Frame, Framer, Rejection};
 use listener::Transport;
@@ -55,10 +56,18 @@ impl Client {
             }
             self.transport.flush().await?;
             self.transport.release_buffers();
-            if self.framer.has_partial_command() {
-                self.transport.acknowledge();
-            }
-            if self.transport.read_more().await? == 0 {
+            let is_partial = self.framer.has_partial_command();
+            // The acknowledgement is a system call, and only needed before a wait.
+            let read = match is_partial.then(|| self.transport.read_more().now_or_never()) {
+                Some(Some(read)) => read,
+                Some(None) | None => {
+                    if is_partial {
+                        self.transport.acknowledge();
+                    }
+                    self.transport.read_more().await
+                }
+            };
+            if read? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
@@ -155,7 +164,8 @@ mod tests {
         let steps = [
             ("a NOOP\r\n", 0),
             ("b LOGIN {3+}\r\nann", 1),
-            (" x\r\n", 2),
+            (" x", 2),
+            ("\r\n", 2),
             ("c NOOP\r\n", 2),
         ];
         for (sent, acknowledged) in steps {

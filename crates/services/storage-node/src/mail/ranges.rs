@@ -37,6 +37,13 @@ struct LocatedRange {
     range: ContentRange,
 }
 
+/// How a request is served.
+#[derive(Clone, Copy)]
+struct Policy {
+    on_missing: OnMissing,
+    accepts_packed: bool,
+}
+
 /// Streams byte ranges of messages.
 pub(super) async fn content(
     store: AccountStore,
@@ -52,12 +59,11 @@ pub(super) async fn content(
             message: records.get(&range.uid).map(TicketMessage::of),
             range,
         });
-    Ok(read_all(
-        store,
-        location.group,
-        located.collect(),
-        OnMissing::Fetch,
-    ))
+    let policy = Policy {
+        on_missing: OnMissing::Fetch,
+        accepts_packed: false,
+    };
+    Ok(read_all(store, location.group, located.collect(), policy))
 }
 
 /// Streams byte ranges of the messages of a ticket, as far as this replica has them.
@@ -84,7 +90,11 @@ pub(super) fn content_of(
         })
     });
     let located = located.collect::<Result<_, StoreError>>()?;
-    Ok(read_all(store, group, located, OnMissing::Report))
+    let policy = Policy {
+        on_missing: OnMissing::Report,
+        accepts_packed: ticket.accepts_packed,
+    };
+    Ok(read_all(store, group, located, policy))
 }
 
 async fn records(
@@ -115,7 +125,7 @@ fn read_all(
     store: AccountStore,
     group: GroupId,
     located: VecDeque<LocatedRange>,
-    on_missing: OnMissing,
+    policy: Policy,
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
     // A single read is too short to be worth running concurrently with other work.
     let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
@@ -125,7 +135,7 @@ fn read_all(
     };
     let portions = futures::stream::iter(Portions(located));
     let read = portions
-        .map(move |portion| read_portion(store.clone(), group, portion, (on_missing, effort)))
+        .map(move |portion| read_portion(store.clone(), group, portion, (policy, effort)))
         .buffered(CONCURRENT_PORTIONS)
         .flat_map(futures::stream::iter);
     let until_error = read.scan(false, |failed, chunk| {
@@ -178,10 +188,10 @@ impl LocatedRange {
             .saturating_sub(offset)
     }
 
-    /// Cuts the next piece off the range.
+    /// Cuts the next piece off the range. It lies within one stored chunk.
     fn next_part(&mut self) -> Part {
         let (offset, left) = (self.range.offset, self.left());
-        let length = left.min(CHUNK_BYTES);
+        let length = left.min(CHUNK_BYTES - offset % CHUNK_BYTES);
         self.range.offset += length;
         self.range.length -= length;
         Part {
@@ -199,7 +209,7 @@ async fn read_portion(
     store: AccountStore,
     group: GroupId,
     parts: Vec<Part>,
-    (on_missing, effort): (OnMissing, CallCost),
+    (policy, effort): (Policy, CallCost),
 ) -> Vec<Result<ContentChunk, StoreError>> {
     let parts = Arc::new(parts);
     let mut chunks = Vec::with_capacity(parts.len());
@@ -208,7 +218,7 @@ async fn read_portion(
     loop {
         let at = chunks.len();
         let (reader, wanted) = (store.clone(), Arc::clone(&parts));
-        let read = move || read_some(&reader, group, wanted.get(at..).unwrap_or_default());
+        let read = move || read_some(&reader, group, wanted.get(at..).unwrap_or_default(), policy);
         let read = store.content_pool().run_as(effort, read).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
@@ -219,7 +229,7 @@ async fn read_portion(
         let outcome = match missing {
             Some(message)
                 if failure == StoreError::ContentUnavailable
-                    && on_missing == OnMissing::Fetch
+                    && policy.on_missing == OnMissing::Fetch
                     && fetched != Some(chunks.len()) =>
             {
                 fetched = Some(chunks.len());
@@ -239,27 +249,40 @@ fn read_some(
     store: &AccountStore,
     group: GroupId,
     parts: &[Part],
+    policy: Policy,
 ) -> (Vec<ContentChunk>, Option<StoreError>) {
     let mut chunks = Vec::with_capacity(parts.len());
     for part in parts {
-        let read = match part.message {
-            Some(message) if part.length > 0 => {
-                let content = store.content_store();
-                content.read(group, message.blob, part.offset, part.length)
-            }
-            Some(_) | None => Ok(Bytes::new()),
-        };
-        match read {
-            Ok(bytes) => chunks.push(ContentChunk {
+        match read_part(store, group, part, policy) {
+            Ok((bytes, unpacked_size)) => chunks.push(ContentChunk {
                 range: part.index,
                 bytes,
                 last: part.last,
                 missing: part.message.is_none(),
+                unpacked_size,
             }),
             Err(error) => return (chunks, Some(error)),
         }
     }
     (chunks, None)
+}
+
+/// Returns the bytes of a part and, if they are compressed, its length.
+fn read_part(
+    store: &AccountStore,
+    group: GroupId,
+    part: &Part,
+    policy: Policy,
+) -> Result<(Bytes, Option<u32>), StoreError> {
+    let (content, Some(message)) = (store.content_store(), part.message.filter(|_| part.length > 0)) else {
+        return Ok((Bytes::new(), None));
+    };
+    if policy.accepts_packed
+        && let Some(packed) = content.read_compressed(group, message.blob, part.offset, part.length)?
+    {
+        return Ok((packed, Some(part.length)));
+    }
+    Ok((content.read(group, message.blob, part.offset, part.length)?, None))
 }
 
 #[cfg(test)]
@@ -308,6 +331,10 @@ mod tests {
                     (3, 1, 9, true),
                 ],
             ],
+        );
+        check(
+            &[located(0, Some(2 * CHUNK), (CHUNK - 3, u32::MAX))],
+            &[&[(0, CHUNK - 3, 3, false), (0, CHUNK, CHUNK, true)]],
         );
         // A range past the end, and one that ends on a chunk boundary, each have exactly one last part.
         check(&[located(0, Some(3), (4, 9))], &[&[(0, 4, 0, true)]]);

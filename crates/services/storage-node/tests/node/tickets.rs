@@ -86,6 +86,58 @@ async fn every_replica_serves_ticket_or_reports_missing_content() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn whole_chunks_travel_packed_and_every_range_reads_the_same() {
+    const CHUNK: u32 = 64 * 1024;
+    let (world, mut session) = three_nodes().await;
+    let lines = (0..2700).map(|line| format!("{line:076}\r\n"));
+    let message = mail("one", &lines.collect::<String>());
+    session
+        .append(&inbox(), &message, no_flags())
+        .await
+        .expect("appended");
+    // Wait for the follower that was not part of the quorum.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let (router, mailbox) = (world.router(), mailbox_id(&session, "INBOX").await);
+    let ticket = ticket(&session, &router).await;
+    for name in MACHINES {
+        let packed = ContentTicket {
+            accepts_packed: true,
+            ..ticket.clone()
+        };
+        let node = &world.running(name).expect("the node is running").node;
+        let chunks = node
+            .content_by_ticket(&session.caller, mailbox, packed, whole(1))
+            .await;
+        let chunks: Vec<_> = chunks.expect("a stream").try_collect().await.expect("read");
+        let sizes: Vec<_> = chunks.iter().map(|chunk| chunk.unpacked_size).collect();
+        assert_eq!(sizes, [Some(CHUNK), Some(CHUNK), Some(CHUNK), None], "{name}");
+    }
+    for (offset, length) in [
+        (0, u32::MAX),
+        (0, CHUNK - 1),
+        (1, 2 * CHUNK),
+        (CHUNK, CHUNK),
+        (CHUNK, 20_000),
+    ] {
+        let range = vec![ContentRange {
+            uid: uid(1),
+            offset,
+            length,
+        }];
+        let read = router.content_by_ticket(&session.caller, mailbox, ticket.clone(), range);
+        let expected = message
+            .iter()
+            .copied()
+            .skip(offset as usize)
+            .take(length as usize);
+        assert!(
+            collect_content(read.await).await == Ok(expected.collect()),
+            "{offset}, {length}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn ticket_grants_only_its_signed_messages() {
     let (world, mut session) = world().await;
     world

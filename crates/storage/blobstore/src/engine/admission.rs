@@ -232,7 +232,7 @@ fn body_header(key: Key, time: UnixSeconds, body: &super::Body) -> RecordHeader 
     }
 }
 
-fn admit_chunk<'c>(chunk: &'c StoredChunk<'static>) -> Admitted<'c> {
+fn admit_chunk(chunk: &StoredChunk) -> Admitted<'_> {
     let line = chunk.line();
     let mut header = header(RecordKind::Chunk, NO_KEY, UnixSeconds(0), &chunk.bytes);
     header.compressed = chunk.compressed;

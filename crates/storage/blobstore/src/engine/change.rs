@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::chunk::{self, CHUNK_BYTES, Packing, StoredChunk};
+use crate::chunk::{CHUNK_BYTES, Packing, Piece, StoredChunk};
 use crate::format::{CHUNK_ENTRY_BYTES, ChunkEntry, MANIFEST_ENTRY_BYTES, ManifestEntry};
 use crate::index::{Blob, Key, Location, Parts, State};
 use crate::segments::SegmentTable;
@@ -19,35 +19,57 @@ pub(crate) struct Body {
 impl Body {
     /// Chunks and compresses the bytes of a blob.
     pub(crate) fn of(bytes: &[u8], packing: Packing) -> Self {
-        let chunks: Vec<StoredChunk<'_>> = bytes
-            .chunks(CHUNK_BYTES)
-            .map(|raw| chunk::store(raw, packing))
-            .collect();
-        let stored_bytes: usize = chunks.iter().map(|chunk| chunk.bytes.len()).sum();
-        let mut content = Vec::with_capacity(chunks.len() * CHUNK_ENTRY_BYTES + stored_bytes);
-        content.extend(chunks.iter().flat_map(|chunk| chunk.line().encode()));
-        debug_assert_eq!(content.len(), chunks.len() * CHUNK_ENTRY_BYTES);
-        let table_crc = crc32c::crc32c(&content);
-        for chunk in &chunks {
-            content.extend_from_slice(&chunk.bytes);
+        let compress = |raw| (raw, chunks::compress(raw, packing));
+        let chunks: Vec<_> = bytes.chunks(CHUNK_BYTES).map(compress).collect();
+        Self::assemble(
+            chunks
+                .iter()
+                .map(|(raw, packed)| (*raw, packed.as_deref().unwrap_or(raw))),
+        )
+    }
+
+    /// Joins packed chunks.
+    pub(crate) fn of_chunks<'p>(chunks: impl Iterator<Item = &'p Piece> + Clone) -> Self {
+        Self::assemble(chunks.map(|chunk| (&chunk.raw()[..], &chunk.stored().unwrap_or(chunk.raw())[..])))
+    }
+
+    /// Joins chunks, each given in its original and its stored form.
+    fn assemble<'c>(chunks: impl Iterator<Item = (&'c [u8], &'c [u8])> + Clone) -> Self {
+        let bytes = chunks.clone().map(|(_, stored)| CHUNK_ENTRY_BYTES + stored.len());
+        let mut content = Vec::with_capacity(bytes.sum());
+        for (raw, stored) in chunks.clone() {
+            let line = ChunkEntry {
+                stored_bytes: stored_bytes(stored),
+                compressed: stored.len() < raw.len(),
+                crc: crc32c::crc32c(stored),
+            };
+            content.extend(line.encode());
+        }
+        let (table_crc, mut len) = (crc32c::crc32c(&content), 0);
+        for (raw, stored) in chunks {
+            content.extend_from_slice(stored);
+            len += raw.len() as u64;
         }
         Self {
-            len: bytes.len() as u64,
+            len,
             table_crc,
             content: content.into(),
         }
     }
 }
 
-impl StoredChunk<'_> {
+impl StoredChunk {
     pub(crate) fn line(&self) -> ChunkEntry {
-        let stored_bytes = u32::try_from(self.bytes.len()).expect("invariant: a chunk is at most 64 KiB");
         ChunkEntry {
-            stored_bytes,
+            stored_bytes: stored_bytes(&self.bytes),
             compressed: self.compressed,
             crc: self.crc,
         }
     }
+}
+
+fn stored_bytes(stored: &[u8]) -> u32 {
+    u32::try_from(stored.len()).expect("invariant: a chunk is at most 64 KiB")
 }
 
 /// A change to the store.
@@ -56,7 +78,7 @@ pub(crate) enum Change {
     /// Store a blob, or renew it if it exists.
     Put { key: Key, time: UnixSeconds, body: Body },
     /// Store a chunk of an upload.
-    Chunk(StoredChunk<'static>),
+    Chunk(StoredChunk),
     /// Finish an upload: store the blob made of these chunks, or renew it if it exists.
     Manifest {
         key: Key,

@@ -78,6 +78,16 @@ impl Content for MutatedContent {
         self.inner.read(group, blob, offset, length)
     }
 
+    fn read_compressed(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        offset: u32,
+        length: u32,
+    ) -> Result<Option<Bytes>, StoreError> {
+        self.inner.read_compressed(group, blob, offset, length)
+    }
+
     fn summary(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
         self.inner.summary(group, blob)
     }

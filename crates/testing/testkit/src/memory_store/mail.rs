@@ -472,6 +472,7 @@ fn split_into_chunks(index: u32, range: &ContentRange, content: Option<&Bytes>) 
         bytes,
         last,
         missing,
+        unpacked_size: None,
     };
     let Some(content) = content else {
         return vec![chunk(Bytes::new(), true, true)];
