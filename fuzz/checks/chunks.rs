@@ -1,6 +1,6 @@
 //! Invariants for packing and unpacking arbitrary bytes.
 
-use chunks::{CHUNK_BYTES, COMPRESSED_BYTES_MIN, Packing, compress, decompress};
+use mailstore::chunks::{CHUNK_BYTES, COMPRESSED_BYTES_MIN, Packing, compress, decompress};
 
 /// Packs the input, repeated until it is long enough, and unpacks it as a chunk whose length its first two bytes state.
 pub(crate) fn chunk(data: &[u8]) {

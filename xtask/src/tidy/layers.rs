@@ -199,7 +199,6 @@ mod tests {
                         | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")
-                        | ("mailstore", "chunks")
                         | (_, "account-store")
                         | (
                             "storage-node",

@@ -139,7 +139,7 @@ impl Destination<'_> {
         let seconds = i64::try_from(seconds).unwrap_or_default();
         let content = Bytes::from(message(text, seconds));
         let size = content.len() as u64;
-        let mut upload = self.delivery.upload_to_group(self.group, size).await?;
+        let mut upload = self.delivery.upload_to_group(self.group, size, None).await?;
         upload.push(content).await?;
         let stored = upload.finish().await?;
         Ok(NewMessage {

@@ -19,6 +19,18 @@ pub trait Content: Send + Sync + 'static {
     /// [`StoreError::NotLeader`], [`StoreError::NoSpace`], or [`StoreError::Unavailable`].
     async fn begin(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError>;
 
+    /// Like [`begin`](Self::begin), but only the ciphertext for this account is replicated. The upload returns its id, with the
+    /// size of the message.
+    ///
+    /// # Errors
+    /// As [`begin`](Self::begin).
+    fn begin_encrypted(
+        &self,
+        group: GroupId,
+        size: u64,
+        owner: (AccountId, BodyKey),
+    ) -> Result<Box<dyn BlobUpload>, StoreError>;
+
     /// Packs a small message and its summary for inclusion in a log entry. Takes time linear in its size.
     ///
     /// # Errors

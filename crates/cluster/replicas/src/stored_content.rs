@@ -11,6 +11,7 @@ mod read;
 mod receive;
 mod repair;
 mod replicated;
+mod staged;
 mod summaries;
 mod upload;
 
@@ -177,6 +178,18 @@ impl Content for StoredContent {
     async fn begin(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
         Ok(Box::new(encryption::CheckedUpload {
             upload: self.begin_upload(group, size)?,
+            prefix: Vec::new(),
+        }))
+    }
+
+    fn begin_encrypted(
+        &self,
+        group: GroupId,
+        size: u64,
+        owner: (AccountId, BodyKey),
+    ) -> Result<Box<dyn BlobUpload>, StoreError> {
+        Ok(Box::new(encryption::CheckedUpload {
+            upload: Box::new(staged::StagedUpload::begin(self.clone(), group, size, owner)),
             prefix: Vec::new(),
         }))
     }

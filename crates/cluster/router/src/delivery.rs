@@ -1,6 +1,6 @@
 //! Delivery to recipients in any number of groups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
@@ -48,9 +48,13 @@ impl Delivery for Router {
             .iter()
             .map(|recipient| self.group_at(recipient.account));
         let groups: Vec<GroupId> = groups.collect();
-        let distinct: BTreeSet<GroupId> = groups.iter().copied().collect();
-        let begin = |group| {
-            let begun = SpooledUpload::begin(self.clone(), Target::Group(group), size);
+        let mut distinct: BTreeMap<GroupId, Option<AccountId>> = BTreeMap::new();
+        for (recipient, group) in recipients.iter().zip(&groups) {
+            let sole = distinct.entry(*group).or_insert(Some(recipient.account));
+            *sole = sole.filter(|account| *account == recipient.account);
+        }
+        let begin = |(group, sole)| {
+            let begun = SpooledUpload::begin(self.clone(), Target::Group(group, sole), size);
             async move {
                 let upload: GroupUpload = begun.await.map(|upload| Box::new(upload) as _);
                 (group, upload)

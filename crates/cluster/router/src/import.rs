@@ -220,7 +220,7 @@ impl Router {
     async fn store(&self, account: AccountId, octets: &Bytes) -> Result<(), StoreError> {
         let stored = self.at_leader(account, |node| async move {
             let group = self.group_at(account);
-            let upload = node.upload_to_group(group, octets.len() as u64).await?;
+            let upload = node.upload_to_group(group, octets.len() as u64, None).await?;
             store_content(upload, octets.clone()).await
         });
         stored.await.map(drop)

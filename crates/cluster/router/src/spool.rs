@@ -209,8 +209,8 @@ async fn replay_file(file: &mut SpoolFile, upload: &mut dyn BlobUpload) -> Resul
 pub(crate) enum Target {
     /// The group of the caller's account.
     Account(Caller),
-    /// A specific group, for delivery.
-    Group(GroupId),
+    /// A specific group, for delivery, and the recipient if it has only one.
+    Group(GroupId, Option<AccountId>),
 }
 
 /// An upload that restarts on another node when its node fails.
@@ -337,7 +337,7 @@ impl Target {
     fn account(&self) -> Option<AccountId> {
         match self {
             Self::Account(caller) => Some(caller.owner),
-            Self::Group(_) => None,
+            Self::Group(..) => None,
         }
     }
 
@@ -349,14 +349,14 @@ impl Target {
     fn group(&self, router: &Router) -> GroupId {
         match self {
             Self::Account(caller) => router.group_at(caller.owner),
-            Self::Group(group) => *group,
+            Self::Group(group, _) => *group,
         }
     }
 
     async fn upload(&self, node: &dyn StorageNode, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
         match self {
             Self::Account(caller) => node.upload(caller, size).await,
-            Self::Group(group) => node.upload_to_group(*group, size).await,
+            Self::Group(group, recipient) => node.upload_to_group(*group, size, *recipient).await,
         }
     }
 }

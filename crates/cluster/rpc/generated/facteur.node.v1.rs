@@ -286,6 +286,9 @@ pub struct UploadStart {
     /// Upper bound of the content size in bytes.
     #[prost(uint64, tag = "3")]
     pub size: u64,
+    /// For delivery, 16 bytes: the account of the only recipient in the group. Earlier versions ignore this.
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    pub recipient: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(oneof = "upload_start::Target", tags = "1, 2")]
     pub target: ::core::option::Option<upload_start::Target>,
 }

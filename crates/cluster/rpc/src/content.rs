@@ -18,7 +18,7 @@ use crate::transport::{Access, Dialer, Services};
 use crate::wire::{Wire, decode, encode, messages};
 
 /// Content up to this size is sent in one gRPC message.
-pub(crate) const WHOLE_BYTES_MAX: u64 = 256 * 1024;
+const WHOLE_BYTES_MAX: u64 = 64 * 1024;
 
 /// A request for a blob that another node stores.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

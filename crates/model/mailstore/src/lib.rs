@@ -14,6 +14,7 @@ pub mod annotation;
 pub mod backend;
 pub mod body_key;
 pub mod border;
+pub mod chunks;
 pub mod codec;
 pub mod command;
 pub mod domain;
@@ -63,3 +64,7 @@ pub use ids::{
 };
 pub use reply::Reply;
 pub use uid_set::UidSet;
+
+// The fuzz checks name this crate as their targets do.
+#[cfg(test)]
+extern crate self as mailstore;

@@ -197,7 +197,7 @@ impl ContentChunk {
     #[must_use]
     pub fn unpacked(mut self) -> Option<Self> {
         if let Some(size) = self.unpacked_size.take() {
-            self.bytes = chunks::decompress(&self.bytes, size as usize)?;
+            self.bytes = crate::chunks::decompress(&self.bytes, size as usize)?;
         }
         Some(self)
     }

@@ -1,6 +1,6 @@
 //! Encrypts new messages with a per-account key, if the operator has enabled it.
 //!
-//! Content is uploaded before its account is known, and one message can have many recipients. So it is encrypted when a
+//! An upload for one account is encrypted at its end. Other content, such as a message for many recipients, is encrypted when a
 //! command references it, and the command is rewritten to reference the ciphertext. The unreferenced plaintext is
 //! garbage-collected.
 
@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::body_key::{BodyKey, BodyKeyNumber};
 use mailstore::command::{AccountCommand, Command, Entry, Subject};
+use mailstore::ports::BlobUpload;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::random;
@@ -22,6 +23,31 @@ use crate::store::AccountStore;
 const CONCURRENT_ENCRYPTIONS_MAX: usize = 32;
 
 impl AccountStore {
+    /// Starts an upload for one account of the group.
+    ///
+    /// # Errors
+    /// Those of [`upload`](Self::upload), and if proposing a key fails.
+    pub async fn upload_for(
+        &self,
+        group: GroupId,
+        account: AccountId,
+        size: u64,
+    ) -> Result<Box<dyn BlobUpload>, StoreError> {
+        let has_keys = self.feature_level() >= FeatureLevel::SCRIPTS && self.group_of(account) == group;
+        let Some(lifetime) = self.options().body_key_lifetime.filter(|_| has_keys) else {
+            return self.upload(group, size).await;
+        };
+        self.check_capacity(group, size).await?;
+        match self.current_body_key((group, account), lifetime).await {
+            Ok(Some(key)) => self.content_store().begin_encrypted(group, size, (account, key)),
+            // The account is moving, or accepts no mail. The command deals with that.
+            Ok(None) | Err(StoreError::Rejected(_) | StoreError::WrongGroup { .. }) => {
+                self.content_store().begin(group, size).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Encrypts the content that an entry newly references, and substitutes the ciphertext in the command and its
     /// inline blobs.
     ///

@@ -27,8 +27,16 @@ impl NodeDelivery for Node {
         self.delivery.inbound.delivery_backend(account).await
     }
 
-    async fn upload_to_group(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-        self.store.upload(group, size).await
+    async fn upload_to_group(
+        &self,
+        group: GroupId,
+        size: u64,
+        recipient: Option<AccountId>,
+    ) -> Result<Box<dyn BlobUpload>, StoreError> {
+        match recipient {
+            Some(account) => self.store.upload_for(group, account, size).await,
+            None => self.store.upload(group, size).await,
+        }
     }
 
     async fn deliver(

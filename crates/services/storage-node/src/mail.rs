@@ -311,7 +311,7 @@ impl Mail for Node {
 
     async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
         let group = self.store.authorise_upload(caller).await?;
-        let upload = self.store.upload(group, size).await?;
+        let upload = self.store.upload_for(group, caller.owner, size).await?;
         Ok(self
             .store
             .upload_budget(caller.owner, caller.actor)

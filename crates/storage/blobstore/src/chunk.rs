@@ -1,7 +1,7 @@
 //! The chunks of a blob, which are compressed and checksummed individually.
 
 use bytes::Bytes;
-pub use chunks::{CHUNK_BYTES, Packing, Piece};
+pub use mailstore::chunks::{CHUNK_BYTES, Packing, Piece};
 
 /// A chunk in its stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
 use bytes::Bytes;
-use chunks::Packer;
+use mailstore::chunks::Packer;
 
 use crate::chunk::{CHUNK_BYTES, Piece, StoredChunk};
 use crate::engine::{Body, Change, Outcome};

@@ -155,6 +155,16 @@ forward! {
             request: RequestId,
             command: Command,
         ) -> Result<Reply, StoreError> {
+            self.submit_with_content(caller, request, command, Vec::new()).await
+        }
+
+        async fn submit_with_content(
+            &self,
+            caller: &Caller,
+            request: RequestId,
+            command: Command,
+            contents: Vec<Bytes>,
+        ) -> Result<Reply, StoreError> {
             let request = match self.mutation {
                 Some(Mutation::RetryUnderNewId) => RequestId {
                     sequence: request.sequence + (self.attempts.fetch_add(1, Ordering::Relaxed) << 32),
@@ -162,8 +172,13 @@ forward! {
                 },
                 _ => request,
             };
-            self.call(|node| async move { node.submit(caller, request, command).await })
-                .await
+            let submit = |node: Node| async move {
+                match contents.is_empty() {
+                    true => node.submit(caller, request, command).await,
+                    false => node.submit_with_content(caller, request, command, contents).await,
+                }
+            };
+            self.call(submit).await
         }
 
         async fn changes(
@@ -219,7 +234,7 @@ forward! {
     fn auto_provision(address: &Address) -> Option<AddressRecord> = call;
     fn check_delivery(account: AccountId, size: u64) -> () = call;
     fn delivery_backend(account: AccountId) -> Option<BackendServer> = call;
-    fn upload_to_group(group: GroupId, size: u64) -> Box<dyn BlobUpload> = begin_upload;
+    fn upload_to_group(group: GroupId, size: u64, recipient: Option<AccountId>) -> Box<dyn BlobUpload> = begin_upload;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome = call;
 }

@@ -14,8 +14,7 @@ const fn row(layer: u8, name: &'static str, may_use: &'static [&'static str]) ->
 
 /// The layer table. An unlisted crate is an error, so that adding one is a deliberate decision.
 pub const TABLE: &[Row] = &[
-    row(0, "chunks", &[]),
-    row(0, "mailstore", &["chunks"]),
+    row(0, "mailstore", &[]),
     row(0, "mailstore-engine", &["mailstore"]),
     row(0, "imap-wire", &[]),
     row(0, "lmtp-wire", &[]),
@@ -25,7 +24,7 @@ pub const TABLE: &[Row] = &[
     row(1, "disk", &[]),
     row(1, "wal", &["disk"]),
     row(1, "kv", &["disk"]),
-    row(1, "blobstore", &["chunks", "disk"]),
+    row(1, "blobstore", &["disk", "mailstore"]),
     row(1, "fts", &["disk"]),
     row(1, "tls", &[]),
     row(1, "trace-context", &[]),

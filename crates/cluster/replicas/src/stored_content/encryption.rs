@@ -60,7 +60,7 @@ fn cipher_of(header: BodyHeader, keys: &[BodyKey]) -> Option<BodyCipher> {
     Some(BodyCipher::of(header, &key.secret))
 }
 
-fn cipher_for((owner, key): (AccountId, &BodyKey), blob: BlobId, size: u32) -> BodyCipher {
+pub(super) fn cipher_for((owner, key): (AccountId, &BodyKey), blob: BlobId, size: u32) -> BodyCipher {
     BodyCipher::for_message(owner.0, (key.number.0, &key.secret), (&blob.0, size))
 }
 
@@ -200,7 +200,7 @@ impl StoredContent {
     }
 
     /// Stores a new copy of a blob's message on a quorum: encrypted if there is a cipher, otherwise in plaintext.
-    async fn store_again(
+    pub(super) async fn store_again(
         &self,
         group: GroupId,
         (blob, size): (BlobId, u32),

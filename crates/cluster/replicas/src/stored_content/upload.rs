@@ -117,7 +117,7 @@ impl StoredContent {
 
     /// Awaits a local write until this node stops leading the group, as it does when its disk hangs. The caller then
     /// repeats the upload at the new leader.
-    async fn while_leader<T>(
+    pub(super) async fn while_leader<T>(
         &self,
         group: GroupId,
         write: impl Future<Output = Result<T, StoreError>>,

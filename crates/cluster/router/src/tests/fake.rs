@@ -238,7 +238,7 @@ impl NodeDelivery for FakeNode {
         Err(DOWN)
     }
 
-    async fn upload_to_group(&self, _: GroupId, _: u64) -> Answer<Box<dyn BlobUpload>> {
+    async fn upload_to_group(&self, _: GroupId, _: u64, _: Option<AccountId>) -> Answer<Box<dyn BlobUpload>> {
         tokio::time::sleep(STEP).await;
         self.as_leader(Box::new(FakeUpload))
     }

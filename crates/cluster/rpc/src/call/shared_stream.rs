@@ -18,13 +18,11 @@ use crate::multiplexer::{Multiplexer, NumberedResponse, serve_multiplexed};
 use crate::transport::{Access, Services, current_trace_context, multiplexed_span};
 
 /// The methods that the stream carries. None writes to the audit log.
-const METHODS: [&str; 6] = [
+const METHODS: [&str; 4] = [
     proto::login::ADDRESS_RECORD.path,
     proto::delivery::CHECK_DELIVERY.path,
-    proto::delivery::UPLOAD_WHOLE_TO_GROUP.path,
     proto::delivery::DELIVER.path,
     proto::mail::CHECK_APPEND.path,
-    proto::mail::UPLOAD_WHOLE.path,
 ];
 
 /// The server abandons a call after this time, as the client has: it cannot cancel one call of the stream.

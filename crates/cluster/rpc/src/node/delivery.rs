@@ -28,8 +28,9 @@ calls! {
             self.lookup_address_record(address, true).await
         }
 
-        async fn upload_to_group(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-            Ok(upload::begin(self, Target::Group(group.0), size))
+        async fn upload_to_group(&self, group: GroupId, size: u64, recipient: Option<AccountId>)
+            -> Result<Box<dyn BlobUpload>, StoreError> {
+            Ok(upload::begin(&self.bulk, Target::Group(group.0), size, recipient))
         }
     }
 }

@@ -104,7 +104,7 @@ calls! {
 
         async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
             let target = Target::Caller(Claim::of(caller).into_wire());
-            Ok(upload::begin(self, target, size))
+            Ok(upload::begin(&self.bulk, target, size, None))
         }
 
         async fn watch(&self, caller: &Caller, mailbox: Option<MailboxId>) -> Result<BoxStream<Event>, StoreError> {

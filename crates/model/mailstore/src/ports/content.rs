@@ -5,15 +5,15 @@
 //! so that it becomes durable with the command. Anything larger is stored first, because the log retains a thousand
 //! entries per group regardless of their size.
 
+pub use crate::chunks::{COMPRESSED_BYTES_MIN, Packer, Packing, Piece};
 use async_trait::async_trait;
 use bytes::Bytes;
-pub use chunks::{COMPRESSED_BYTES_MIN, Packer, Packing, Piece};
 
 use crate::error::StoreError;
 use crate::ids::BlobId;
 
 /// Maximum size of one upload chunk, in bytes.
-pub const UPLOAD_CHUNK_BYTES_MAX: usize = chunks::CHUNK_BYTES;
+pub const UPLOAD_CHUNK_BYTES_MAX: usize = crate::chunks::CHUNK_BYTES;
 /// Maximum size of a message that is sent inline with its command, in bytes.
 pub const INLINE_MESSAGE_BYTES_MAX: u64 = 64 * 1024;
 /// Maximum total size of the messages sent inline with one command, in bytes. A separate upload for each would cost

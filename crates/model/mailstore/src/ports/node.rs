@@ -108,11 +108,16 @@ pub trait NodeDelivery: Send + Sync {
     /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
     async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError>;
 
-    /// Starts an upload to a group.
+    /// Starts an upload to a group. If it is for one `recipient` there, the blob may be the message encrypted with their key.
     ///
     /// # Errors
     /// As [`Mail::upload`].
-    async fn upload_to_group(&self, group: GroupId, size: u64) -> Result<Box<dyn BlobUpload>, StoreError>;
+    async fn upload_to_group(
+        &self,
+        group: GroupId,
+        size: u64,
+        recipient: Option<AccountId>,
+    ) -> Result<Box<dyn BlobUpload>, StoreError>;
 
     /// Runs the delivery step for one recipient.
     ///

@@ -506,7 +506,12 @@ impl NodeDelivery for Replica {
         Err(NOT_HERE)
     }
 
-    async fn upload_to_group(&self, _: GroupId, _: u64) -> StoreResult<Box<dyn BlobUpload>> {
+    async fn upload_to_group(
+        &self,
+        _: GroupId,
+        _: u64,
+        _: Option<AccountId>,
+    ) -> StoreResult<Box<dyn BlobUpload>> {
         Err(NOT_HERE)
     }
 

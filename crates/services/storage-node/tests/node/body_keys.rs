@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mailstore::command::{Command, MessageCommand};
-use mailstore::ports::{Administration, StoredBlob, TransferRequest};
+use mailstore::ports::{Administration, DeliveryOutcome, StoredBlob, TransferRequest};
 use mailstore::query::MessageParts;
 use mailstore::transfer::TransferKind;
 use mailstore::{AccountId, BlobId, StoreError, Uid, UidSet};
 use replicas::Content;
 use simulation::{Session, World, WorldOptions};
 
+use crate::filtering::deliver_to;
 use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, by_address, inbox, mail, mailbox_id, no_flags, uid};
 
@@ -145,7 +146,7 @@ async fn keys_rotate_and_unencrypted_uploads_are_collected() {
     expected.extend(fill(&mut session(&world, DEMO).await).await);
     world.first().environment.skip(Duration::from_hours(25));
     let running = world.first_running();
-    assert_eq!(running.node.reconcile_content().await.removed, 3);
+    assert_eq!(running.node.reconcile_content().await.removed, 1);
     let group = world.layout().slots().group_of(demo.slot());
     assert!(
         messages()
@@ -155,6 +156,30 @@ async fn keys_rotate_and_unencrypted_uploads_are_collected() {
     let blobs = check(&session(&world, DEMO).await, &expected).await;
     let (old, new) = blobs.split_at(blobs.len() / 2);
     assert!(old.iter().all(|blob| !new.contains(blob)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn plaintext_for_one_account_is_not_replicated() {
+    let (world, [demo, _]) = world(3, 1).await;
+    let group = world.layout().slots().group_of(demo.slot());
+    let holders = |content: &[u8]| {
+        let running = world.names().iter().filter_map(|name| world.running(name));
+        running
+            .filter(|running| running.content.has(group, BlobId::of(content)))
+            .count()
+    };
+    let (mut owner, mut expected) = (session(&world, DEMO).await, Vec::new());
+    for (number, (lines, copies)) in (0..).zip([(9_000, 0), (25_000, 1)]) {
+        let content = mail(MARKER, &format!("{MARKER}\r\n").repeat(lines));
+        append_uploaded(&mut owner, &content).await.expect("appended");
+        assert_eq!(
+            deliver_to(&world, DEMO, number, &content).await,
+            DeliveryOutcome::Done
+        );
+        assert_eq!(holders(&content), copies, "{lines} lines");
+        expected.extend([content.clone(), content]);
+    }
+    check_encrypted(&world, demo, &check(&owner, &expected).await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -151,7 +151,7 @@ async fn full_follower_redirects_to_the_leader() {
         node.check_append(caller, &inbox(), 10).await.err(),
         node.check_delivery(account, 10).await.err(),
         node.upload(caller, 10).await.err(),
-        node.upload_to_group(group, 10).await.err(),
+        node.upload_to_group(group, 10, None).await.err(),
         node.copy_content_from_group(account, BlobId([0; 32]), GroupId(9))
             .await
             .err(),

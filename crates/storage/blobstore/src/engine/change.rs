@@ -19,7 +19,7 @@ pub(crate) struct Body {
 impl Body {
     /// Chunks and compresses the bytes of a blob.
     pub(crate) fn of(bytes: &[u8], packing: Packing) -> Self {
-        let compress = |raw| (raw, chunks::compress(raw, packing));
+        let compress = |raw| (raw, mailstore::chunks::compress(raw, packing));
         let chunks: Vec<_> = bytes.chunks(CHUNK_BYTES).map(compress).collect();
         Self::assemble(
             chunks

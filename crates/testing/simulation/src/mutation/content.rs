@@ -45,6 +45,15 @@ impl Content for MutatedContent {
         self.inner.begin(group, size).await
     }
 
+    fn begin_encrypted(
+        &self,
+        group: GroupId,
+        size: u64,
+        owner: (AccountId, BodyKey),
+    ) -> Result<Box<dyn BlobUpload>, StoreError> {
+        self.inner.begin_encrypted(group, size, owner)
+    }
+
     fn inline_blob(&self, bytes: &Bytes) -> Result<InlineBlob, StoreError> {
         self.inner.inline_blob(bytes)
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{CHUNK_BYTES, Packing, compress, decompress};
+use super::{CHUNK_BYTES, Packing, compress, decompress};
 
 /// A part of some content: plain bytes, or one chunk together with its stored form, which is known to unpack to it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,6 @@
 //! Cuts message content into chunks, and packs each on its own.
 //!
 //! A chunk is packed once, by the first process that has it. The network and every replica's disk then carry the same bytes.
-#![deny(missing_docs)]
 
 mod base64;
 mod piece;
@@ -54,9 +53,6 @@ fn has_shrunk(packed: &[u8], raw: &[u8]) -> bool {
     packed.len() * 10 < raw.len() * 9
 }
 
-// The checks name this crate as the fuzz target does.
-#[cfg(test)]
-extern crate self as chunks;
 #[cfg(test)]
 #[path = "../../../../fuzz/checks/chunks.rs"]
 mod checks;
