@@ -276,11 +276,6 @@ pub struct PackedChunk {
     #[prost(uint32, tag = "2")]
     pub size: u32,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct WholeUpload {
-    #[prost(message, repeated, tag = "1")]
-    pub pieces: ::prost::alloc::vec::Vec<UploadPiece>,
-}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadStart {
     /// Upper bound of the content size in bytes.
@@ -478,10 +473,6 @@ pub mod mail {
         crate::call::Streamed<super::UploadPiece>,
         super::UploadResponse,
     > = Method::new("/facteur.node.v1.Mail/Upload");
-    /// Upload in one message. Requires feature level 11.
-    pub const UPLOAD_WHOLE: Method<super::WholeUpload, super::UploadResponse> = Method::new(
-        "/facteur.node.v1.Mail/UploadWhole",
-    );
     pub const WATCH: Method<
         super::WatchRequest,
         crate::call::Streamed<super::EncodedResponse>,
@@ -1529,10 +1520,6 @@ pub mod delivery {
         crate::call::Streamed<super::UploadPiece>,
         super::UploadResponse,
     > = Method::new("/facteur.node.v1.Delivery/UploadToGroup");
-    /// UploadToGroup in one message. Requires feature level 11.
-    pub const UPLOAD_WHOLE_TO_GROUP: Method<super::WholeUpload, super::UploadResponse> = Method::new(
-        "/facteur.node.v1.Delivery/UploadWholeToGroup",
-    );
     pub const DELIVER: Method<super::DeliverRequest, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.Delivery/Deliver",
     );
