@@ -37,6 +37,23 @@ struct Candidate {
     open: BTreeMap<OperationId, Option<Effect>>,
 }
 
+impl Candidate {
+    /// Closes an operation and applies it. Returns `None` for a query.
+    fn apply(&mut self, id: OperationId, operation: &Operation) -> Option<Observed> {
+        match (self.open.remove(&id), operation) {
+            (Some(Some(Effect::ChoseInbox)), &Operation::Deliver { blob, size, .. }) => {
+                let detail = None;
+                model::apply(&mut self.model, &Operation::Deliver { blob, size, detail })
+            }
+            _ => model::apply(&mut self.model, operation),
+        }
+    }
+}
+
+fn is_waiting(effect: &Option<Effect>) -> bool {
+    matches!(effect, None | Some(Effect::ChoseInbox))
+}
+
 /// The effect of an operation that has no response yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Effect {
@@ -44,6 +61,8 @@ enum Effect {
     Answer(Observed),
     /// The state from which a query will be answered.
     Snapshot(Arc<AccountModel>),
+    /// A delivery has found no mailbox for its detail. It has yet to store the message, in INBOX even if the mailbox exists by then.
+    ChoseInbox,
 }
 
 /// All states that one account may be in.
@@ -148,7 +167,12 @@ impl Linearizer {
     /// Records that an operation has not taken effect and never will.
     pub fn forget(&mut self, id: OperationId) {
         self.operations.remove(&id);
-        let is_without_effect = |effect| matches!(effect, Some(None | Some(Effect::Snapshot(_))));
+        let is_without_effect = |effect| {
+            matches!(
+                effect,
+                Some(None | Some(Effect::Snapshot(_) | Effect::ChoseInbox))
+            )
+        };
         self.change(|possible| is_without_effect(possible.open.remove(&id)));
     }
 
@@ -192,13 +216,14 @@ impl Search<'_> {
         if self.visited.count > STATES_MAX || !self.visited.add(possible.clone()) {
             return;
         }
-        if let Some(Some(effect)) = possible.open.get(&id) {
+        if let Some(Some(effect)) = possible.open.get(&id).filter(|effect| !is_waiting(effect)) {
             let agrees = match effect {
                 Effect::Answer(answer) => {
                     self.expected.push(answer.clone());
                     matches(answer, observed)
                 }
                 Effect::Snapshot(model) => model::is_valid_response(model, operation, observed),
+                Effect::ChoseInbox => false,
             };
             if agrees {
                 let mut done = possible;
@@ -207,17 +232,28 @@ impl Search<'_> {
             }
             return;
         }
+        for (other, _) in possible.open.iter().filter(|(_, effect)| effect.is_none()) {
+            if let Some(Operation::Deliver {
+                detail: Some(name), ..
+            }) = self.operations.get(other)
+                && !possible.model.mailboxes.contains_key(name)
+            {
+                let mut next = possible.clone();
+                next.open.insert(*other, Some(Effect::ChoseInbox));
+                self.explain(next);
+            }
+        }
         if let Some(done) = self.effect(&possible) {
             self.found.add(done);
         }
         let waiting = possible.open.iter();
-        let waiting = waiting.filter(|(other, effect)| **other != id && effect.is_none());
+        let waiting = waiting.filter(|(other, effect)| **other != id && is_waiting(effect));
         for other in waiting.map(|(other, _)| *other) {
             let mut next = possible.clone();
             let Some(operation) = self.operations.get(&other) else {
                 continue;
             };
-            let effect = match model::apply(&mut next.model, operation) {
+            let effect = match next.apply(other, operation) {
                 Some(answer) => Effect::Answer(answer),
                 None => Effect::Snapshot(Arc::new(next.model.clone())),
             };
@@ -230,8 +266,7 @@ impl Search<'_> {
     fn effect(&mut self, possible: &Candidate) -> Option<Candidate> {
         let (id, operation, observed) = self.sought;
         let mut next = possible.clone();
-        next.open.remove(&id);
-        let agrees = match model::apply(&mut next.model, operation) {
+        let agrees = match next.apply(id, operation) {
             Some(answer) => {
                 let agrees = matches(&answer, observed);
                 self.expected.push(answer);
@@ -326,6 +361,31 @@ mod tests {
             linearizer.settle();
             let query = linearizer.call(Operation::Tree);
             assert!(linearizer.answer(query, &tree(!done)).is_err());
+        }
+    }
+
+    #[test]
+    fn delivery_may_miss_only_a_mailbox_that_is_created_meanwhile() {
+        let name = MailboxName::parse("lists").expect("a name");
+        for (is_concurrent, states) in [(true, 2), (false, 1)] {
+            let mut linearizer = Linearizer::new(AccountModel::default());
+            let deliver = Operation::Deliver {
+                blob: mailstore::BlobId([1; 32]),
+                size: 1,
+                detail: Some(name.clone()),
+            };
+            let early = is_concurrent.then(|| linearizer.call(deliver.clone()));
+            let create = Operation::Mailbox(MailboxCommand::Create {
+                name: name.clone(),
+                special_use: mailstore::mailbox::SpecialUse::NONE,
+            });
+            let created = model::apply(&mut AccountModel::default(), &create).expect("a reply");
+            let id = linearizer.call(create);
+            assert_eq!(linearizer.answer(id, &created), Ok(()));
+            let id = early.unwrap_or_else(|| linearizer.call(deliver));
+            assert_eq!(linearizer.answer(id, &Observed::Delivered), Ok(()));
+            // Its INBOX does not exist yet, so a delivery before the creation would have changed the reply.
+            assert_eq!(linearizer.states(), states);
         }
     }
 
