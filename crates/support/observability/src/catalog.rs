@@ -200,7 +200,7 @@ pub const METRICS: &[Metric] = &[
     in_bytes(gauge(
         "facteur_spool",
         &[],
-        "Spool space used by messages in transit through this process.",
+        "Spool space used by messages in transit through this process, in memory or on disk.",
     )),
     gauge(
         "facteur_storage_requests",

@@ -77,7 +77,7 @@ impl Fanout {
         self.lanes.retain(|lane| {
             let keeps_up = !lane.lags() && !matches!(lane.follower, Follower::Failed);
             if !keeps_up {
-                tracing::warn!(group, "dropping a slow or failed follower from an upload");
+                tracing::warn!(group, replica = %lane.replica, "dropping a slow or failed follower from an upload");
             }
             keeps_up
         });

@@ -56,7 +56,7 @@ section! {
         /// Maximum size of an APPEND message, advertised as APPENDLIMIT (RFC 7889).
         append_bytes_max: ByteSize = "150MiB" in "64KiB" to "1GiB";
         /// Maximum size of an incoming message that is buffered in memory; larger ones are spooled to disk. Unless this is
-        /// set, larger ones that arrive within two seconds also share a 32nd of the memory budget, up to 256 MiB.
+        /// set, larger ones also share a 32nd of the memory budget, up to 256 MiB, for what arrives in their first two seconds.
         append_memory_bytes_max: ByteSize = "256KiB" in "16KiB" to "16MiB";
         /// Maximum total size of the messages in transit through this process. When the spool is full, APPEND gets
         /// `NO [LIMIT]` and LMTP gets 452.
