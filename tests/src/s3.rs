@@ -45,6 +45,12 @@ impl S3 {
         }
     }
 
+    /// Returns its URL.
+    #[must_use]
+    pub fn endpoint(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
     /// Creates the destination's folder as a console does: as an empty object whose key ends in a slash.
     pub fn create_folder(&self) {
         let folder = format!("http://{}/{BUCKET}/of/us/", self.address);

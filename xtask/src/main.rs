@@ -49,7 +49,7 @@ const USAGE: &str = "usage: cargo xtask <task>
   simulate [options..]
                     run seeded cluster simulations: --seeds N, --from N, --jobs N, --trace; --single: one node;
                     --replicas: move replicas between nodes; --slots: also move slots between groups;
-                    --operators: also add, drain, decommission and replace nodes;
+                    --operators: also add, drain, decommission and replace nodes; --offload: with a faulty bucket;
                     --script NAME: scripted faults instead of random ones; --mutation NAME: inject a defect
   outage            fill a cluster with 100,000 messages per node (--messages N), kill all nodes, and report the
                     time until it serves again

@@ -359,6 +359,7 @@ fn exit_of_store(error: &StoreError) -> Exit {
         | StoreError::Overloaded
         | StoreError::NoSpace
         | StoreError::OutcomeUnknown
+        | StoreError::OffloadUnavailable
         | StoreError::Limit(_) => Exit::TemporaryFailure,
         StoreError::ContentUnavailable | StoreError::Internal(_) => Exit::Internal,
     }

@@ -20,6 +20,7 @@ mod names;
 mod neighbours;
 mod node;
 mod offlineimap;
+mod offload;
 mod passthrough;
 mod perl;
 mod postfix;

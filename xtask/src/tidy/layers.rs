@@ -202,7 +202,7 @@ mod tests {
                         | (_, "account-store")
                         | (
                             "storage-node",
-                            "authentication" | "backup-service" | "delivery" | "search"
+                            "authentication" | "backup-service" | "delivery" | "offload" | "search"
                         )
                 );
                 assert!(below.layer < row.layer || beside, "{} → {used}", row.name);

@@ -117,6 +117,22 @@ pub trait Content: Send + Sync + 'static {
     /// [`StoreError::ContentUnavailable`] when no reachable replica has it.
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError>;
 
+    /// Adds offloaded bodies to a cache of about `bytes_max` on the disk. Reads of a body and [`adopt`](Self::adopt) find it there,
+    /// but it does not count as stored. Blocks.
+    ///
+    /// # Errors
+    /// [`StoreError::NoSpace`] and disk errors.
+    fn cache(&self, bodies: &[Bytes], bytes_max: u64) -> Result<(), StoreError>;
+
+    /// Returns whether a body is in that cache.
+    fn is_cached(&self, blob: BlobId) -> bool;
+
+    /// Drops what was in the cache at the previous call, so that deleted mail does not stay there. Blocks.
+    ///
+    /// # Errors
+    /// Disk errors.
+    fn age_cache(&self) -> Result<(), StoreError>;
+
     /// Returns whether a blob is confirmed to be stored here, and not known to be corrupt. `false` does not prove that it
     /// is absent: a failed lookup confirms nothing, and stops the node.
     fn has(&self, group: GroupId, blob: BlobId) -> bool;

@@ -43,6 +43,21 @@ pub trait Replication: Send + Sync + 'static {
     /// Returns the newest topology seen, if any.
     fn known_topology(&self) -> Option<Arc<Topology>>;
 
+    /// Reads the topology linearizably; `None` before bootstrap.
+    ///
+    /// # Errors
+    /// [`StoreError::NotLeader`] unless this node leads group 0.
+    async fn current_topology(&self) -> Result<Option<Topology>, StoreError>;
+
+    /// Commits a command to the topology.
+    ///
+    /// # Errors
+    /// As [`propose`](Self::propose) in group 0. A rejection is [`StoreError::Unavailable`].
+    async fn propose_topology(&self, command: &topology::Command) -> Result<(), StoreError>;
+
+    /// Returns whether this node leads a group, and knows that the log of every voter and learner has this entry.
+    fn is_logged_everywhere(&self, group: GroupId, index: u64) -> bool;
+
     /// Commits an entry and returns the reply of `apply`. The entry is durable on a quorum when this returns.
     ///
     /// # Errors

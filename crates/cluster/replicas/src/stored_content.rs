@@ -1,6 +1,7 @@
 //! Stores message content in local segments and replicates it to a quorum of the group.
 
 mod batch;
+mod cache;
 mod copy;
 mod encryption;
 mod fanout;
@@ -67,6 +68,7 @@ struct Inner {
     formats: Formats,
     summaries: summaries::SummaryCache,
     headers: encryption::HeaderCache,
+    cache: cache::Generations,
     replicated: replicated::RecentAcks,
     placement: Arc<dyn ContentPlacement>,
     environment: Arc<dyn Environment>,
@@ -116,6 +118,7 @@ impl StoredContent {
             formats: parts.formats,
             summaries: summaries::SummaryCache::new(parts.summary_cache_bytes),
             headers: encryption::HeaderCache::default(),
+            cache: cache::Generations::default(),
             replicated: replicated::RecentAcks::default(),
             placement: parts.placement,
             environment: parts.environment,
@@ -260,6 +263,18 @@ impl Content for StoredContent {
 
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError> {
         self.fetch_missing(group, blob).await
+    }
+
+    fn cache(&self, bodies: &[Bytes], bytes_max: u64) -> Result<(), StoreError> {
+        self.add_to_cache(bodies, bytes_max)
+    }
+
+    fn is_cached(&self, blob: BlobId) -> bool {
+        self.cached_in(blob).is_some()
+    }
+
+    fn age_cache(&self) -> Result<(), StoreError> {
+        self.turn_cache(&mut self.inner.cache.lock())
     }
 
     fn has(&self, group: GroupId, blob: BlobId) -> bool {

@@ -98,6 +98,7 @@ pub(crate) fn refusal(error: &StoreError) -> RecipientRefusal {
         | StoreError::Overloaded
         | StoreError::OutcomeUnknown
         | StoreError::ContentUnavailable
+        | StoreError::OffloadUnavailable
         | StoreError::Limit(_)
         | StoreError::Internal(_) => RecipientRefusal::Temporary,
     }

@@ -83,7 +83,7 @@ impl HedgedReader {
         }
         let given = match self.leader {
             true => None,
-            false => self.race().await,
+            false => self.race().await.transpose()?,
         };
         let (chunk, source) = match given {
             Some(given) => given,
@@ -94,8 +94,8 @@ impl HedgedReader {
         Ok(Some(chunk))
     }
 
-    /// Returns the next chunk from the fastest replica, or `None` if all fail.
-    async fn race(&mut self) -> Option<(ContentChunk, Source)> {
+    /// Returns the next chunk from the fastest replica, or `None` if all fail. Only the leader reads offloaded mail, so its failure is final.
+    async fn race(&mut self) -> Option<NextChunk> {
         let mut running: FuturesUnordered<BoxFuture<'static, NextChunk>> = FuturesUnordered::new();
         match self.source.take() {
             Some(source) => running.push(next_chunk(source).boxed()),
@@ -104,7 +104,7 @@ impl HedgedReader {
         let until = Instant::now() + STALL_MAX;
         loop {
             match tokio::time::timeout(HEDGE_AFTER, running.next()).await {
-                Ok(Some(Ok(given))) => return Some(given),
+                Ok(Some(given @ (Ok(_) | Err(StoreError::OffloadUnavailable)))) => return Some(given),
                 Ok(Some(Err(error))) => {
                     tracing::debug!(%error, "failed to read content from a replica");
                     if running.is_empty() {

@@ -36,6 +36,7 @@ impl Reason {
             | StoreError::WrongGroup { .. }
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
+            | StoreError::OffloadUnavailable
             | StoreError::Internal(_) => None,
         }
     }

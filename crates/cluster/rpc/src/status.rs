@@ -45,9 +45,10 @@ fn code(error: &StoreError) -> Code {
     match error {
         StoreError::Rejected(_) => Code::FailedPrecondition,
         StoreError::Unauthorized => Code::PermissionDenied,
-        StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => {
-            Code::Unavailable
-        }
+        StoreError::Unavailable(_)
+        | StoreError::NotLeader { .. }
+        | StoreError::WrongGroup { .. }
+        | StoreError::OffloadUnavailable => Code::Unavailable,
         StoreError::Overloaded | StoreError::NoSpace | StoreError::Limit(_) => Code::ResourceExhausted,
         StoreError::OutcomeUnknown => Code::DeadlineExceeded,
         StoreError::ContentUnavailable => Code::DataLoss,
@@ -138,6 +139,7 @@ mod tests {
             StoreError::limit("a saved search is nested too deeply"),
             StoreError::OutcomeUnknown,
             StoreError::ContentUnavailable,
+            StoreError::OffloadUnavailable,
             StoreError::Internal("disk".into()),
         ];
         for error in errors {

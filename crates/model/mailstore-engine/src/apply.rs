@@ -24,6 +24,7 @@ mod keywords;
 mod login;
 mod mailbox;
 mod messages;
+mod offload;
 mod outgoing;
 mod recent;
 mod replace;

@@ -40,6 +40,8 @@
 //! | login rules | the allowed login protocols and networks | administration |
 //! | app passwords | each with its credentials and last use | administration, the first login of a day |
 //! | body keys | the keys that encrypt message bodies | the first message after the newest key has aged |
+//! | pack counters | the newest pack number, and a version of the live packs | pack commands |
+//! | pack, *id* | the state and contents of a pack of offloaded bodies | pack commands |
 //! | arrival | progress of a subject's copy from another group | chunks of the copy |
 //! | header | the index of the last entry that changed the group header | slot move steps |
 //! | slot, *slot* | the state of one slot in the header | slot move steps |
@@ -61,6 +63,7 @@ pub(crate) mod imapsieve_event;
 pub(crate) mod import;
 pub(crate) mod key;
 pub(crate) mod login;
+pub(crate) mod offload;
 pub(crate) mod outgoing;
 pub(crate) mod packing;
 pub(crate) mod raw_value;

@@ -485,6 +485,73 @@ pub mod member_change {
         UnchangedSince(u64),
     }
 }
+/// A pack ID has 16 bytes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackCommand {
+    #[prost(oneof = "pack_command::Kind", tags = "1, 2, 3, 4")]
+    pub kind: ::core::option::Option<pack_command::Kind>,
+}
+/// Nested message and enum types in `PackCommand`.
+pub mod pack_command {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(bytes, tag = "1")]
+        Begin(::prost::bytes::Bytes),
+        #[prost(message, tag = "2")]
+        Commit(super::PackCommit),
+        #[prost(bytes, tag = "3")]
+        Abandon(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "4")]
+        Forget(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackCommit {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub contents: ::core::option::Option<PackContents>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub replaces: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Blob IDs.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub returned: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackContents {
+    /// 32 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// A blob ID.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub summaries: ::prost::bytes::Bytes,
+    /// The first 16 bytes of each body's blob ID.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub names: ::prost::bytes::Bytes,
+    #[prost(uint32, repeated, tag = "4")]
+    pub frame_bytes: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "5")]
+    pub summary_bytes: ::prost::alloc::vec::Vec<u32>,
+}
+/// A pack is pending unless it has contents or is retired.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackRow {
+    #[prost(uint64, tag = "1")]
+    pub since: u64,
+    #[prost(message, optional, tag = "2")]
+    pub contents: ::core::option::Option<PackContents>,
+    #[prost(bool, tag = "3")]
+    pub is_retired: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackCountersRow {
+    #[prost(uint32, tag = "1")]
+    pub newest: u32,
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    #[prost(bool, tag = "3")]
+    pub is_purged: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reply {
     #[prost(oneof = "reply::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210")]
@@ -671,7 +738,7 @@ pub struct MailboxChanged {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreError {
-    #[prost(oneof = "store_error::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "store_error::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub kind: ::core::option::Option<store_error::Kind>,
 }
 /// Nested message and enum types in `StoreError`.
@@ -700,6 +767,9 @@ pub mod store_error {
         NotLeader(super::NotLeader),
         #[prost(message, tag = "11")]
         WrongGroup(super::SlotReleased),
+        /// From feature level 11 on.
+        #[prost(message, tag = "12")]
+        OffloadUnavailable(super::Unit),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2448,7 +2518,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -2589,6 +2659,8 @@ pub mod command {
         AccountBorder(super::BorderCommand),
         #[prost(message, tag = "281")]
         AddressTakeOver(super::AddressTakeOver),
+        #[prost(message, tag = "282")]
+        AccountPack(super::PackCommand),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

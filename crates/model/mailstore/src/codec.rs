@@ -22,6 +22,7 @@ mod import;
 mod login;
 mod mailbox;
 mod message_command;
+mod offload;
 mod outgoing;
 mod policy;
 mod queries;

@@ -25,6 +25,7 @@ use crate::login::LoginChange;
 use crate::mailbox::SpecialUse;
 use crate::message::NewMessage;
 use crate::name::MailboxName;
+use crate::offload::PackCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingMail};
 use crate::policy::EntryPolicy;
 use crate::rights::GrantChange;
@@ -286,6 +287,8 @@ pub enum AccountCommand {
     DropShares(AccountId),
     /// A change that depends on who makes it.
     Border(BorderCommand),
+    /// Changes the packs of offloaded bodies.
+    Pack(PackCommand),
 }
 
 /// Commands on the mailbox tree.

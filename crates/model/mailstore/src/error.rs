@@ -208,6 +208,9 @@ pub enum StoreError {
     /// The message content is corrupt or missing on every replica that responded.
     #[error("message content is damaged or missing")]
     ContentUnavailable,
+    /// The content is offloaded, and cannot be read from its bucket now. This says nothing about a loss, and routers do not retry.
+    #[error("offloaded mail cannot be read at present")]
+    OffloadUnavailable,
     /// A limit on the work of one command was reached.
     #[error("limit reached: {0}")]
     Limit(Cow<'static, str>),
@@ -405,6 +408,7 @@ impl StoreError {
             | Self::WrongGroup { .. }
             | Self::Overloaded
             | Self::NoSpace
+            | Self::OffloadUnavailable
             | Self::OutcomeUnknown => ErrorKind::Transient,
             Self::ContentUnavailable | Self::Internal(_) => ErrorKind::Internal,
         }

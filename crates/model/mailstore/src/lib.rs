@@ -35,6 +35,7 @@ pub mod name;
 pub mod name_style;
 pub mod namespace;
 pub mod network;
+pub mod offload;
 pub mod outgoing;
 pub mod plural;
 pub mod policy;

@@ -39,6 +39,9 @@ pub struct Directory {
     /// From feature level 10 on.
     #[prost(message, repeated, tag = "15")]
     pub api_tokens: ::prost::alloc::vec::Vec<ApiToken>,
+    /// From feature level 11 on.
+    #[prost(message, optional, tag = "16")]
+    pub bucket_claim: ::core::option::Option<BucketClaim>,
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
@@ -108,7 +111,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -170,7 +173,18 @@ pub mod command {
         CloseSlotMove(u64),
         #[prost(message, tag = "24")]
         FoundGroup(super::FoundGroup),
+        /// Issues one token. Written from feature level 11 on.
+        #[prost(message, tag = "25")]
+        RenewBucketClaim(super::BucketClaim),
     }
+}
+/// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BucketClaim {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub found: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub issued: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Announcement {

@@ -99,6 +99,7 @@ impl Topology {
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
             Command::MarkDomainsIndexed => self.has_domain_index = true,
             Command::AddApiToken(token) => self.add_api_token(token)?,
+            Command::RenewBucketClaim { found, new } => self.bucket_claim.renew(found, new),
             Command::RevokeDomain(name) => self.revoke_domain(&name),
             Command::RevokeApiToken(name) => self.revoke_api_token(&name)?,
             Command::AdmitNode(name) => {

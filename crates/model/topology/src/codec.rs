@@ -4,6 +4,7 @@
 //! error, never a default.
 
 mod api_tokens;
+mod bucket_claim;
 
 use bytes::Bytes;
 use mailstore::domain::DomainName;
@@ -130,6 +131,7 @@ impl From<&Topology> for proto::Directory {
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
             api_tokens: topology.api_tokens.values().map(Into::into).collect(),
+            bucket_claim: bucket_claim::write(&topology.bucket_claim),
             kept_out: topology.blocked_nodes.iter().cloned().collect(),
         }
     }
@@ -222,6 +224,7 @@ impl TryFrom<proto::Directory> for Topology {
             founding_level: FeatureLevel(wire.founding_level),
             has_domain_index: wire.has_domain_index,
             api_tokens: api_tokens::read_all(wire.api_tokens)?,
+            bucket_claim: bucket_claim::read(wire.bucket_claim.unwrap_or_default())?,
             blocked_nodes: wire.kept_out.into_iter().collect(),
         })
     }
@@ -355,6 +358,9 @@ impl From<&Command> for proto::Command {
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
             Command::SetLacksScram(lacks_scram) => Kind::SetLacksScram(*lacks_scram),
             Command::AddApiToken(token) => Kind::AddApiToken(token.into()),
+            Command::RenewBucketClaim { found, new } => {
+                Kind::RenewBucketClaim(bucket_claim::tokens(*found, &[*new]))
+            }
             Command::RevokeDomain(name) => Kind::RevokeDomain(name.to_string()),
             Command::RevokeApiToken(name) => Kind::RevokeApiToken(name.clone()),
             Command::AdmitNode(name) => Kind::LetIn(name.clone()),
@@ -404,6 +410,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::RevokeDomain(name) => {
                 Self::RevokeDomain(DomainName::parse(&name).ok_or(DecodeError::Field("domain"))?)
             }
+            Kind::RenewBucketClaim(renewal) => bucket_claim::read_renewal(renewal)?,
             Kind::RevokeApiToken(name) => Self::RevokeApiToken(name),
             Kind::LetIn(name) => Self::AdmitNode(name),
         })

@@ -6,6 +6,7 @@ use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 
 use crate::api_tokens::ApiToken;
+use crate::bucket_claim::ClaimToken;
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 
 /// A change to the topology. Commands are idempotent: a repeated one either succeeds or is rejected without effect.
@@ -79,6 +80,13 @@ pub enum Command {
     RevokeApiToken(String),
     /// Takes a domain away from all tokens, and removes those that have no other.
     RevokeDomain(DomainName),
+    /// Records a token before it is written to the bucket of offloaded mail.
+    RenewBucketClaim {
+        /// The token that is there now.
+        found: Option<ClaimToken>,
+        /// The token to replace it.
+        new: ClaimToken,
+    },
 }
 
 impl Command {
@@ -89,7 +97,7 @@ impl Command {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
-            Self::RevokeDomain(_) => FeatureLevel::BORDERS,
+            Self::RevokeDomain(_) | Self::RenewBucketClaim { .. } => FeatureLevel::BORDERS,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

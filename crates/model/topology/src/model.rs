@@ -9,6 +9,7 @@ use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::MoveId;
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
+use crate::bucket_claim::BucketClaim;
 use crate::moves::SlotMove;
 use crate::slots::SlotMap;
 
@@ -100,6 +101,8 @@ pub struct Topology {
     pub has_domain_index: bool,
     /// The tokens of the REST API. Shared, because the topology is copied for every change.
     pub api_tokens: Arc<BTreeMap<ApiTokenHash, ApiToken>>,
+    /// The claim to the bucket of offloaded mail.
+    pub bucket_claim: BucketClaim,
 }
 
 /// A storage node.

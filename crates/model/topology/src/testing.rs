@@ -47,6 +47,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
         api_tokens: Default::default(),
+        bucket_claim: Default::default(),
     }
 }
 

@@ -74,6 +74,10 @@ fn topology() -> Topology {
         founding_level: FeatureLevel(0),
         has_domain_index: false,
         api_tokens: Default::default(),
+        bucket_claim: topology::BucketClaim {
+            found: Some(topology::ClaimToken([1; 24])),
+            issued: vec![topology::ClaimToken([2; 24])],
+        },
     }
 }
 
@@ -126,6 +130,10 @@ fn commands_round_trip() {
         Command::FinishSlotMove(MoveId(7)),
         Command::AbandonSlotMove(MoveId(7)),
         Command::CloseSlotMove(MoveId(7)),
+        Command::RenewBucketClaim {
+            found: None,
+            new: topology::ClaimToken([3; 24]),
+        },
     ];
     for command in commands {
         assert_eq!(decode_command(encode_command(&command)), Ok(command));

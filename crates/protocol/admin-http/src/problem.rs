@@ -84,6 +84,7 @@ impl From<StoreError> for Problem {
             | StoreError::NotLeader { .. }
             | StoreError::WrongGroup { .. }
             | StoreError::Overloaded
+            | StoreError::OffloadUnavailable
             | StoreError::NoSpace => Self::unavailable(error.to_string()),
             StoreError::ContentUnavailable | StoreError::Internal(_) => {
                 tracing::error!(%error, "API request failed");

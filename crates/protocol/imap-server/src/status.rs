@@ -20,7 +20,7 @@ pub(crate) fn to_completion(error: &StoreError) -> Completion {
         StoreError::Overloaded => (ResponseCode::Unavailable, "Server is overloaded, try again"),
         StoreError::NoSpace => (ResponseCode::Unavailable, "No room for more mail at present"),
         StoreError::OutcomeUnknown => (ResponseCode::Unavailable, "The outcome of the command is unknown"),
-        StoreError::ContentUnavailable => (
+        StoreError::ContentUnavailable | StoreError::OffloadUnavailable => (
             ResponseCode::Unavailable,
             "Message content is not available at present",
         ),

@@ -79,6 +79,7 @@ impl Status {
             | StoreError::WrongGroup { .. }
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
+            | StoreError::OffloadUnavailable
             | StoreError::Internal(_) => try_later(),
         }
     }

@@ -168,6 +168,8 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
     let (limits, auth) = (&settings.limits, &settings.auth);
     let readers = blocking_threads(settings);
     NodeOptions {
+        // No setting enables it while nothing verifies or repairs objects.
+        offload: None,
         name: name.to_owned(),
         version: version.to_owned(),
         message_bytes_max: message_bytes_max(settings),

@@ -1,13 +1,18 @@
-//! Access to a group's content for queries that read both rows and content.
+//! Access to an account's content for queries that read both rows and content.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use mail_message::entity::fields_named;
+use mail_message::{Summary, SummaryRef};
+use mailstore::chunks::CHUNK_BYTES;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use parking_lot::Mutex;
 
+use crate::offloaded::Fetched;
+use crate::pack_map::{PackMap, Place};
 use crate::store::AccountStore;
 
 /// Maximum number of characters shown of a sender or subject.
@@ -15,58 +20,104 @@ const TEXT_CHARS_MAX: usize = 200;
 
 impl AccountStore {
     /// Reads content on the content pool, never inside a row query, which would block entries from being applied. Fetches
-    /// missing blobs from other replicas and calls `read` again for as long as that makes progress.
+    /// missing blobs from other replicas or the bucket, and calls `read` again for as long as that makes progress.
     ///
     /// # Errors
-    /// Those of `read`, and [`StoreError::Overloaded`].
-    pub async fn with_content<T, R>(&self, group: GroupId, read: R) -> Result<T, StoreError>
+    /// Those of `read`, [`StoreError::OffloadUnavailable`] and [`StoreError::Overloaded`].
+    pub async fn with_content<T, R>(&self, owner: (GroupId, AccountId), read: R) -> Result<T, StoreError>
     where
         T: Send + 'static,
         R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
     {
-        self.with_content_for(None, group, read).await
+        self.read_until_complete(false, owner, read).await
     }
 
-    /// Like [`with_content`](Self::with_content), but on the search pool if `searcher` names an account.
+    /// Like [`with_content`](Self::with_content), but on the search pool.
     ///
     /// # Errors
     /// As [`with_content`](Self::with_content).
-    pub async fn with_content_for<T, R>(
+    pub async fn search_content<T, R>(&self, owner: (GroupId, AccountId), read: R) -> Result<T, StoreError>
+    where
+        T: Send + 'static,
+        R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
+    {
+        self.read_until_complete(true, owner, read).await
+    }
+
+    async fn read_until_complete<T, R>(
         &self,
-        searcher: Option<AccountId>,
-        group: GroupId,
+        is_search: bool,
+        owner: (GroupId, AccountId),
         read: R,
     ) -> Result<T, StoreError>
     where
         T: Send + 'static,
         R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
     {
-        let mut tried = BTreeSet::new();
+        let mut tried = BTreeMap::new();
         loop {
-            let content = GroupContent::new(self, group);
-            let (reader, call) = (content.clone(), read.clone());
-            let work = move || call(&reader);
-            let result = match searcher {
-                Some(account) => self.search_pool().run(account, work).await?,
-                None => self.content_pool().run(work).await?,
+            let (content, call) = (GroupContent::new(self, owner), read.clone());
+            let work = move || (call(&content), content.missing.into_inner());
+            let (result, missing) = match is_search {
+                true => self.search_pool().run(owner.1, work).await?,
+                false => self.content_pool().run(work).await?,
             };
-            if !content.fetch(&mut tried).await {
+            if !self.fetch_all(owner, missing, &mut tried).await? {
                 return result;
             }
         }
     }
 
-    /// Returns a byte range of a blob, truncated at its end. Fetches the blob from another replica if it is missing here.
+    /// Fetches the missing blobs that are not in `tried`. Returns whether any was fetched.
+    async fn fetch_all(
+        &self,
+        owner: (GroupId, AccountId),
+        missing: Missing,
+        tried: &mut BTreeMap<BlobId, Option<Fetched>>,
+    ) -> Result<bool, StoreError> {
+        let (mut is_any_fetched, mut repaired) = (false, Vec::new());
+        for (blob, summaries) in missing {
+            if let Some(summaries) = summaries {
+                if let Entry::Vacant(untried) = tried.entry(summaries) {
+                    let is_repaired = self.content_store().repair(owner.0, summaries).await.is_ok();
+                    repaired.extend(is_repaired.then_some(summaries));
+                    untried.insert(None);
+                }
+                // The next call shows whether the body is needed nevertheless.
+                if repaired.contains(&summaries) {
+                    continue;
+                }
+            }
+            match tried.get(&blob) {
+                // It was evicted before it could be read, which must not look like a loss.
+                Some(Some(Fetched::FromBucket)) => return Err(StoreError::OffloadUnavailable),
+                Some(_) => continue,
+                None => {}
+            }
+            let fetched = match self.fetch_missing(owner, blob).await {
+                Err(error @ StoreError::ContentUnavailable) => {
+                    tracing::error!(group = owner.0.0, %blob, %error, "failed to fetch missing content from any replica");
+                    None
+                }
+                fetched => Some(fetched?),
+            };
+            is_any_fetched |= fetched.is_some();
+            tried.insert(blob, fetched);
+        }
+        Ok(is_any_fetched || !repaired.is_empty())
+    }
+
+    /// Returns a byte range of a blob, truncated at its end. Fetches the blob if it is missing here.
     ///
     /// # Errors
-    /// If no reachable replica has it.
+    /// If neither a reachable replica nor the bucket has it.
     pub async fn read_bytes(
         &self,
-        group: GroupId,
+        owner: (GroupId, AccountId),
         blob: BlobId,
         (offset, length): (u32, u32),
     ) -> Result<Bytes, StoreError> {
-        self.with_content(group, move |content| content.read(blob, offset, length))
+        self.with_content(owner, move |content| content.read(blob, offset, length))
             .await
     }
 }
@@ -80,62 +131,114 @@ pub trait ContentReader {
     fn read(&self, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError>;
 }
 
-/// A reader of one group's content that records which blobs are missing.
-#[derive(Clone)]
+/// Missing bodies. If only a summary was wanted, the blob of its pack's summaries would do instead.
+type Missing = BTreeMap<BlobId, Option<BlobId>>;
+
+/// A reader of one account's content in a group, which records which blobs are missing.
 pub struct GroupContent {
     store: AccountStore,
     group: GroupId,
-    missing: Arc<Mutex<BTreeSet<BlobId>>>,
+    account: AccountId,
+    missing: Mutex<Missing>,
     /// Whether a client is waiting, and may request the same content again.
     is_interactive: bool,
+    /// Read at the first miss.
+    packs: OnceLock<Option<Arc<PackMap>>>,
+    /// The chunks last read of a pack's summaries, with their offset. Neighbouring messages share them.
+    window: Mutex<Option<(BlobId, u32, Bytes)>>,
 }
 
 impl GroupContent {
-    fn new(store: &AccountStore, group: GroupId) -> Self {
+    fn new(store: &AccountStore, (group, account): (GroupId, AccountId)) -> Self {
         Self {
             store: store.clone(),
             group,
-            missing: Arc::default(),
+            account,
+            missing: Mutex::default(),
             is_interactive: true,
+            packs: OnceLock::new(),
+            window: Mutex::default(),
         }
     }
 
-    /// Creates a reader for a scan over all messages, which no client waits for.
-    pub fn for_scan(store: &AccountStore, group: GroupId) -> Self {
+    /// Creates a reader for a scan over all messages, which no client waits for. It fetches nothing.
+    #[must_use]
+    pub fn for_scan(store: &AccountStore, owner: (GroupId, AccountId)) -> Self {
         Self {
             is_interactive: false,
-            ..Self::new(store, group)
+            ..Self::new(store, owner)
         }
     }
 
-    /// Returns the summary of a blob with every field current, as FETCH needs it.
+    /// Returns the summary of a blob as FETCH needs it. Every field is current, unless the body is offloaded.
     pub fn current_summary(&self, blob: BlobId) -> Result<Bytes, StoreError> {
-        self.track_missing(blob, self.store.content_store().summary(self.group, blob))
+        self.or_offloaded(blob, self.store.content_store().summary(self.group, blob))
     }
 
-    fn track_missing(&self, blob: BlobId, read: Result<Bytes, StoreError>) -> Result<Bytes, StoreError> {
+    /// Returns the bytes that a blob's id is the hash of.
+    pub fn read_as_stored(&self, blob: BlobId) -> Result<Bytes, StoreError> {
+        self.track_missing(
+            (blob, None),
+            self.store.content_store().read_as_stored(self.group, blob),
+        )
+    }
+
+    /// Replaces a summary that is not stored with its body by that of its pack. Should that be unreadable, the body is parsed again.
+    fn or_offloaded(&self, blob: BlobId, local: Result<Bytes, StoreError>) -> Result<Bytes, StoreError> {
+        if local != Err(StoreError::ContentUnavailable) {
+            return local;
+        }
+        // Fetching reports why the rows are unreadable.
+        let packs = self
+            .packs
+            .get_or_init(|| self.store.pack_map((self.group, self.account)).ok());
+        let Some(place) = packs.as_ref().and_then(|packs| packs.find(blob)) else {
+            return self.track_missing((blob, None), local);
+        };
+        let summaries = match self.packed_summary(place) {
+            Ok(summary) if SummaryRef::parse(&summary).is_ok() => return Ok(summary),
+            Ok(_) => None,
+            Err(StoreError::ContentUnavailable) => Some(place.pack.1.summaries),
+            Err(error) => return Err(error),
+        };
+        let message = self.store.content_store().read(self.group, blob, 0, u32::MAX);
+        let summary = Summary::of(&self.track_missing((blob, summaries), message)?);
+        let summary =
+            summary.map_err(|error| StoreError::Internal(format!("failed to summarize message: {error}")))?;
+        Ok(summary.into_bytes().into())
+    }
+
+    fn packed_summary(&self, place: &Place) -> Result<Bytes, StoreError> {
+        let (summaries, (offset, length)) = (place.pack.1.summaries, place.summary);
+        let cut = |(blob, start, bytes): &(BlobId, u32, Bytes)| {
+            let begin = offset.checked_sub(*start).filter(|_| *blob == summaries)? as usize;
+            bytes
+                .get(begin..begin + length as usize)
+                .map(Bytes::copy_from_slice)
+        };
+        let mut window = self.window.lock();
+        if let Some(summary) = window.as_ref().and_then(cut) {
+            return Ok(summary);
+        }
+        let chunk = u32::try_from(CHUNK_BYTES).unwrap_or(u32::MAX);
+        let start = offset - offset % chunk;
+        let size = (offset % chunk).saturating_add(length).next_multiple_of(chunk);
+        let bytes = self
+            .store
+            .content_store()
+            .read(self.group, summaries, start, size)?;
+        cut(window.insert((summaries, start, bytes))).ok_or(StoreError::ContentUnavailable)
+    }
+
+    fn track_missing(
+        &self,
+        (blob, summaries): (BlobId, Option<BlobId>),
+        read: Result<Bytes, StoreError>,
+    ) -> Result<Bytes, StoreError> {
         if read == Err(StoreError::ContentUnavailable) {
-            self.missing.lock().insert(blob);
+            self.missing.lock().insert(blob, summaries);
         }
         read
-    }
-
-    /// Fetches the missing blobs that are not in `tried` from other replicas. Returns whether any was fetched.
-    async fn fetch(&self, tried: &mut BTreeSet<BlobId>) -> bool {
-        let missing = std::mem::take(&mut *self.missing.lock());
-        let mut fetched = false;
-        for blob in missing {
-            if !tried.insert(blob) {
-                continue;
-            }
-            match self.store.content_store().repair(self.group, blob).await {
-                Ok(()) => fetched = true,
-                Err(error) => {
-                    tracing::error!(group = self.group.0, %blob, %error, "failed to fetch missing content from any replica")
-                }
-            }
-        }
-        fetched
     }
 }
 
@@ -146,12 +249,12 @@ impl ContentReader for GroupContent {
             true => content.summary_for_search(self.group, blob),
             false => content.summary_for_scan(self.group, blob),
         };
-        self.track_missing(blob, summary)
+        self.or_offloaded(blob, summary)
     }
 
     fn read(&self, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError> {
         let read = self.store.content_store().read(self.group, blob, offset, length);
-        self.track_missing(blob, read)
+        self.track_missing((blob, None), read)
     }
 }
 

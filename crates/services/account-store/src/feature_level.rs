@@ -44,7 +44,7 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
 fn required_level(command: &Command) -> FeatureLevel {
     match command {
         _ if has_fallbacks(command.without_context()) => FeatureLevel::SAFEGUARDS,
-        Command::Account(AccountCommand::Border(_))
+        Command::Account(AccountCommand::Border(_) | AccountCommand::Pack(_))
         | Command::Address(AddressCommand::TakeOver { .. })
         | Command::Domain(DomainCommand::Create(..)) => FeatureLevel::BORDERS,
         Command::Domain(_)

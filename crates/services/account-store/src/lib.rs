@@ -1,6 +1,6 @@
 //! The core of a storage node: reads, changes and authorises access to the accounts of the groups that it leads.
 //!
-//! [`AccountStore`] offers linearizable reads (`read.rs`), content (`content.rs`, `staging.rs`) and proposals
+//! [`AccountStore`] offers linearizable reads (`read.rs`), content (`content.rs`, `staging.rs`, `offloaded.rs`) and proposals
 //! (`propose.rs`). `authorise.rs` and its children are the only code that decides access. The store also holds the soft
 //! state that goes with these: tokens, sessions, watchers and the budgets of accounts.
 //!
@@ -18,7 +18,9 @@ mod fair_pool;
 mod feature_level;
 mod mail_log;
 mod moved;
+mod offloaded;
 mod options;
+mod pack_map;
 mod propose;
 mod read;
 mod sessions;
@@ -35,6 +37,7 @@ pub use content::{ContentReader, GroupContent, listed_field};
 pub use extras::read_extras;
 pub use fair_pool::FairPool;
 pub use mail_log::MailEvent;
+pub use offloaded::{ColdTier, Fetched};
 pub use options::{StoreOptions, UndeleteOptions};
 pub use sessions::{Entitlement, SessionLimits, SessionRegistry, SessionShare};
 pub use store::{AccountStore, RouterGuard, StoreParts};

@@ -10,7 +10,7 @@ use crate::store::AccountStore;
 
 impl AccountStore {
     /// Ensures that a quorum of the group's replicas has the content of new messages. It may have been stored by an
-    /// earlier leader, or by the account's previous group.
+    /// earlier leader, or by the account's previous group, or be offloaded mail on which a script has run.
     ///
     /// # Errors
     /// Those of a proposal for a slot that the group does not serve, and [`StoreError::Unavailable`] if no reachable
@@ -18,17 +18,23 @@ impl AccountStore {
     pub(crate) async fn ensure_replicated(
         &self,
         group: GroupId,
-        slot: Option<Slot>,
+        subject: &Subject,
         blobs: Vec<BlobId>,
     ) -> Result<(), StoreError> {
         let content = self.content_store();
         for blob in blobs {
             let mut adopted = content.adopt(group, blob, group).await;
             if adopted == Err(StoreError::ContentUnavailable)
-                && let Some(slot) = slot
+                && let Some(slot) = subject.slot()
                 && let Some(from) = self.origin_of(group, slot).await?
             {
                 adopted = content.adopt(group, blob, from).await;
+            }
+            if adopted == Err(StoreError::ContentUnavailable)
+                && let Subject::Account(account) = subject
+                && self.store_offloaded_again((group, *account), blob).await?
+            {
+                continue;
             }
             adopted.map_err(|error| match error {
                 StoreError::ContentUnavailable => StoreError::unavailable("the message has to be sent again"),

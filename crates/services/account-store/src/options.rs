@@ -10,6 +10,7 @@ use mailstore::undelete::SelfServicePolicy;
 
 use crate::authorise::SharingOptions;
 use crate::budgets::BudgetOptions;
+use crate::offloaded::ColdTier;
 
 /// Limits and policies of an [`AccountStore`](crate::AccountStore).
 #[derive(Clone, Debug)]
@@ -38,6 +39,8 @@ pub struct StoreOptions {
     pub budgets: BudgetOptions,
     /// The longest time for which content that nothing references stays on disk after it was stored.
     pub collection_time: Duration,
+    /// Where offloaded bodies are.
+    pub cold_tier: Option<ColdTier>,
 }
 
 /// Retention of deleted mail.

@@ -99,9 +99,13 @@ impl AccountStore {
                 };
                 !is_inline && !is_safe()
             };
-            let unconfirmed: Vec<BlobId> = command.new_blobs().into_iter().filter(is_unconfirmed).collect();
+            let unconfirmed: Vec<BlobId> = command
+                .stored_blobs()
+                .into_iter()
+                .filter(is_unconfirmed)
+                .collect();
             if !unconfirmed.is_empty() {
-                self.ensure_replicated(group, subject.slot(), unconfirmed).await?;
+                self.ensure_replicated(group, &subject, unconfirmed).await?;
             }
             let account = match &subject {
                 Subject::Account(account) => Some(*account),
@@ -261,6 +265,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::SetDomainPolicy(..)
         | AccountCommand::DropShares(_)
         | AccountCommand::Border(_)
+        | AccountCommand::Pack(_)
         | AccountCommand::ChangeLogin(_) => false,
     }
 }

@@ -14,7 +14,9 @@ use topology::{FeatureLevel, SlotMap};
 use crate::authorise::RemoteParties;
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
+use crate::offloaded::Recalls;
 use crate::options::StoreOptions;
+use crate::pack_map::PackMaps;
 use crate::sessions::SessionRegistry;
 use crate::tokens::Tokens;
 use crate::watch::WatchHub;
@@ -59,6 +61,8 @@ struct Inner {
     tokens: Tokens,
     budgets: Budgets,
     remote_parties: RemoteParties,
+    pack_maps: PackMaps,
+    recalls: Recalls,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<Router>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -97,6 +101,8 @@ impl AccountStore {
             router: RwLock::default(),
             budgets: Budgets::default(),
             remote_parties: RemoteParties::default(),
+            pack_maps: PackMaps::default(),
+            recalls: Recalls::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
@@ -115,6 +121,14 @@ impl AccountStore {
 
     pub(crate) fn remote_parties(&self) -> &RemoteParties {
         &self.inner.remote_parties
+    }
+
+    pub(crate) fn pack_maps(&self) -> &PackMaps {
+        &self.inner.pack_maps
+    }
+
+    pub(crate) fn recalls(&self) -> &Recalls {
+        &self.inner.recalls
     }
 
     /// Returns the source of time and randomness.

@@ -47,6 +47,18 @@ impl GroupSource<'_> {
             .await?
     }
 
+    /// Reads a body that is missing here from its pack, or else from another replica.
+    async fn fetch_body(&self, account: AccountId, blob: BlobId) -> Result<Bytes, StoreError> {
+        let store = &self.agent.store;
+        match store.read_offloaded((self.group, account), blob).await {
+            Ok(Some(body)) => return Ok(body),
+            Err(error) if !is_not_here(&error) => return Err(error),
+            Ok(None) | Err(_) => {}
+        }
+        store.content_store().repair(self.group, blob).await?;
+        self.read_body(blob).await
+    }
+
     /// Queries a subject's local rows. Returns `None` if another group owns it or it is being moved.
     async fn query<T: Send + 'static>(
         &self,
@@ -124,12 +136,9 @@ impl Source for GroupSource<'_> {
         )
     }
 
-    async fn body(&self, blob: BlobId) -> Result<Bytes, StoreError> {
+    async fn body(&self, account: AccountId, blob: BlobId) -> Result<Bytes, StoreError> {
         let read = match self.read_body(blob).await {
-            Err(StoreError::ContentUnavailable) => {
-                self.agent.store.content_store().repair(self.group, blob).await?;
-                self.read_body(blob).await
-            }
+            Err(StoreError::ContentUnavailable) => self.fetch_body(account, blob).await,
             read => read,
         };
         if let Ok(body) = &read {

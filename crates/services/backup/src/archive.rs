@@ -7,15 +7,15 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use mailstore::BlobId;
 use mailstore::command::{Command, Subject};
 use mailstore::slots::{SlotState, SlotStep};
 use mailstore::time::Timestamp;
+use mailstore::{AccountId, BlobId};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
+use packs::file::new_id;
 
 use crate::error::Result;
-use crate::file::new_id;
 use crate::items::PackWriter;
 use crate::log::SavedEntry;
 use crate::names::{Position, RunName, SegmentName, Timeline};
@@ -54,7 +54,7 @@ pub struct LogArchive {
     time: Timestamp,
     buffer: Vec<SavedEntry>,
     buffered_since: Option<Timestamp>,
-    bodies: Vec<BlobId>,
+    bodies: Vec<(AccountId, BlobId)>,
     bytes: usize,
     saved: HashSet<HashPrefix>,
     /// Number of bodies that could not be read since [`Self::take_lacking_bodies`].
@@ -188,7 +188,10 @@ impl LogArchive {
         }
         // Bodies are stored in packs, deduplicated.
         entry.inline_blobs.clear();
-        self.bodies.extend(entry.command.new_blobs());
+        if let Subject::Account(account) = entry.subject {
+            self.bodies
+                .extend(entry.command.new_blobs().into_iter().map(|blob| (account, blob)));
+        }
         // Slot moves carry no time. That of the previous entry will not do: an idle source would seem to have released its
         // accounts long before the target took them.
         let time = match entry.time {
@@ -229,7 +232,7 @@ impl LogArchive {
         let bodies = self
             .bodies
             .iter()
-            .filter(|name| !self.saved.contains(&short(name)));
+            .filter(|(_, name)| !self.saved.contains(&short(name)));
         let lacking = save_bodies(
             source,
             &mut packs,
@@ -265,7 +268,11 @@ impl LogArchive {
         if self.saved.len() > SAVED_BODIES_MAX {
             self.saved.clear();
         }
-        let saved = self.bodies.drain(..).filter(|name| !lacking.contains(name));
+        let saved = self
+            .bodies
+            .drain(..)
+            .map(|(_, name)| name)
+            .filter(|name| !lacking.contains(name));
         self.saved.extend(saved.map(|name| short(&name)));
         self.lacking_bodies += lacking.len() as u64;
         self.buffer.clear();

@@ -26,7 +26,7 @@ impl fmt::Display for Damage {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The destination is unreachable or rejected the request.
-    #[error("{object}: {}", crate::s3::describe(source))]
+    #[error("{object}: {}", packs::describe(source))]
     Unreachable {
         /// The requested file.
         object: String,
@@ -132,13 +132,7 @@ impl Error {
     }
 
     pub(crate) fn io(path: &std::path::Path, source: std::io::Error) -> Self {
-        Self::Unreachable {
-            object: path.display().to_string(),
-            source: object_store::Error::Generic {
-                store: "file system",
-                source: source.into(),
-            },
-        }
+        packs::Error::io(path, source).into()
     }
 
     pub(crate) fn damaged(object: impl ToString, detail: &'static str) -> Self {
@@ -153,5 +147,16 @@ impl Error {
             self,
             Self::Missing { .. } | Self::Damaged { .. } | Self::Unrestorable(_) | Self::Rows(_)
         )
+    }
+}
+
+impl From<packs::Error> for Error {
+    fn from(error: packs::Error) -> Self {
+        match error {
+            packs::Error::Unreachable { object, source } => Self::Unreachable { object, source },
+            packs::Error::Damaged { object, detail } => Self::Damaged { object, detail },
+            packs::Error::InvalidDestination(reason) => Self::InvalidDestination(reason),
+            packs::Error::WeakKey => Self::WeakKey,
+        }
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mailstore::BlobId;
+use packs::file::{FileId, FrameReader, Kind};
 use tokio::task::JoinSet;
 
 use crate::error::{Error, Result};
-use crate::file::{FileId, FrameReader, Kind};
 use crate::names;
 use crate::pack::{self, HashPrefix, Index, ItemLocation, PACK_BYTES, PackIndex, short};
 use crate::repository::GroupFiles;

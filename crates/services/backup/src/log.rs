@@ -4,10 +4,10 @@ use bytes::Bytes;
 use mailstore::command::{Entry, Subject};
 use mailstore::time::Timestamp;
 use mailstore::{TableError, codec};
+use packs::file::{self, FileId, FileWriter, Kind, new_id};
 use prost::Message;
 
 use crate::error::{Error, Result};
-use crate::file::{self, FileId, FileWriter, Kind, new_id};
 use crate::names::{self, Position, SegmentName, Timeline};
 use crate::repository::GroupFiles;
 

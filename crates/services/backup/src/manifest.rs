@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::GroupId;
+use packs::file::{self, FileWriter, Kind, new_id};
 use prost::Message;
 
 use crate::error::{Error, Result};
-use crate::file::{self, FileWriter, Kind, new_id};
 use crate::names::{RunName, SegmentName, Timeline};
 use crate::repository::GroupFiles;
 use crate::retention::Retention;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use mailstore::time::Timestamp;
 
-use crate::file::FileId;
+use packs::file::FileId;
 
 /// A position in a group's log. Entry 0 initializes the group and changes nothing, so zero denotes the start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]

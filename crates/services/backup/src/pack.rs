@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use mailstore::BlobId;
+use packs::file::{FileId, FileWriter, FrameReader, HEADER_BYTES, Kind, LENGTH_BYTES, new_id};
 use prost::Message;
 
-use crate::file::{FileId, FileWriter, FrameReader, HEADER_BYTES, Kind, LENGTH_BYTES, new_id};
-use crate::seal::BackupKey;
+use crate::BackupKey;
 
 /// A pack is closed when its items reach this size in bytes.
 pub(crate) const PACK_BYTES: usize = 16 * 1024 * 1024;
@@ -219,7 +219,7 @@ impl Index {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::file;
+    use packs::file;
 
     #[test]
     fn index_locates_every_item() {

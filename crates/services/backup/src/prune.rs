@@ -13,10 +13,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::time::Timestamp;
+use packs::file::{self, FileId, FileWriter, Kind, new_id};
 use prost::Message;
 
 use crate::error::{Error, Result};
-use crate::file::{self, FileId, FileWriter, Kind, new_id};
 use crate::manifest::Manifest;
 use crate::names::{self, RunName, SegmentName, Timeline};
 use crate::pack::{HashPrefix, Index, PACK_BYTES, short};

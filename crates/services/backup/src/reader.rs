@@ -6,11 +6,11 @@ use std::sync::Arc;
 use futures::{StreamExt, stream};
 use mailstore::BlobId;
 use mailstore::time::Timestamp;
+use packs::file::FileId;
 use tokio::sync::OnceCell;
 
 use crate::catalog::Catalog;
 use crate::error::{Damage, Result};
-use crate::file::FileId;
 use crate::items::ItemReader;
 use crate::names::{self, RunName, Timeline};
 use crate::pack::{Index, PackIndex};

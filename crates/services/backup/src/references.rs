@@ -7,10 +7,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::BlobId;
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
+use packs::file::{self, FileWriter, Kind, new_id};
 use prost::Message;
 
 use crate::error::{Error, Result};
-use crate::file::{self, FileWriter, Kind, new_id};
 use crate::log;
 use crate::pack::{HashPrefix, short};
 use crate::prune::Records;
@@ -83,7 +83,7 @@ impl GroupFiles {
     /// Returns the references of these segments, and caches them. Rebuilds a damaged or missing cache.
     pub(crate) async fn update_log_references(&self, records: &Records) -> Result<LogReferences> {
         let (stored, kind) = (self.get(LOG_REFERENCES).await, Kind::LogReferences);
-        let frames = match stored.and_then(|data| file::read((self.key(), kind), LOG_REFERENCES, data)) {
+        let frames = match stored.and_then(|data| Ok(file::read((self.key(), kind), LOG_REFERENCES, data)?)) {
             Err(error) if error.is_loss() => Vec::new(),
             read => read?.1,
         };

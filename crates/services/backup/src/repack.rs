@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use mailstore::BlobId;
+use packs::file::{FileId, FrameReader, Kind};
 
 use crate::error::Result;
-use crate::file::{FileId, FrameReader, Kind};
 use crate::names;
 use crate::pack::{HashPrefix, ItemLocation, PACK_BYTES, PackBuilder, PackIndex, short};
 use crate::repository::{GroupFiles, PackFile, REQUESTS_MAX};

@@ -12,14 +12,14 @@ use mailstore::time::Timestamp;
 use mailstore::{ClusterId, GroupId};
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt};
+use packs::file::{self, FileId, FrameReader, Kind, TRAILER_BYTES};
 use tokio::sync::Mutex;
 
+use crate::BackupKey;
+use crate::BackupLocation;
 use crate::error::{Damage, Error, Result};
-use crate::file::{self, FileId, FrameReader, Kind, TRAILER_BYTES};
-use crate::location::BackupLocation;
 use crate::names::{self, RunName, SegmentName, Timeline};
 use crate::pack::{Index, PackIndex};
-use crate::seal::BackupKey;
 use crate::verify::Fault;
 use node_marker::NodeMarker;
 

@@ -6,10 +6,10 @@ use mailstore::address::Address;
 use mailstore::domain::Domain;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, codec};
+use packs::file::{self, FileId, FileWriter, Kind, new_id};
 use prost::Message;
 
 use crate::error::{Error, Result};
-use crate::file::{self, FileId, FileWriter, Kind, new_id};
 use crate::names::{self, RunName, Timeline};
 use crate::repository::GroupFiles;
 use crate::rows::WireRows;

@@ -15,9 +15,9 @@ use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::{MemoryRows, Rows};
+use packs::file::new_id;
 
 use crate::error::Result;
-use crate::file::new_id;
 use crate::items::{PackWriter, Written};
 use crate::names::{Position, RunName, Timeline};
 use crate::pack::Index;
@@ -214,7 +214,7 @@ impl Saver<'_> {
         self.progress
             .half_restored
             .fetch_add(is_half_restored, Ordering::Relaxed);
-        let lost = self.bodies(bodies).await?;
+        let lost = self.bodies(id, bodies).await?;
         let mut items = Vec::new();
         for item in rows::chunk(rows) {
             let name = BlobId::of(&item);
@@ -238,10 +238,11 @@ impl Saver<'_> {
     }
 
     /// Backs up the bodies that the repository lacks. Returns how many no replica could provide.
-    async fn bodies(&mut self, names: BTreeSet<BlobId>) -> Result<u64> {
+    async fn bodies(&mut self, account: AccountId, names: BTreeSet<BlobId>) -> Result<u64> {
         let lacking: Vec<_> = names
             .into_iter()
             .filter(|name| !self.known.contains(name) && !self.packs.has(name))
+            .map(|name| (account, name))
             .collect();
         let unread = save_bodies(self.source, &mut self.packs, lacking, self.progress).await?;
         Ok(unread.len() as u64)
@@ -252,10 +253,11 @@ impl Saver<'_> {
 pub(crate) async fn save_bodies(
     source: &dyn Source,
     packs: &mut PackWriter,
-    names: Vec<BlobId>,
+    names: Vec<(AccountId, BlobId)>,
     progress: &Progress,
 ) -> Result<BTreeSet<BlobId>> {
-    let reads = stream::iter(names).map(|name| async move { (name, source.body(name).await) });
+    let reads =
+        stream::iter(names).map(|(account, name)| async move { (name, source.body(account, name).await) });
     let (mut reads, mut lost) = (reads.buffered(CONCURRENT_BODIES_MAX), BTreeSet::new());
     while let Some((name, body)) = reads.next().await {
         match body {

@@ -50,11 +50,11 @@ pub trait Source: Send + Sync {
     /// When the rows cannot be read.
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError>;
 
-    /// Returns a message body.
+    /// Returns a body that an account references.
     ///
     /// # Errors
     /// [`StoreError::ContentUnavailable`] when no replica has it, or when it cannot be read now.
-    async fn body(&self, blob: BlobId) -> Result<Bytes, StoreError>;
+    async fn body(&self, account: AccountId, blob: BlobId) -> Result<Bytes, StoreError>;
 
     /// Returns the cluster's highest group, for the manifest. `None` disables manifests: older versions prune without
     /// updating them, so none is written until the upgrade is finalized.

@@ -20,8 +20,8 @@ use mailstore::ClusterId;
 use object_store::memory::InMemory;
 use zeroize::Zeroizing;
 
+use crate::BackupKey;
 use crate::repository::Repository;
-use crate::seal::BackupKey;
 
 const CLUSTER: ClusterId = ClusterId([0xc1; 16]);
 

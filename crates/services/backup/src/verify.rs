@@ -16,10 +16,10 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
+use packs::file::{self, FileId, Frames, Kind};
 
 use crate::coverage::{NO_READABLE_RUN, unsaved};
 use crate::error::{Damage, Error, Result};
-use crate::file::{self, FileId, Frames, Kind};
 use crate::pack::{HashPrefix, short};
 use crate::prune::CONDEMNED;
 use crate::reader::GroupReader;
@@ -198,7 +198,7 @@ impl Check {
             (LOG_REFERENCES, Kind::LogReferences),
         ] {
             let stored = files.get(name).await;
-            match stored.and_then(|bytes| file::read((files.key(), kind), name, bytes)) {
+            match stored.and_then(|bytes| Ok(file::read((files.key(), kind), name, bytes)?)) {
                 Ok(_) | Err(Error::Missing { .. }) => {}
                 Err(error) => self.notice([files.damage_from(name, error)?]),
             }

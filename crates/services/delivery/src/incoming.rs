@@ -172,7 +172,7 @@ impl Incoming<'_> {
             let group = self.store.group_of(self.account);
             return self
                 .store
-                .read_bytes(group, self.content.blob, (offset, length))
+                .read_bytes((group, self.account), self.content.blob, (offset, length))
                 .await;
         };
         let begin = usize::try_from(offset).map_or(bytes.len(), |offset| offset.min(bytes.len()));

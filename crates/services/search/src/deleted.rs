@@ -102,7 +102,7 @@ impl SearchService {
         let describe = move |content: &GroupContent| senders_and_subjects(content, &described);
         let senders_and_subjects = self
             .store
-            .with_content(self.store.group_of(account), describe)
+            .with_content((self.store.group_of(account), account), describe)
             .await?;
         let messages = records
             .iter()

@@ -18,6 +18,7 @@ use mailstore::search::{
     Comparator, SearchKey, SearchProgram, SearchResult, SortCriterion, SortKey, ThreadMember, ThreadProgram,
 };
 use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::candidate::{Candidate, FoundMessage};
@@ -269,21 +270,28 @@ impl MailboxSearch<'_> {
         with_relevancy: bool,
     ) -> Result<Vec<FoundMessage>, StoreError> {
         let (matcher, budget) = (Arc::clone(matcher), self.budget.clone());
+        // After a missing body has been fetched, the scan resumes at its message.
+        let progress = Arc::new(Mutex::new((0, ScanResult::default())));
         let scan = move |content: &GroupContent| {
-            let mut scanned = ScanResult::default();
-            for some in messages.chunks(if matcher.reads_bodies() {
+            let (done, scanned) = &mut *progress.lock();
+            let size = if matcher.reads_bodies() {
                 1
             } else {
                 TIMED_SUMMARIES
-            }) {
-                budget.spend(|| scan_into(&mut scanned, &matcher, some, content, with_relevancy))?;
+            };
+            for some in messages.chunks(size).skip(*done) {
+                let mut part = ScanResult::default();
+                budget.spend(|| scan_into(&mut part, &matcher, some, content, with_relevancy))?;
+                scanned.messages.append(&mut part.messages);
+                scanned.unknown.append(&mut part.unknown);
+                *done += 1;
             }
-            Ok(scanned)
+            Ok(std::mem::take(scanned))
         };
         let scanned = self
             .service
             .store
-            .with_content_for(Some(self.account), self.group, scan)
+            .search_content((self.group, self.account), scan)
             .await?;
         self.queue_for_indexing(&scanned.unknown);
         Ok(scanned.messages)

@@ -269,10 +269,10 @@ impl TextIndexes {
 
     /// Indexes messages, skipping those whose content cannot be read locally. Blocks for a time proportional to their
     /// size. If `stop` is cancelled, the batch is left for later.
-    pub(crate) fn add(
+    pub(crate) fn add<R: ContentReader>(
         &self,
         batch: &Batch,
-        reader: &dyn ContentReader,
+        reader_of: impl Fn(AccountId) -> R,
         stop: &CancellationToken,
     ) -> Result<(), Error> {
         self.with(batch.group, |index| {
@@ -281,18 +281,24 @@ impl TextIndexes {
                 let owner = OwnerKey(account.0);
                 let known = index.lookup(owner, &[])?;
                 let messages = messages.iter().filter(|blob| !known.knows(key_of(**blob)));
-                unknown.extend(messages.map(|blob| (owner, *blob)));
+                let messages: Vec<_> = messages.copied().collect();
+                if !messages.is_empty() {
+                    unknown.push((*account, messages));
+                }
             }
             if unknown.is_empty() {
                 return Ok(());
             }
             let (mut change, mut grams) = (index.change()?, Grams::default());
-            for (owner, blob) in unknown {
-                if stop.is_cancelled() {
-                    return Ok(());
-                }
-                if let Ok((header, body)) = indexed_text(&mut Content::new(blob, reader), &mut grams) {
-                    change.add((owner, key_of(blob)), &header, &body)?;
+            for (account, messages) in unknown {
+                let reader = reader_of(account);
+                for blob in messages {
+                    if stop.is_cancelled() {
+                        return Ok(());
+                    }
+                    if let Ok((header, body)) = indexed_text(&mut Content::new(blob, &reader), &mut grams) {
+                        change.add((OwnerKey(account.0), key_of(blob)), &header, &body)?;
+                    }
                 }
             }
             change.commit()

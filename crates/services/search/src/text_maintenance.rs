@@ -129,8 +129,8 @@ impl SearchService {
     async fn index_batch(&self, indexes: Arc<TextIndexes>, batch: Batch, stop: CancellationToken) {
         let store = self.store.clone();
         let add = move || {
-            let reader = GroupContent::for_scan(&store, batch.group);
-            indexes.add(&batch, &reader, &stop)
+            let reader_of = |account| GroupContent::for_scan(&store, (batch.group, account));
+            indexes.add(&batch, reader_of, &stop)
         };
         match self.text_pool.run(add).await {
             Ok(Ok(())) => {}

@@ -128,6 +128,9 @@ impl SearchService {
 fn will_fail_again(error: &StoreError) -> bool {
     matches!(
         error,
-        StoreError::Limit(_) | StoreError::ContentUnavailable | StoreError::Rejected(_)
+        StoreError::Limit(_)
+            | StoreError::ContentUnavailable
+            | StoreError::OffloadUnavailable
+            | StoreError::Rejected(_)
     )
 }

@@ -38,8 +38,11 @@ impl NodeAdmin for Node {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, StoreError> {
-        if matches!(command, Command::Slots(_) | Command::Rows(_)) {
-            // Slot migration has its own service.
+        if matches!(
+            command,
+            Command::Slots(_) | Command::Rows(_) | Command::Account(AccountCommand::Pack(_))
+        ) {
+            // Slot migration has its own service, and only the node that has read a pack back may vouch for it.
             return Err(StoreError::Unauthorized);
         }
         let mut command = self.store.authorise_arrival(&subject, command).await?;

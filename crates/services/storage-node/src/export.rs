@@ -59,7 +59,11 @@ impl Node {
                 break;
             }
             let length = u32::try_from(remaining).unwrap_or(u32::MAX);
-            exported.message.content = match self.store.read_bytes(group, blob, (offset, length)).await {
+            exported.message.content = match self
+                .store
+                .read_bytes((group, account), blob, (offset, length))
+                .await
+            {
                 Err(StoreError::ContentUnavailable) => Bytes::new(),
                 bytes => bytes?,
             };

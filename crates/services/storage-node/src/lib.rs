@@ -1,8 +1,8 @@
 //! A storage node: implements the ports of `mailstore` for the groups that the node leads.
 //!
-//! [`Node`] holds an `account-store`, which reads, proposes and authorises, and the four services that stand on it:
-//! `authentication`, `search`, `delivery` and `backup-service`. The services do not know each other. This crate delegates
-//! each call of a port, combines services where a call needs several, and runs their background tasks. It also keeps the
+//! [`Node`] holds an `account-store`, which reads, proposes and authorises, and the services that stand on it:
+//! `authentication`, `search`, `delivery`, `backup-service` and `offload`. The services do not know each other. This crate
+//! delegates each call of a port, combines services where a call needs several, and runs their background tasks. It also keeps the
 //! node in its cluster ([`Membership`]) and removes expired accounts, mail and content.
 //!
 //! The crate deliberately knows nothing of IMAP, gRPC or sequence numbers, and does not discover leaders: it returns
@@ -35,7 +35,7 @@ mod sweep;
 mod unfinished_restores;
 
 pub use account_store::{
-    AccountLimit, BudgetOptions, SessionLimits, SessionShare, SharingOptions, UndeleteOptions,
+    AccountLimit, BudgetOptions, ColdTier, SessionLimits, SessionShare, SharingOptions, UndeleteOptions,
 };
 pub use backup_service::{BackupAge, BackupOptions, BackupService, BackupStats};
 pub use delivery::{
@@ -44,6 +44,7 @@ pub use delivery::{
     SharedMailboxes, SieveFilter, SieveOptions, Site, SiteScripts, SpamClass, SpamFilter, TrackingLookup,
     format_diagnostics,
 };
+pub use offload::{OffloadError, OffloadOptions, OffloadReport, OffloadTimes, Offloader};
 pub use search::{TextIndexMetrics, TextIndexes};
 
 pub use addresses::UnsettledAddresses;

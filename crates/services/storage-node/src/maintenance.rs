@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use account_store::SessionShare;
 use futures::TryStreamExt;
+use futures::future::OptionFuture;
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ports::NodeAdmin;
@@ -12,6 +13,7 @@ use mailstore::rights::SharingNotice;
 use mailstore::transfer::{TransferCommand, TransferNumber};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
+use offload::Offloader;
 use replicas::BackgroundJob;
 use router::Router;
 use tokio_util::sync::CancellationToken;
@@ -116,6 +118,9 @@ impl Node {
             stop.run_until_cancelled(Box::pin(self.sweep_in_turns())),
             stop.run_until_cancelled(Box::pin(self.apply_pending_policies(&router))),
             stop.run_until_cancelled(Box::pin(self.report_leftovers(&router))),
+            stop.run_until_cancelled(Box::pin(OptionFuture::from(
+                self.offloader().map(Offloader::maintain)
+            ))),
             self.backups.run(&stop),
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),

@@ -10,6 +10,7 @@ use backup_service::{BackupOptions, BackupStats, NodeBackups};
 use delivery::{AllQueuesDue, DeliveryFilter, DeliveryParts, DeliveryService, SpamFilter};
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
+use offload::Offloader;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
@@ -63,6 +64,7 @@ pub struct Node {
     pub(crate) search: Arc<SearchService>,
     pub(crate) delivery: Arc<DeliveryService>,
     pub(crate) backups: NodeBackups,
+    offloader: Option<Arc<Offloader>>,
     pub(crate) queues_due: Arc<AllQueuesDue>,
     pub(crate) counters: Arc<MaintenanceCounters>,
     pub(crate) options: Arc<NodeOptions>,
@@ -105,6 +107,10 @@ impl Node {
             search: Arc::new(search),
             delivery: Arc::new(delivery),
             backups: NodeBackups::new(store.clone()),
+            offloader: options
+                .offload
+                .clone()
+                .map(|offload| Arc::new(Offloader::new(store.clone(), offload))),
             store,
             queues_due: parts.events.queues_due,
             leftovers: Arc::default(),
@@ -135,6 +141,12 @@ impl Node {
     #[must_use]
     pub fn text_indexes(&self) -> Option<Arc<TextIndexes>> {
         self.search.text_indexes()
+    }
+
+    /// Returns the node's offloading, if it is enabled.
+    #[must_use]
+    pub fn offloader(&self) -> Option<&Offloader> {
+        self.offloader.as_deref()
     }
 
     /// Registers the metrics of text searches.

@@ -10,6 +10,7 @@ use mailstore::account::QuotaUsage;
 use mailstore::address::Address;
 use mailstore::name_style::NameStyle;
 use mailstore::policy::EntryPolicy;
+use offload::OffloadOptions;
 use sasl::{HashParameters, LimiterOptions, Limits, LoginCacheOptions, NameRules};
 use search::SearchOptions;
 
@@ -83,6 +84,8 @@ pub struct NodeOptions {
     pub sharing: SharingOptions,
     /// The budgets of each account.
     pub budgets: BudgetOptions,
+    /// Moves old bodies to a bucket. With `None`, all stay on the nodes.
+    pub offload: Option<OffloadOptions>,
 }
 
 /// Handling of accounts that are near their quota.
@@ -110,6 +113,7 @@ impl NodeOptions {
             policy: self.policy.clone(),
             budgets: self.budgets,
             sharing: self.sharing.clone(),
+            cold_tier: self.offload.as_ref().map(|offload| offload.tier.clone()),
             collection_time: self.blob_grace + sweep_period(self.blob_grace),
         }
     }

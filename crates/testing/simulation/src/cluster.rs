@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use topology::FeatureLevel;
 
 use crate::agreement::Agreement;
+use crate::bucket::{BucketState, SimBucket};
 use crate::client::Client;
 use crate::fixture::Fixture;
 use crate::history::{AccountNumber, Check, History};
@@ -19,6 +20,7 @@ use crate::moves::Moves;
 use crate::mutation::Mutation;
 use crate::nemesis::{Plan, plan, with_moves, with_stall};
 use crate::node_log::NodeLog;
+use crate::offload;
 use crate::operator::Operator;
 use crate::pace::Pace;
 use crate::random::Random;
@@ -67,6 +69,8 @@ pub struct ClusterOptions {
     pub operations: u32,
     /// What is moved during the run.
     pub moves: Moves,
+    /// Whether all mail is offloaded to a bucket, which is flaky during the faults.
+    pub has_bucket: bool,
     /// A scripted fault scenario that replaces the random one.
     pub script: Option<Script>,
     /// A defect to inject, which the checkers should find.
@@ -86,6 +90,7 @@ impl ClusterOptions {
             has_stall: seed % 5 == 1 || seed % 5 == 4,
             operations: 60,
             moves: Moves::Nothing,
+            has_bucket: false,
             script: None,
             mutation: None,
         }
@@ -144,6 +149,7 @@ pub(crate) struct ClusterRun {
     /// `None` without a topology, and after the first violation.
     agreement: Option<Agreement>,
     pub(crate) pace: Pace,
+    bucket: Option<SimBucket>,
     watchers: JoinSet<()>,
     watched: Vec<(String, Watched)>,
 }
@@ -156,14 +162,21 @@ impl ClusterRun {
             machines: options.machines,
             founders: options.founders,
             groups: 2,
-            has_topology: options.moves != Moves::Nothing,
+            has_topology: options.moves != Moves::Nothing || options.has_bucket,
             ..WorldOptions::single(random.draw())
         });
+        let bucket = options.has_bucket.then(|| SimBucket::new(options.seed));
+        if let (Some(bucket), Some(Mutation::SkipReadBack)) = (&bucket, options.mutation) {
+            bucket.echo_writes();
+        }
         for name in world.names().to_vec() {
             let machine = world.machine_mut(&name);
             machine.mutation = options.mutation;
             machine.options.groups.quiesce_after = QUIESCE_AFTER;
-            if has_operator {
+            if let Some(bucket) = &bucket {
+                bucket.set_state(BucketState::Flaky);
+                offload::enable(bucket, &mut machine.options.node, options.mutation);
+            } else if has_operator {
                 machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
             }
             if has_operator && options.seed % 4 == 3 {
@@ -183,6 +196,7 @@ impl ClusterRun {
             agreement: (options.moves != Moves::Nothing).then(Agreement::default),
             // The clients should work for as long as the operator does.
             pace: Pace::new(if has_operator { PAUSE_MAX * 2 } else { PAUSE_MAX }),
+            bucket,
             watchers: JoinSet::new(),
             watched: Vec::new(),
         }
@@ -271,8 +285,12 @@ impl ClusterRun {
         let running = running.expect("invariant: it was started").clone();
         let (name, since) = (name.to_owned(), Instant::now());
         self.started.insert(name.clone(), since);
+        if let Some(bucket) = &self.bucket {
+            offload::witness(bucket, self.fixture.world.machine(&name), &running);
+        }
+        let sweeps = self.bucket.is_some();
         self.supervisors.spawn(async move {
-            supervise(&running).await;
+            supervise(&running, sweeps).await;
             (name, since)
         });
         Ok(())
@@ -388,8 +406,14 @@ impl ClusterRun {
 
     /// Waits for recovery after the faults, then reads and verifies everything.
     async fn verify_after_recovery(&mut self, mail: &MailAccount) -> Result<(), AbortReason> {
+        if let Some(bucket) = &self.bucket {
+            bucket.set_state(BucketState::Healthy);
+        }
         self.advance_to(Instant::now() + RECOVERY_TIMEOUT).await?;
         self.wait_for_moves().await?;
+        if let Some(bucket) = &self.bucket {
+            offload::check(&self.fixture.world, bucket, ACCOUNTS + 1, &self.fixture.history).await;
+        }
         self.fixture.history.lock().set_under_fault(false);
         for account in 0..ACCOUNTS {
             let mut client = self.client(account, 99).await?;
@@ -413,13 +437,14 @@ impl ClusterRun {
     }
 }
 
-/// Repairs a node's replicas until it fails fatally.
-async fn supervise(running: &RunningNode) {
+/// Repairs a node's replicas, and sweeps its blobs if asked, until it fails fatally.
+async fn supervise(running: &RunningNode, sweeps: bool) {
     let replicas = async { while running.replicas.repair_next_failure().await.is_ok() {} };
     tokio::select! {
         biased;
         () = replicas => {}
         () = running.content.failed() => {}
+        () = offload::keep_sweeping(running), if sweeps => {}
     }
     // Recovery takes a moment, like the start of a real process.
     sleep(Duration::from_millis(50)).await;

@@ -38,6 +38,10 @@ pub struct Counts {
     pub contents: u64,
     /// Unreferenced blobs that were garbage-collected.
     pub collected: u64,
+    /// Messages that a check found in the bucket only.
+    pub offloaded: u64,
+    /// Packs that were deleted from it.
+    pub packs_deleted: u64,
     /// IMAP commands.
     pub commands: u64,
     /// IMAP commands with an unknown outcome.
@@ -60,6 +64,8 @@ impl Counts {
         self.quiesced += other.quiesced;
         self.contents += other.contents;
         self.collected += other.collected;
+        self.offloaded += other.offloaded;
+        self.packs_deleted += other.packs_deleted;
         self.commands += other.commands;
         self.commands_unknown += other.commands_unknown;
         self.undecided += other.undecided;
@@ -327,6 +333,17 @@ impl History {
     pub fn collected(&mut self, blobs: u64) {
         self.counts.collected += blobs;
         self.log(format!("{blobs} blobs were collected"));
+    }
+
+    /// Records the check of an account's offloaded mail.
+    pub(crate) fn offloaded(&mut self, checked: Result<u64, String>) {
+        let counted = checked.map(|messages| self.counts.offloaded += messages);
+        self.require(Check::Durable, counted);
+    }
+
+    /// Records how many packs have been deleted so far.
+    pub(crate) fn packs_deleted(&mut self, packs: u64) {
+        self.counts.packs_deleted = packs;
     }
 
     /// Returns the statistics.

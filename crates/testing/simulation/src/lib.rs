@@ -9,6 +9,7 @@
 //! `run.rs`, then `world.rs`.
 
 mod agreement;
+mod bucket;
 mod channel;
 pub mod checker;
 mod client;
@@ -26,6 +27,7 @@ mod mutation;
 mod nemesis;
 mod network;
 mod node_log;
+mod offload;
 mod operator;
 mod pace;
 mod peer_links;
@@ -43,6 +45,7 @@ mod topology;
 mod world;
 
 pub use agreement::unfinished;
+pub use bucket::{BucketState, SimBucket};
 pub use client::{Client, Identity, Views};
 pub use cluster::{ClusterOptions, run_cluster};
 pub use environment::SimEnvironment;

@@ -141,6 +141,7 @@ fn node_options(name: &str) -> NodeOptions {
         quota: QuotaOptions::default(),
         retention: Retention::default(),
         undelete: UndeleteOptions::default(),
+        offload: None,
     }
 }
 

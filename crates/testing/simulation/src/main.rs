@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -16,6 +16,7 @@ struct Arguments {
     trace: bool,
     single: bool,
     moves: Moves,
+    has_bucket: bool,
     script: Option<Script>,
     mutation: Option<Mutation>,
 }
@@ -28,6 +29,7 @@ fn arguments() -> Result<Arguments, String> {
         trace: false,
         single: false,
         moves: Moves::Nothing,
+        has_bucket: false,
         script: None,
         mutation: None,
     };
@@ -60,6 +62,7 @@ fn arguments() -> Result<Arguments, String> {
             "--replicas" => parsed.moves = Moves::Replicas,
             "--slots" => parsed.moves = Moves::ReplicasAndSlots,
             "--operators" => parsed.moves = Moves::Everything,
+            "--offload" => parsed.has_bucket = true,
             // This is the default.
             "--cluster" => {}
             other => return Err(format!("unknown argument {other}")),
@@ -99,8 +102,9 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
             Moves::Everything => " --operators".to_owned(),
         },
     };
+    let bucket = if arguments.has_bucket { " --offload" } else { "" };
     println!(
-        "seed {seed} failed with {count} violations; reproduce with{kind} --seeds 1 --from {seed} \
+        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket} --seeds 1 --from {seed} \
          --trace: {first}"
     );
 }
@@ -113,6 +117,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
         }),
         false => run_cluster(&ClusterOptions {
             mutation: arguments.mutation,
+            has_bucket: arguments.has_bucket,
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
                 None if arguments.moves == Moves::Nothing => ClusterOptions::of_seed(seed),

@@ -55,6 +55,10 @@ pub enum Mutation {
     AbandonUnchecked,
     /// A new replica is promoted before the old one is removed.
     PromoteFirst,
+    /// A pack is committed without reading what the bucket has stored.
+    SkipReadBack,
+    /// A pack is deleted as soon as it is retired.
+    DeleteEarly,
 }
 
 /// The node state that mutations need.
@@ -68,7 +72,7 @@ pub(crate) struct MutatedNode {
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 19] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
         Self::LoseBlob,
@@ -86,6 +90,8 @@ impl Mutation {
         Self::SwallowExpunge,
         Self::AbandonUnchecked,
         Self::PromoteFirst,
+        Self::SkipReadBack,
+        Self::DeleteEarly,
     ];
 
     pub(crate) fn of_disk(mutation: Option<Self>, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {

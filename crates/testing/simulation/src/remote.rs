@@ -16,6 +16,7 @@ use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
+use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::{
     AclEntry, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, NodeTenants,
@@ -256,6 +257,7 @@ forward! {
     fn searched_accounts(group: GroupId) -> Vec<AccountId> = call;
     fn text_index_status(group: Option<GroupId>) -> Vec<TextIndexStatus> = call;
     fn rebuild_text_index(group: GroupId) -> bool = call;
+    fn back_up_group(group: GroupId, order: BackupRequest) -> BackupProgress = call;
     fn node_status() -> NodeStatus = call;
 }
 

@@ -65,6 +65,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
         api_tokens: Default::default(),
+        bucket_claim: Default::default(),
     };
     (topology, (1..=3).map(report).collect())
 }

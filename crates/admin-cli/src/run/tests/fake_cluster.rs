@@ -81,6 +81,7 @@ impl Default for FakeCluster {
             founding_level: FeatureLevel::NEWEST,
             has_domain_index: false,
             api_tokens: Default::default(),
+            bucket_claim: Default::default(),
         };
         let mut topology = None;
         apply(&mut topology, Command::Bootstrap(Box::new(founded))).expect("founded");

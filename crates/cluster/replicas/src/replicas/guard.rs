@@ -39,6 +39,7 @@ impl Replicas {
             | Command::MarkGroupInitialized(_)
             | Command::FinishSlotMove(_)
             | Command::CloseSlotMove(_)
+            | Command::RenewBucketClaim { .. }
             | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
             | Command::SetBalancing(false)

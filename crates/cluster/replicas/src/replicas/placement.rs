@@ -171,6 +171,7 @@ impl Placement {
             founding_level: FeatureLevel::NEWEST,
             has_domain_index: false,
             api_tokens: Default::default(),
+            bucket_claim: Default::default(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Collects the blobs that a replica's rows reference.
+//! Collects the blobs that a replica's rows reference, except offloaded bodies.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl Replicas {
         let subject = consensus::mail_subject(&Subject::Account(account));
         let referenced = group.read(subject, |rows| {
             let mut referenced = Vec::new();
-            read::live_blobs(rows, &mut |blob| referenced.push(blob)).map(|()| referenced)
+            read::local_blobs(rows, &mut |blob| referenced.push(blob)).map(|()| referenced)
         });
         let referenced = referenced.await.map_err(|error| self.store_error(&error))?;
         referenced.map_err(StoreError::from)

@@ -234,6 +234,28 @@ impl Replication for Replicas {
         self.collect_referenced_blobs(group, after, count_max).await
     }
 
+    async fn current_topology(&self) -> Result<Option<Topology>, StoreError> {
+        self.read_topology().await
+    }
+
+    async fn propose_topology(&self, command: &topology::Command) -> Result<(), StoreError> {
+        let applied = self.change_topology(command).await?;
+        applied
+            .map(drop)
+            .map_err(|rejection| StoreError::Unavailable(rejection.to_string().into()))
+    }
+
+    fn is_logged_everywhere(&self, group: GroupId, index: u64) -> bool {
+        self.group(group).is_ok_and(|group| {
+            let has_entry = |member| {
+                group
+                    .replicated_to(member)
+                    .is_some_and(|matched| matched.index >= index)
+            };
+            group.leads() && group.status().members.into_keys().all(has_entry)
+        })
+    }
+
     async fn remove_stray_content(&self) -> Result<(), StoreError> {
         // A group placed here concurrently would lose the blobs arriving for its new replica.
         let _no_adoption = self.inner.adopting.lock().await;

@@ -73,23 +73,27 @@ impl StoredContent {
             true => reader.compressed_chunk(),
             false => Ok(None),
         };
-        reader
+        match reader
             .and_then(whole)
             .map_err(|error| self.unreadable(group, blob, &error))
+        {
+            Err(StoreError::ContentUnavailable) if self.cached_in(blob).is_some() => Ok(None),
+            read => read,
+        }
     }
 
-    /// Reads a byte range of a blob as stored. Blocks.
+    /// Reads a byte range of a blob as stored, or else from the cache of offloaded bodies. Blocks.
     pub(super) fn read_stored(
         &self,
         group: GroupId,
         blob: BlobId,
         range: Range<u64>,
     ) -> Result<Bytes, StoreError> {
-        let read = self
-            .inner
-            .store
-            .read(store_group(group), &store_blob(blob), range);
-        read.map_err(|error| self.unreadable(group, blob, &error))
+        let read = |holder| {
+            let read = self.inner.store.read(holder, &store_blob(blob), range.clone());
+            read.map_err(|error| self.unreadable(group, blob, &error))
+        };
+        read(store_group(group)).or_else(|error| self.cached_in(blob).map_or(Err(error), read))
     }
 
     /// Returns the summary of a blob, through the cache. Blocks.

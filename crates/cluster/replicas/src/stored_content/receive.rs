@@ -65,19 +65,18 @@ impl StoredContent {
         verify_id(LocalUpload(upload).finish_without_summary(self).await?, blob)
     }
 
-    /// Streams a local blob.
+    /// Streams a local or cached blob.
     pub(crate) fn stream(&self, request: ContentRequest) -> Result<Pieces, StoreError> {
         let ContentRequest {
             group,
             blob,
             accepts_packed,
         } = request;
-        let length = self.size_of(group, blob)?;
-        let length = length.ok_or(StoreError::ContentUnavailable)?;
-        let reader = self
-            .inner
-            .store
-            .reader(store_group(group), &store_blob(blob), 0..length);
+        let local = self.has_blob(group, blob)?.then(|| store_group(group));
+        let holder = local
+            .or_else(|| self.cached_in(blob))
+            .ok_or(StoreError::ContentUnavailable)?;
+        let reader = self.inner.store.reader(holder, &store_blob(blob), 0..u64::MAX);
         let reader = reader.map_err(|error| store_error(&error))?;
         let pool = self.inner.writers.clone();
         let next = if accepts_packed { next_packed } else { next_plain };

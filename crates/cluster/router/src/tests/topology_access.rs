@@ -54,6 +54,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
         api_tokens: Default::default(),
+        bucket_claim: Default::default(),
     }
 }
 

@@ -1,12 +1,12 @@
 //! Commands on account-level state.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, border, login, mailbox, rights};
+use super::{Abort, border, login, mailbox, offload, rights};
 use crate::layout::row::{Counters, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys, key};
 use crate::read;
 use crate::rows::Rows;
-use mailstore::account::{AccountState, NewAccount, QuotaUsage};
+use mailstore::account::{AccountState, Credentials, NewAccount, QuotaUsage};
 use mailstore::address::Address;
 use mailstore::backend::BackendAssignment;
 use mailstore::body_key::{BodyKey, BodyKeyNumber};
@@ -29,8 +29,27 @@ pub(super) fn workspace_for<'a>(
     (id, account): (AccountId, &NewAccount),
     time: Timestamp,
 ) -> Workspace<'a> {
+    let profile = Profile {
+        id,
+        address: account.address.clone(),
+        state: AccountState::Active,
+        credentials: account.credentials.clone(),
+        credentials_version: 1,
+        limits: account.limits,
+        created: time,
+        suspended: false,
+        backend: None,
+        restoration: None,
+        domain_policy: DomainPolicy::default(),
+        marks: AccountMarks::default(),
+        unsettled_address: None,
+    };
+    Workspace::create(rows, empty_counters(time), profile)
+}
+
+fn empty_counters(time: Timestamp) -> Counters {
     let start = u32::try_from(time.seconds()).ok().and_then(UidValidity::new);
-    let counters = Counters {
+    Counters {
         index: 0,
         log_time: time,
         modseq: ModSeq::ZERO,
@@ -58,23 +77,7 @@ pub(super) fn workspace_for<'a>(
         outgoing: 0,
         has_imapsieve_script: false,
         imapsieve_events: 0,
-    };
-    let profile = Profile {
-        id,
-        address: account.address.clone(),
-        state: AccountState::Active,
-        credentials: account.credentials.clone(),
-        credentials_version: 1,
-        limits: account.limits,
-        created: time,
-        suspended: false,
-        backend: None,
-        restoration: None,
-        domain_policy: DomainPolicy::default(),
-        marks: AccountMarks::default(),
-        unsettled_address: None,
-    };
-    Workspace::create(rows, counters, profile)
+    }
 }
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<Reply, Abort> {
@@ -116,6 +119,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::AddBodyKey(new) => add_body_key(work, new)?,
         AccountCommand::SetDomainPolicy(domain, policy) => follow_domain(work, *domain, *policy),
         AccountCommand::DropShares(user) => rights::drop_shares(work, *user)?,
+        AccountCommand::Pack(command) => offload::run(work, command)?,
         AccountCommand::Border(command) => border::run(work, command)?,
     }
     let ends_sessions = work.profile.credentials != before.credentials
@@ -241,8 +245,9 @@ pub(super) fn remove(work: &mut Workspace<'_>, purge_after: Timestamp) -> Result
 }
 
 pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    let is_purged = read::pack_counters(work.stored())?.is_purged;
     let profile = &mut work.profile;
-    if !matches!(profile.state, AccountState::Removed { .. }) {
+    if !matches!(profile.state, AccountState::Removed { .. }) || is_purged {
         return Err(Rejection::AccountState.into());
     }
     if profile.marks.has(AccountMarks::FORMER) {
@@ -253,21 +258,37 @@ pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
     rights::notify_all(work, true)
 }
 
-fn purge(work: &mut Workspace<'_>) -> Result<(), Rejection> {
+fn purge(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let counters = &work.counters;
     let is_busy = counters.transfers > 0 || counters.sharing_notices > 0 || counters.outgoing > 0;
     if is_busy || counters.sharers > 0 {
         // Queued transfers, notices and mail must be sent first, and accounts that share mailboxes with this one must
         // have removed it from their ACLs.
-        return Err(Rejection::AccountState);
+        return Err(Rejection::AccountState.into());
     }
     match work.profile.state {
         AccountState::Removed { purge_after } if purge_after <= work.counters.log_time => {
-            work.purge();
+            match offload::retire_all(work)? {
+                true => keep_only_packs(work),
+                false => work.purge(),
+            }
             Ok(())
         }
         AccountState::Removed { .. } | AccountState::Active | AccountState::Suspended => {
-            Err(Rejection::AccountState)
+            Err(Rejection::AccountState.into())
         }
     }
+}
+
+/// Deletes the mail and the secrets of an account. A later purge deletes the rest, once its packs are forgotten.
+fn keep_only_packs(work: &mut Workspace<'_>) {
+    for range in key::all_but_packs() {
+        work.delete_range(range);
+    }
+    work.counters = Counters {
+        index: work.counters.index,
+        modseq: work.counters.modseq,
+        ..empty_counters(work.counters.log_time)
+    };
+    work.profile.credentials = Credentials::default();
 }

@@ -10,6 +10,7 @@ mod import;
 mod login;
 mod mailbox;
 mod message;
+mod offload;
 mod outgoing;
 mod policy;
 mod quota;

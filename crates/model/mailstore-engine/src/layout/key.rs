@@ -2,6 +2,7 @@
 
 mod import;
 pub(crate) mod kind;
+mod offload;
 mod request;
 mod script;
 mod undelete;
@@ -18,6 +19,7 @@ pub(crate) use import::{
     UID_MAP_UIDS, all_imported, import_origins, imported, origin, origin_in, rows_of_origin, uid_map, uidls,
     uidls_between,
 };
+pub(crate) use offload::{PACK_COUNTERS, all_but_packs, all_packs, pack, pack_in};
 pub(crate) use request::{all_requests, request, request_minute_in};
 pub(crate) use script::{
     all_imapsieve_events, all_outgoing, all_outgoing_due, all_tracking_expiries, imapsieve_event, outgoing,

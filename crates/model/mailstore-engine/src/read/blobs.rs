@@ -16,7 +16,7 @@ use mailstore::query::MailboxRef;
 use mailstore::uid_set::UidSet;
 
 /// Calls `visit` with the blob of every message of the account, once per message. This includes expunged messages that
-/// sessions may still fetch, queued transfers and outgoing mail. Any other blob may be garbage-collected.
+/// sessions may still fetch, queued transfers and outgoing mail. Some of them may be [offloaded](super::local_blobs).
 ///
 /// # Errors
 /// If the tables cannot be read.

@@ -382,6 +382,7 @@ fn read_everything(rows: &MemoryRows) {
     }
     let _ = read::expunged(rows, MailboxId(1), ModSeq(2));
     let _ = read::live_blobs(rows, &mut |_| {});
+    let _ = read::local_blobs(rows, &mut |_| {});
     let _ = read::state_hash(rows);
     let _ = read::check_append(rows, &inbox(), 1);
     let _ = read::access_key_of(rows, &inbox());

@@ -59,6 +59,7 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
                 policy: Some(policy.into()),
             })
         }
+        AccountCommand::Pack(command) => Kind::AccountPack(command.into()),
         AccountCommand::Border(command) => Kind::AccountBorder(command.into()),
         AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),
     }

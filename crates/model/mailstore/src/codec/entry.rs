@@ -202,9 +202,7 @@ impl TryFrom<Kind> for Command {
             }
             Kind::AddressRelease(id) => of_address(&id, |account| AddressCommand::Release { account })?,
             Kind::AccountCreate(account) => Self::Account(AccountCommand::Create(account.try_into()?)),
-            Kind::AccountSetCredentials(new) => {
-                Self::Account(AccountCommand::SetCredentials(Credentials(new)))
-            }
+            Kind::AccountSetCredentials(to) => Self::Account(AccountCommand::SetCredentials(Credentials(to))),
             Kind::AccountUpgradeCredentials(upgrade) => Self::Account(upgrade.into()),
             Kind::AccountSetSuspended(suspended) => Self::Account(AccountCommand::SetSuspended(suspended)),
             Kind::AccountSetAddress(text) => Self::Account(AccountCommand::SetAddress(address(&text)?)),
@@ -220,6 +218,7 @@ impl TryFrom<Kind> for Command {
             Kind::AccountNoteRestoration(to) => Self::Account(AccountCommand::SetRestoration(to.try_into()?)),
             Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
             Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
+            Kind::AccountPack(command) => Self::Account(AccountCommand::Pack(command.try_into()?)),
             Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),
             Kind::AddressTakeOver(command) => Self::Address(command.try_into()?),
             Kind::AccountDropShares(id) => Self::Account(AccountCommand::DropShares(account_id(&id)?)),

@@ -385,6 +385,7 @@ impl From<&StoreError> for proto::StoreError {
                 StoreError::NoSpace => Kind::NoSpace(unit),
                 StoreError::OutcomeUnknown => Kind::OutcomeUnknown(unit),
                 StoreError::ContentUnavailable => Kind::ContentUnavailable(unit),
+                StoreError::OffloadUnavailable => Kind::OffloadUnavailable(unit),
                 StoreError::Limit(text) => Kind::Limit(text.to_string()),
                 StoreError::Internal(text) => Kind::Internal(text.clone()),
             }),
@@ -410,6 +411,7 @@ impl TryFrom<proto::StoreError> for StoreError {
             Kind::NoSpace(_) => Self::NoSpace,
             Kind::OutcomeUnknown(_) => Self::OutcomeUnknown,
             Kind::ContentUnavailable(_) => Self::ContentUnavailable,
+            Kind::OffloadUnavailable(_) => Self::OffloadUnavailable,
             Kind::Limit(text) => Self::Limit(cause(&text)),
             Kind::Internal(text) => Self::Internal(text),
         })

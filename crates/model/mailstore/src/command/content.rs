@@ -1,12 +1,13 @@
 //! The blobs that a command references for the first time.
 
-use super::{Command, MessageCommand, NewDelivery};
+use super::{AccountCommand, Command, MessageCommand, NewDelivery};
 use crate::fallback::Fallback;
 use crate::ids::BlobId;
 use crate::imapsieve_event::ImapSieveCommand;
 use crate::import::ImportCommand;
 use crate::import::tracked::{ImportStep, TrackedImport};
 use crate::message::NewMessage;
+use crate::offload::PackCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingMail};
 use crate::ports::DeliveryContent;
 use crate::transfer::TransferCommand;
@@ -42,6 +43,22 @@ impl Command {
             | Self::Undelete(_)
             | Self::Slots(_)
             | Self::Rows(_) => Vec::new(),
+        }
+    }
+
+    /// Returns the blobs that must be on a quorum before the command is proposed: the [new ones](Self::new_blobs), and those of a
+    /// pack, which are not mail to be encrypted or backed up.
+    #[must_use]
+    pub fn stored_blobs(&self) -> Vec<BlobId> {
+        match self {
+            Self::Account(AccountCommand::Pack(PackCommand::Commit(commit))) => {
+                let summaries = commit.contents.bodies.first().map(|_| commit.contents.summaries);
+                summaries
+                    .into_iter()
+                    .chain(commit.returned.iter().copied())
+                    .collect()
+            }
+            _ => self.new_blobs(),
         }
     }
 

@@ -11,9 +11,9 @@ use mailstore::ids::NodeId;
 
 use super::node_marker::NODES;
 use super::{CLUSTERS, MARKER, Repository};
+use crate::BackupKey;
+use crate::BackupLocation;
 use crate::error::{Error, Result};
-use crate::location::BackupLocation;
-use crate::seal::BackupKey;
 
 /// File in the data directory that names the backup directory in use. It distinguishes an unmounted share from a new,
 /// empty directory after a restart.
@@ -38,7 +38,7 @@ impl Destination {
     pub async fn open(&self, cluster: ClusterId) -> Result<Repository> {
         let files = self.blocking(|this| {
             this.check_not_vanished()?;
-            this.location.open()
+            Ok(this.location.open()?)
         });
         let repository = Repository::of(files.await?, self.key.clone(), cluster);
         repository.existing_or_created().await

@@ -11,10 +11,10 @@ use futures::TryStreamExt;
 use mailstore::ids::NodeId;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use packs::file::new_id;
 
 use super::{CLUSTERS, Repository, unreachable};
 use crate::error::{Error, Result};
-use crate::file::new_id;
 
 /// The directory of a cluster's node markers.
 pub(super) const NODES: &str = "nodes";

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use mailstore::ClusterId;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use packs::file::new_id;
 
 use super::{CLUSTERS, Destination, Repository, unreachable};
 use crate::error::{Error, Result};
-use crate::file::new_id;
 
 /// Time limit of each step, retries included.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);

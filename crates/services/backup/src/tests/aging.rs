@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mailstore::{BlobId, GroupId};
+use packs::file::HEADER_BYTES;
 
 use super::bucket::Bucket;
 use super::moves::flush;
 use super::replica::{Operation, Replica, account};
 use super::{CLUSTER, block_on, key};
-use crate::file::HEADER_BYTES;
 use crate::prune::{CONDEMNED, merge_count};
 use crate::references::LOG_REFERENCES;
 use crate::{

@@ -8,11 +8,11 @@ use mailstore_engine::read;
 
 use super::replica::{Operation, Replica, account};
 use super::{CLUSTER, block_on, key};
+use crate::BackupKey;
+use crate::BackupLocation;
 use crate::archive::LogArchive;
-use crate::location::BackupLocation;
 use crate::repository::Repository;
 use crate::save::{Progress, Scope};
-use crate::seal::BackupKey;
 use crate::verify::Fault;
 
 /// The expected content of each fixture.

@@ -375,7 +375,7 @@ impl Source for Replica {
         Ok(SubjectState::Rows { index, rows })
     }
 
-    async fn body(&self, blob: BlobId) -> Result<Bytes, StoreError> {
+    async fn body(&self, _: AccountId, blob: BlobId) -> Result<Bytes, StoreError> {
         let state = self.0.lock().expect("lock is not poisoned");
         state
             .bodies

@@ -19,6 +19,7 @@ use super::Outbox;
 use super::report::STOPPED;
 use super::send::LOG_TARGET;
 use super::status::RecipientStatus;
+use crate::queues::AccountQueue;
 
 /// Number of messages read per page. Each may include inline content.
 const PAGE_MESSAGES: usize = 64;
@@ -172,7 +173,8 @@ impl Outbox {
             }
             let report = match removal.report && !outgoing.mail.sender.is_empty() {
                 true => {
-                    self.report(self.store.group_of(account), &outgoing, &statuses)
+                    let group = self.store.group_of(account);
+                    self.report(AccountQueue { group, account }, &outgoing, &statuses)
                         .await
                 }
                 false => None,

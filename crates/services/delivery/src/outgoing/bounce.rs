@@ -5,7 +5,7 @@ use std::time::Duration;
 use account_store::tables;
 use mailstore::outgoing::{Outgoing, OutgoingMail, OutgoingRecipient};
 use mailstore::script::TrackingKey;
-use mailstore::{ErrorKind, GroupId, StoreError};
+use mailstore::{ErrorKind, StoreError};
 use replicas::random;
 
 use super::Outbox;
@@ -36,7 +36,7 @@ impl Outbox {
         let mail = &attempt.outgoing.mail;
         let has_sender = !mail.sender.is_empty();
         if has_sender && !attempt.is_unreachable {
-            return Ok(self.report(queue.group, &attempt.outgoing, statuses).await);
+            return Ok(self.report(queue, &attempt.outgoing, statuses).await);
         }
         let is_wanted = statuses
             .iter()
@@ -50,7 +50,7 @@ impl Outbox {
     /// Returns the DSN for the sender, if they requested one and no other server sends it.
     pub(super) async fn report(
         &self,
-        group: GroupId,
+        queue: AccountQueue,
         outgoing: &Outgoing,
         statuses: &RecipientStatuses<'_>,
     ) -> Option<OutgoingMail> {
@@ -62,7 +62,7 @@ impl Outbox {
             return None;
         }
         let report = self
-            .report_for(group, (ReportRecipient::Sender, outgoing), &wanted)
+            .report_for(queue, (ReportRecipient::Sender, outgoing), &wanted)
             .await;
         Some(report.mail())
     }
@@ -88,7 +88,7 @@ impl Outbox {
             .await?
             .address;
         let reader = ReportRecipient::Owner(owner.as_str());
-        let report = self.report_for(queue.group, (reader, outgoing), &failures).await;
+        let report = self.report_for(queue, (reader, outgoing), &failures).await;
         let recipients: Vec<&str> = failures.iter().map(|(to, _)| to.address.as_str()).collect();
         let (number, recipients) = (outgoing.number.0.to_be_bytes(), recipients.join("\0"));
         let notice = OwnerNotice {
@@ -113,11 +113,11 @@ impl Outbox {
 
     async fn report_for<'a>(
         &'a self,
-        group: GroupId,
+        queue: AccountQueue,
         (reader, outgoing): (ReportRecipient<'a>, &'a Outgoing),
         statuses: &'a RecipientStatuses<'a>,
     ) -> Report<'a> {
-        let original = Original::read(&self.store, group, &outgoing.mail).await.ok();
+        let original = Original::read(&self.store, queue, &outgoing.mail).await.ok();
         Report {
             host_name: &self.options.host_name,
             reader,

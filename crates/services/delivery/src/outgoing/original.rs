@@ -4,9 +4,11 @@ use account_store::AccountStore;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mail_message::entity::{fields_named, header_fields};
+use mailstore::StoreError;
 use mailstore::outgoing::{DsnReturn, OutgoingMail};
 use mailstore::ports::{BoxStream, DeliveryContent, StoredBlob};
-use mailstore::{GroupId, StoreError};
+
+use crate::queues::AccountQueue;
 
 /// Size of one read.
 const CHUNK_BYTES: u32 = 64 * 1024;
@@ -30,13 +32,15 @@ impl Original {
     /// If no reachable replica has its content.
     pub(super) async fn read(
         store: &AccountStore,
-        group: GroupId,
+        queue: AccountQueue,
         mail: &OutgoingMail,
     ) -> Result<Self, StoreError> {
         let (begin, longer) = match &mail.content {
             DeliveryContent::Inline(bytes) => (bytes.clone(), None),
             DeliveryContent::Stored(stored) => {
-                let begin = store.read_bytes(group, stored.blob, (0, CHUNK_BYTES)).await?;
+                let begin = store
+                    .read_bytes((queue.group, queue.account), stored.blob, (0, CHUNK_BYTES))
+                    .await?;
                 (begin, Some(*stored).filter(|stored| stored.size > CHUNK_BYTES))
             }
         };
@@ -68,7 +72,7 @@ impl Original {
     pub(super) fn into_stream(
         self,
         store: &AccountStore,
-        group: GroupId,
+        queue: AccountQueue,
     ) -> BoxStream<Result<Bytes, StoreError>> {
         let begin = stream::iter([Ok(self.head), Ok(self.begin)]);
         let Some(stored) = self.longer else {
@@ -78,7 +82,11 @@ impl Original {
         let rest = stream::iter((CHUNK_BYTES..stored.size).step_by(CHUNK_BYTES as usize));
         let rest = rest.then(move |offset| {
             let store = store.clone();
-            async move { store.read_bytes(group, stored.blob, (offset, CHUNK_BYTES)).await }
+            async move {
+                store
+                    .read_bytes((queue.group, queue.account), stored.blob, (offset, CHUNK_BYTES))
+                    .await
+            }
         });
         begin.chain(rest).boxed()
     }

@@ -6,7 +6,7 @@ use mailstore::command::{Command, Subject};
 use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient};
 use mailstore::ports::DeliveryContent;
 use mailstore::time::Timestamp;
-use mailstore::{ErrorKind, GroupId, StoreError};
+use mailstore::{ErrorKind, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use opentelemetry::KeyValue;
@@ -103,7 +103,7 @@ impl Outbox {
             return Err(SendFailure::Storage(error));
         }
         let mail = &attempt.outgoing.mail;
-        let sent = tokio::time::timeout(time, self.send(queue.group, mail, &mut *connection)).await;
+        let sent = tokio::time::timeout(time, self.send(queue, mail, &mut *connection)).await;
         let results = match sent.unwrap_or(Err(SmarthostError::Timeout(time))) {
             Ok(results) => {
                 *kept = Some(connection);
@@ -174,18 +174,18 @@ impl Outbox {
 
     async fn send(
         &self,
-        group: GroupId,
+        queue: AccountQueue,
         mail: &OutgoingMail,
         connection: &mut dyn Connection,
     ) -> Result<Vec<RecipientResult>, SmarthostError> {
-        let original = Original::read(&self.store, group, mail).await;
+        let original = Original::read(&self.store, queue, mail).await;
         let original = original.map_err(SmarthostError::Content)?;
         let message = Message {
             mail,
             size: original.size(),
             is_international: original.is_international(),
             now: self.store.steady_now(),
-            content: original.into_stream(&self.store, group),
+            content: original.into_stream(&self.store, queue),
         };
         connection.send(message).await
     }

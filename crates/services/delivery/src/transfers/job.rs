@@ -142,6 +142,10 @@ impl Transfers {
         let Transfer { to, mut payload, .. } = transfer;
         let blobs: BTreeSet<BlobId> = payload.messages.iter().map(|message| message.blob).collect();
         let copied = stream::iter(blobs).map(|blob| async move {
+            // No body is offloaded while a transfer is queued.
+            self.store
+                .store_offloaded_again((queue.group, queue.account), blob)
+                .await?;
             let plain = self.store.content_store().decrypt(queue.group, blob).await?;
             router.bring_content(to, plain, queue.group).await?;
             Ok::<_, StoreError>((blob, plain))

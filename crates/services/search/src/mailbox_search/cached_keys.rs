@@ -83,7 +83,7 @@ impl MailboxSearch<'_> {
         let take = move |content: &GroupContent| extract_keys(&budget, &records, content, blank.clone());
         self.service
             .store
-            .with_content_for(Some(self.account), self.group, take)
+            .search_content((self.group, self.account), take)
             .await
     }
 }

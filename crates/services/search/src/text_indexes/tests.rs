@@ -23,7 +23,7 @@ const ACCOUNT: AccountId = AccountId([7; 16]);
 const GROUP: GroupId = GroupId(3);
 
 /// Messages in memory.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Messages(HashMap<BlobId, Bytes>);
 
 impl ContentReader for Messages {
@@ -52,7 +52,7 @@ fn corpus() -> Messages {
 fn index_all(indexes: &TextIndexes, messages: &Messages, blobs: &[BlobId]) {
     indexes.enqueue_searched(GROUP, ACCOUNT, blobs);
     while let Some((batch, _)) = indexes.take() {
-        let added = indexes.add(&batch, messages, &CancellationToken::new());
+        let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
         added.expect("indexed");
     }
     assert_eq!(indexes.waiting(), 0);
@@ -193,7 +193,7 @@ fn compaction_drops_departed_accounts_and_deleted_messages() {
     for account in [ACCOUNT, other] {
         indexes.enqueue_searched(GROUP, account, &some);
         let (batch, _) = indexes.take().expect("a batch");
-        let added = indexes.add(&batch, &messages, &CancellationToken::new());
+        let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
         added.expect("indexed");
     }
     let known = |account| {
@@ -233,7 +233,7 @@ async fn small_compactions_run_once_a_day() {
         indexes.enqueue_searched(GROUP, account, &some);
     }
     let (batch, _) = indexes.take().expect("one batch for all");
-    let added = indexes.add(&batch, &messages, &CancellationToken::new());
+    let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
     added.expect("indexed");
     let known = || {
         accounts.map(|(account, _)| {
@@ -268,7 +268,7 @@ fn only_the_failed_index_is_discarded() {
     let fill = || {
         indexes.enqueue_searched(GROUP, ACCOUNT, &some);
         let (batch, _) = indexes.take().expect("a batch");
-        indexes.add(&batch, &messages, &CancellationToken::new())
+        indexes.add(&batch, |_| messages.clone(), &CancellationToken::new())
     };
     let failed: Result<(), Error> = indexes.with(GROUP, |_| {
         indexes.retain(&[]);
@@ -300,7 +300,7 @@ fn searched_account_is_fully_indexed() {
     let mut served = Vec::new();
     while let Some((batch, priority)) = indexes.take() {
         served.push(priority);
-        let added = indexes.add(&batch, &messages, &CancellationToken::new());
+        let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
         added.expect("indexed");
     }
     assert_eq!(served, [IndexPriority::Searched, IndexPriority::None]);
@@ -353,7 +353,7 @@ fn recent_query_is_cached_until_index_grows() {
     let some: Vec<BlobId> = messages.0.keys().copied().take(5).collect();
     indexes.enqueue_searched(GROUP, ACCOUNT, &some);
     let (batch, _) = indexes.take().expect("a batch");
-    let added = indexes.add(&batch, &messages, &CancellationToken::new());
+    let added = indexes.add(&batch, |_| messages.clone(), &CancellationToken::new());
     added.expect("indexed");
     assert!(indexes.cached_response(GROUP, ACCOUNT, &queries).is_none());
 }

@@ -45,7 +45,7 @@ pub(super) fn stream(
     let caller = wanted.caller.clone();
     let records = records_of(store.clone(), wanted);
     let batches = match parts.summary {
-        true => with_summaries(store.clone(), group, records).boxed(),
+        true => with_summaries(store.clone(), (group, caller.owner), records).boxed(),
         false => records
             .map_ok(|batch| batch.into_iter().map(without_summary).collect())
             .boxed(),
@@ -131,19 +131,19 @@ async fn with_uidls(
 /// Adds summaries to records, reading ahead of the consumer.
 fn with_summaries(
     store: AccountStore,
-    group: GroupId,
+    owner: (GroupId, AccountId),
     records: impl Stream<Item = Result<Vec<MessageRecord>, StoreError>> + Send,
 ) -> impl Stream<Item = Result<Vec<FetchedMessage>, StoreError>> + Send {
     let reader = store.clone();
     let read_summaries = records
-        .map_ok(move |batch| describe(reader.clone(), group, batch))
+        .map_ok(move |batch| describe(reader.clone(), owner, batch))
         .try_buffered(CONCURRENT_BATCHES);
     let whole = read_summaries.map_ok(move |(messages, rest)| {
         let rest = try_unfold((store.clone(), rest), move |(store, rest)| async move {
             if rest.is_empty() {
                 return Ok(None);
             }
-            let (messages, rest) = describe(store.clone(), group, rest).await?;
+            let (messages, rest) = describe(store.clone(), owner, rest).await?;
             Ok(Some((messages, (store, rest))))
         });
         futures::stream::iter([Ok(messages)]).chain(rest)
@@ -154,13 +154,13 @@ fn with_summaries(
 /// Reads the summaries of messages. Also returns the records that did not fit into the batch.
 pub(super) async fn describe(
     store: AccountStore,
-    group: GroupId,
+    owner: (GroupId, AccountId),
     records: Vec<MessageRecord>,
 ) -> Result<(Vec<FetchedMessage>, Vec<MessageRecord>), StoreError> {
     let records = Arc::new(records);
     let wanted = Arc::clone(&records);
     let describe = move |content: &GroupContent| read_summaries(content, &wanted);
-    let messages = store.with_content(group, describe).await?;
+    let messages = store.with_content(owner, describe).await?;
     let rest = records.get(messages.len()..).unwrap_or_default().to_vec();
     Ok((messages, rest))
 }

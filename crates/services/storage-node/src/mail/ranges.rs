@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use account_store::AccountStore;
+use account_store::{AccountStore, Fetched};
 use bytes::Bytes;
 use consensus::CallCost;
 use futures::StreamExt;
@@ -11,7 +11,7 @@ use mailstore::ids::{MailboxId, Uid};
 use mailstore::message::MessageRecord;
 use mailstore::ports::BoxStream;
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket, TicketMessage};
-use mailstore::{AccountId, GroupId, StoreError, UidSet};
+use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
 
 /// Size of one content chunk, and the approximate size of one read.
@@ -63,7 +63,12 @@ pub(super) async fn content(
         on_missing: OnMissing::Fetch,
         accepts_packed: false,
     };
-    Ok(read_all(store, location.group, located.collect(), policy))
+    Ok(read_all(
+        store,
+        (location.group, location.account),
+        located.collect(),
+        policy,
+    ))
 }
 
 /// Streams byte ranges of the messages of a ticket, as far as this replica has them.
@@ -72,7 +77,7 @@ pub(super) async fn content(
 /// [`StoreError::Unauthorized`] if the ticket does not cover a requested message.
 pub(super) fn content_of(
     store: AccountStore,
-    group: GroupId,
+    owner: (GroupId, AccountId),
     ticket: &ContentTicket,
     ranges: Vec<ContentRange>,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
@@ -94,7 +99,7 @@ pub(super) fn content_of(
         on_missing: OnMissing::Report,
         accepts_packed: ticket.accepts_packed,
     };
-    Ok(read_all(store, group, located, policy))
+    Ok(read_all(store, owner, located, policy))
 }
 
 async fn records(
@@ -114,16 +119,17 @@ async fn records(
 /// How to handle content that is missing on this replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnMissing {
-    /// Fetch it from another replica.
+    /// Fetch it from another replica or the bucket.
     Fetch,
-    /// Report it to the caller, which tries another replica.
+    /// Report it to the caller, which tries another replica. The leader alone fetches offloaded bodies, or hedged reads would
+    /// triple the requests to the bucket.
     Report,
 }
 
 /// Reads ranges in order, with read-ahead. The stream ends after the first error.
 fn read_all(
     store: AccountStore,
-    group: GroupId,
+    owner: (GroupId, AccountId),
     located: VecDeque<LocatedRange>,
     policy: Policy,
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
@@ -135,7 +141,7 @@ fn read_all(
     };
     let portions = futures::stream::iter(Portions(located));
     let read = portions
-        .map(move |portion| read_portion(store.clone(), group, portion, (policy, effort)))
+        .map(move |portion| read_portion(store.clone(), owner, portion, (policy, effort)))
         .buffered(CONCURRENT_PORTIONS)
         .flat_map(futures::stream::iter);
     let until_error = read.scan(false, |failed, chunk| {
@@ -204,10 +210,10 @@ impl LocatedRange {
     }
 }
 
-/// Reads a portion, fetching missing content from another replica if the policy says so.
+/// Reads a portion, fetching missing content if the policy says so.
 async fn read_portion(
     store: AccountStore,
-    group: GroupId,
+    owner: (GroupId, AccountId),
     parts: Vec<Part>,
     (policy, effort): (Policy, CallCost),
 ) -> Vec<Result<ContentChunk, StoreError>> {
@@ -218,7 +224,7 @@ async fn read_portion(
     loop {
         let at = chunks.len();
         let (reader, wanted) = (store.clone(), Arc::clone(&parts));
-        let read = move || read_some(&reader, group, wanted.get(at..).unwrap_or_default(), policy);
+        let read = move || read_some(&reader, owner.0, wanted.get(at..).unwrap_or_default(), policy);
         let read = store.content_pool().run_as(effort, read).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
@@ -226,21 +232,42 @@ async fn read_portion(
             return chunks;
         };
         let missing = parts.get(chunks.len()).and_then(|part| part.message);
-        let outcome = match missing {
-            Some(message)
-                if failure == StoreError::ContentUnavailable
-                    && policy.on_missing == OnMissing::Fetch
-                    && fetched != Some(chunks.len()) =>
-            {
-                fetched = Some(chunks.len());
-                store.content_store().repair(group, message.blob).await
+        let outcome = match (
+            missing.filter(|_| failure == StoreError::ContentUnavailable),
+            fetched,
+        ) {
+            // It was evicted before it could be read, which must not look like a loss.
+            (Some(_), Some((at, Fetched::FromBucket))) if at == chunks.len() => {
+                Err(StoreError::OffloadUnavailable)
             }
-            _ => Err(failure),
+            (Some(_), Some((at, _))) if at == chunks.len() => Err(failure),
+            (Some(message), _) => fetch(&store, owner, message.blob, policy.on_missing).await,
+            (None, _) => Err(failure),
         };
-        if let Err(error) = outcome {
-            chunks.push(Err(error));
-            return chunks;
+        match outcome {
+            Ok(source) => fetched = Some((chunks.len(), source)),
+            Err(error) => {
+                chunks.push(Err(error));
+                return chunks;
+            }
         }
+    }
+}
+
+async fn fetch(
+    store: &AccountStore,
+    owner: (GroupId, AccountId),
+    blob: BlobId,
+    on_missing: OnMissing,
+) -> Result<Fetched, StoreError> {
+    match on_missing {
+        OnMissing::Fetch => store.fetch_missing(owner, blob).await,
+        OnMissing::Report
+            if store.replication().leads(owner.0) && store.fetch_offloaded(owner, blob).await? =>
+        {
+            Ok(Fetched::FromBucket)
+        }
+        OnMissing::Report => Err(StoreError::ContentUnavailable),
     }
 }
 
@@ -287,8 +314,6 @@ fn read_part(
 
 #[cfg(test)]
 mod tests {
-    use mailstore::BlobId;
-
     use super::*;
 
     fn located(index: u32, size: Option<u32>, (offset, length): (u32, u32)) -> LocatedRange {

@@ -27,6 +27,7 @@ mod login;
 mod mailboxes;
 mod messages;
 mod metrics;
+mod offload;
 mod older_copies;
 mod outgoing;
 mod pacing;

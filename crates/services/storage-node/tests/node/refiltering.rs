@@ -1,15 +1,19 @@
 //! The FILTER command, which runs Sieve scripts on stored messages (draft-bosch-imap-filter-sieve).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use mailstore::filter::{FilterProgram, FilterSelection, FilteredMessage};
 use mailstore::ports::Mail;
-use simulation::{Session, World};
+use simulation::{Session, SimBucket, World, WorldOptions};
 
-use crate::filtering::{VACATION, activate, put, take_outgoing, world_of};
+use crate::filtering::{VACATION, activate, filter, put, take_outgoing, world_of};
+use crate::offload;
+use crate::outgoing::FakeSmarthost;
 use crate::sharing_fixture::{ImapClient, PROXY};
-use crate::support::{DEMO, inbox, mail, mailbox_id, no_flags, uid, uids, uids_in};
+use crate::slots_fixture::until;
+use crate::support::{DEMO, PASSWORD, inbox, mail, mailbox_id, no_flags, uid, uids, uids_in};
 
 /// Returns a single node, a user with two messages of which the second is seen, and their IMAP client.
 async fn setup(site: &[(&str, &str)]) -> (World, Session, ImapClient) {
@@ -50,6 +54,39 @@ async fn matching_messages_are_filed_and_redirected() {
         (sent.sender.as_str(), &*sent.recipients[0].address),
         (DEMO, "eve@example.net")
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn offloaded_messages_are_filed_and_redirected() {
+    let options = WorldOptions {
+        groups: 1,
+        has_topology: true,
+        ..WorldOptions::single(1)
+    };
+    let (mut world, bucket, smarthost) = (World::new(&options), SimBucket::new(1), FakeSmarthost::default());
+    offload::enable(&mut world.machine_mut("node-1").options, &bucket);
+    world.filter_deliveries(&(filter(&[]) as _));
+    world.send_through(&(Arc::new(smarthost.clone()) as _));
+    world.boot_all().await.expect("the node boots");
+    world.add_account(DEMO, PASSWORD).await.expect("an account");
+    world.start_proxy(PROXY);
+    let mut program = ImapClient::log_in(&world, DEMO).await;
+    program.append("INBOX", &["", "\\Seen"]).await;
+    program.ok("SELECT INBOX").await;
+    let original = program.ok("FETCH 2 BODY.PEEK[]").await;
+    offload::claimed(&world).await;
+    assert!(offload::offload_all(&world).await > 0);
+    let script = "require \\\"fileinto\\\"; fileinto \\\"Sent\\\"; redirect \\\"eve@example.net\\\";";
+    program
+        .ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" SEEN"))
+        .await;
+    until("the message is sent", async || {
+        (smarthost.recipients() == ["eve@example.net"]).then_some(())
+    })
+    .await;
+    program.ok("SELECT Sent").await;
+    let filed = program.ok("FETCH 1 BODY.PEEK[]").await;
+    assert_eq!(filed.concat(), original.concat().replacen("* 2", "* 1", 1));
 }
 
 /// §3.2, §4.10: all delivery scripts run, but no auto-reply is sent again.

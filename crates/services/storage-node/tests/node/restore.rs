@@ -3,6 +3,7 @@
 mod domains;
 mod history;
 mod identity;
+mod offloaded;
 mod removed;
 mod repeated;
 mod rows;
@@ -23,7 +24,7 @@ use mailstore::ports::backup::{
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, ClusterId, StoreError, UidSet};
-use simulation::{Session, World, WorldOptions};
+use simulation::{Session, SimBucket, World, WorldOptions};
 use storage_node::{BackupOptions, BackupService};
 use tempfile::TempDir;
 use topology::{Epoch, Topology};
@@ -53,12 +54,23 @@ impl Site {
     }
 
     async fn start(number: u8, directory: Arc<TempDir>) -> Self {
+        Self::start_with(number, directory, None).await
+    }
+
+    async fn start_with(number: u8, directory: Arc<TempDir>, bucket: Option<&SimBucket>) -> Self {
         let mut world = World::new(&WorldOptions {
             groups: 2,
+            has_topology: bucket.is_some(),
             ..WorldOptions::single(number.into())
         });
         world.machine_mut("node-1").options.node.undelete.retention = Some(DAY);
+        if let Some(bucket) = bucket {
+            crate::offload::enable(&mut world.machine_mut("node-1").options, bucket);
+        }
         world.boot_all().await.expect("the node boots");
+        if bucket.is_some() {
+            crate::offload::claimed(&world).await;
+        }
         let (running, slots) = (world.first_running(), world.layout().slots().clone());
         let topology = running
             .replicas

@@ -101,7 +101,7 @@ impl Client {
     fn record_read_error(&self, error: &StoreError) {
         let mut history = self.history.lock();
         match error {
-            StoreError::ContentUnavailable => history.content_unavailable(),
+            StoreError::ContentUnavailable | StoreError::OffloadUnavailable => history.content_unavailable(),
             error => history.log(format!("read failed: {error}")),
         }
     }

@@ -109,6 +109,18 @@ impl Content for MutatedContent {
         self.inner.repair(group, blob).await
     }
 
+    fn cache(&self, bodies: &[Bytes], bytes_max: u64) -> Result<(), StoreError> {
+        self.inner.cache(bodies, bytes_max)
+    }
+
+    fn is_cached(&self, blob: BlobId) -> bool {
+        self.inner.is_cached(blob)
+    }
+
+    fn age_cache(&self) -> Result<(), StoreError> {
+        self.inner.age_cache()
+    }
+
     fn has(&self, group: GroupId, blob: BlobId) -> bool {
         self.inner.has(group, blob)
     }

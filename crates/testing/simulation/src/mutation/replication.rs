@@ -280,6 +280,18 @@ impl Replication for MutatedReplication {
         self.inner.referenced_blobs(group, after, count_max).await
     }
 
+    async fn current_topology(&self) -> Result<Option<Topology>, StoreError> {
+        self.inner.current_topology().await
+    }
+
+    async fn propose_topology(&self, command: &topology::Command) -> Result<(), StoreError> {
+        self.inner.propose_topology(command).await
+    }
+
+    fn is_logged_everywhere(&self, group: GroupId, index: u64) -> bool {
+        self.inner.is_logged_everywhere(group, index)
+    }
+
     async fn remove_stray_content(&self) -> Result<(), StoreError> {
         self.inner.remove_stray_content().await
     }

@@ -129,6 +129,32 @@ fn operators_6_to_11() {
     assert!(counts.changes > 20 && counts.refusals > 0, "{counts:?}");
 }
 
+/// Checks seeds in which all mail is offloaded to a flaky bucket.
+fn check_offloading(moves: Moves, option: &str) {
+    for seed in 0..3 {
+        let again = format!("{option} --offload --seeds 1 --from {seed}");
+        let options = ClusterOptions {
+            has_bucket: true,
+            ..ClusterOptions::of_moves(moves, seed)
+        };
+        let counts = check_run(&options, &again);
+        assert!(
+            counts.offloaded > 20 && counts.packs_deleted > 0,
+            "{again}: {counts:?}"
+        );
+    }
+}
+
+#[test]
+fn offloading_meets_slot_moves() {
+    check_offloading(Moves::ReplicasAndSlots, "--slots");
+}
+
+#[test]
+fn offloading_meets_operators() {
+    check_offloading(Moves::Everything, "--operators");
+}
+
 /// Regression: a group was created on a node that had just lost its disk, which then could not be replaced.
 #[test]
 fn operators_create_no_group_on_a_dead_node() {

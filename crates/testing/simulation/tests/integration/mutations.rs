@@ -32,6 +32,11 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
             mutation: Some(mutation),
             ..ClusterOptions::of_moves(Moves::Everything, seed)
         }),
+        Mutation::SkipReadBack | Mutation::DeleteEarly => run_cluster(&ClusterOptions {
+            mutation: Some(mutation),
+            has_bucket: true,
+            ..ClusterOptions::of_seed(seed)
+        }),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
         Mutation::LastWriteByClock => play_script(Script::WrongClocks, mutation, seed),
@@ -85,6 +90,8 @@ found! {
     finds_unreported_expunge: SwallowExpunge;
     finds_change_abandoned_after_promotion: AbandonUnchecked;
     finds_fourth_voter: PromoteFirst;
+    finds_pack_that_was_not_read_back: SkipReadBack;
+    finds_early_deletion_of_a_pack: DeleteEarly;
 }
 
 #[test]

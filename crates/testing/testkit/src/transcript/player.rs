@@ -14,6 +14,9 @@ use super::peer::{Peer, ServerEvent, Stream, escape};
 pub trait Connect: Send + Sync {
     /// Opens one connection.
     async fn connect(&self) -> std::io::Result<Box<dyn Stream>>;
+
+    /// Is called before each line that the client sends.
+    async fn prepare(&self) {}
 }
 
 /// Login credentials. The account must contain only its default mailboxes.
@@ -191,6 +194,7 @@ impl Player<'_> {
         while let Some((line, after)) = rest.split_first() {
             match line.kind {
                 LineKind::Send | LineKind::SendRaw => {
+                    self.server.prepare().await;
                     self.send(line).await?;
                     rest = after;
                 }

@@ -116,7 +116,7 @@ impl Replicas {
                         accounts.insert(*account);
                     }
                     (Subject::Account(account), command) => {
-                        added.extend(command.new_blobs().into_iter().map(|blob| (*account, blob)));
+                        added.extend(command.stored_blobs().into_iter().map(|blob| (*account, blob)));
                     }
                     _ => {}
                 }

@@ -52,6 +52,8 @@ kinds! {
     LOGIN_RULES = 90,
     APP_PASSWORDS = 91,
     BODY_KEYS = 92,
+    PACK_COUNTERS = 93,
+    PACK = 94,
     // Domains only.
     DOMAIN = 100,
     MEMBER = 101,

@@ -25,6 +25,7 @@ use crate::imapsieve_event::{
 };
 use crate::login::{AppPasswordNumber, LoginChange, NewAppPassword};
 use crate::message::NewMessage;
+use crate::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
 use crate::rights::{GrantChange, SharingNotice};
 use crate::slots::{CopiedRow, InstallRows, MoveId, RowsCommand, SlotCommand, SlotStep};
 use crate::transfer::{NewTransfer, TransferCommand, TransferId, TransferKind, TransferNumber};
@@ -140,6 +141,37 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         login_change().prop_map(AccountCommand::ChangeLogin),
         restoration().prop_map(AccountCommand::SetRestoration),
         body_key().prop_map(AccountCommand::AddBodyKey),
+        pack_command().prop_map(AccountCommand::Pack),
+    ]
+}
+
+fn pack_command() -> impl Strategy<Value = PackCommand> {
+    let id = || any::<[u8; 16]>().prop_map(PackId);
+    let blob = || any::<[u8; 32]>().prop_map(crate::BlobId);
+    let body = any::<([u8; 16], u32, u32)>().prop_map(|(name, frame_bytes, summary_bytes)| PackedBody {
+        name: BodyName(name),
+        frame_bytes,
+        summary_bytes,
+    });
+    let contents =
+        (any::<[u8; 32]>(), blob(), vec(body, 0..3)).prop_map(|(key, summaries, bodies)| PackContents {
+            key: PackKey(key),
+            summaries,
+            bodies,
+        });
+    let commit = (id(), contents, vec(id(), 0..3), vec(blob(), 0..3));
+    prop_oneof![
+        id().prop_map(PackCommand::Begin),
+        id().prop_map(PackCommand::Abandon),
+        id().prop_map(PackCommand::Forget),
+        commit.prop_map(
+            |(id, contents, replaces, returned)| PackCommand::Commit(Box::new(PackCommit {
+                id,
+                contents,
+                replaces,
+                returned,
+            }))
+        ),
     ]
 }
 

@@ -603,6 +603,7 @@ pub fn store_error() -> impl Strategy<Value = StoreError> {
         Just(StoreError::NoSpace),
         Just(StoreError::OutcomeUnknown),
         Just(StoreError::ContentUnavailable),
+        Just(StoreError::OffloadUnavailable),
         text().prop_map(StoreError::Internal),
     ]
 }

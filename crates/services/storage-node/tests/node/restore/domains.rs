@@ -19,6 +19,7 @@ pub(super) fn mark_indexed(site: &Site) {
         epoch: Epoch(2),
         has_domain_index: true,
         api_tokens: Default::default(),
+        bucket_claim: Default::default(),
         ..topology
     });
 }

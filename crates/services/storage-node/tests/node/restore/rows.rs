@@ -55,6 +55,8 @@ fn rule(kind: &str) -> Rule {
         &["DELETED"],
         // Secrets that the new account generates itself.
         &["ACCESS_KEY", "BODY_KEYS"],
+        // Offloaded mail is restored to the nodes.
+        &["PACK_COUNTERS", "PACK"],
         // Also records the progress of the restore.
         &["IMPORTED"],
     ];

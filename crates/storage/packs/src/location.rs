@@ -1,4 +1,4 @@
-//! The storage location of a repository.
+//! Where files are stored.
 
 use std::fmt;
 use std::fs::DirBuilder;
@@ -12,18 +12,21 @@ use object_store::local::LocalFileSystem;
 use crate::error::{Error, Result};
 use crate::s3::S3Location;
 
-/// The directory or bucket that holds a repository.
+/// A directory or a bucket.
 #[derive(Clone, Debug)]
-pub enum BackupLocation {
+pub enum Location {
     /// A directory shared by all nodes of a cluster.
     Directory(PathBuf),
     /// A bucket in S3 or a compatible service.
     S3(Box<S3Location>),
 }
 
-impl BackupLocation {
+impl Location {
     /// Opens the object store without sending a request. A missing directory is created with mode 0700.
-    pub(crate) fn open(&self) -> Result<Arc<dyn ObjectStore>> {
+    ///
+    /// # Errors
+    /// If the settings are invalid, or the directory cannot be created.
+    pub fn open(&self) -> Result<Arc<dyn ObjectStore>> {
         match self {
             Self::Directory(directory) => {
                 let mut builder = DirBuilder::new();
@@ -41,7 +44,7 @@ impl BackupLocation {
     }
 }
 
-impl fmt::Display for BackupLocation {
+impl fmt::Display for Location {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Directory(directory) => write!(formatter, "{}", directory.display()),

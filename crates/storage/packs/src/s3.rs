@@ -89,7 +89,8 @@ fn is_header_value(text: &str) -> bool {
 
 /// Returns the text of a storage error on one line, with the XML of an S3 error response reduced to its code and message.
 /// The rest of that XML can repeat the request's headers, session token included.
-pub(crate) fn describe(error: &object_store::Error) -> String {
+#[must_use]
+pub fn describe(error: &object_store::Error) -> String {
     let text = error.to_string();
     let element = |name: &str| {
         let (_, rest) = text.split_once(&format!("<{name}>"))?;

@@ -1,4 +1,4 @@
-//! Integrity tags and optional encryption for repository files.
+//! Integrity tags and optional encryption for files.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
@@ -15,17 +15,17 @@ const KEY_CHARACTERS_MIN: usize = 32;
 /// Domain separation from other keys derived from the same file.
 const SALT: &[u8] = b"facteur backup 1";
 
-/// The key of an encrypted repository.
+/// The key from which those of encrypted files are derived.
 #[derive(Clone)]
-pub struct BackupKey(Prk);
+pub struct SealKey(Prk);
 
-impl std::fmt::Debug for BackupKey {
+impl std::fmt::Debug for SealKey {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("BackupKey(..)")
+        formatter.write_str("SealKey(..)")
     }
 }
 
-impl BackupKey {
+impl SealKey {
     /// Derives the key from the content of a key file, ignoring surrounding whitespace.
     ///
     /// # Errors
@@ -35,11 +35,16 @@ impl BackupKey {
         if secret.len() < KEY_CHARACTERS_MIN {
             return Err(Error::WeakKey);
         }
-        Ok(Self(Salt::new(HKDF_SHA256, SALT).extract(secret.as_bytes())))
+        Ok(Self::from_secret(secret.as_bytes()))
+    }
+
+    pub(crate) fn from_secret(secret: &[u8]) -> Self {
+        Self(Salt::new(HKDF_SHA256, SALT).extract(secret))
     }
 
     /// Returns a fingerprint that identifies the key without revealing it.
-    pub(crate) fn fingerprint(&self) -> Vec<u8> {
+    #[must_use]
+    pub fn fingerprint(&self) -> Vec<u8> {
         let mut fingerprint = vec![0; TAG_BYTES];
         let filled = self.0.expand(&[b"mark"], HKDF_SHA256).and_then(|okm| {
             let mut whole = [0; 32];
@@ -61,8 +66,8 @@ pub(crate) enum Seal {
 
 impl Seal {
     /// Returns the seal for the file with this header, which must be unique.
-    pub(crate) fn new(key: Option<&BackupKey>, header: &[u8]) -> Self {
-        let Some(BackupKey(secret)) = key else {
+    pub(crate) fn new(key: Option<&SealKey>, header: &[u8]) -> Self {
+        let Some(SealKey(secret)) = key else {
             return Self::Open(header.to_vec());
         };
         let info = [header];
@@ -133,8 +138,8 @@ fn hash(header: &[u8], frame: FrameNumber, content: &[u8]) -> [u8; TAG_BYTES] {
 mod tests {
     use super::*;
 
-    fn key(text: &str) -> Result<BackupKey> {
-        BackupKey::from_key_file(&Zeroizing::new(text.to_owned()))
+    fn key(text: &str) -> Result<SealKey> {
+        SealKey::from_key_file(&Zeroizing::new(text.to_owned()))
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The container format of every repository file except the markers: a header, frames, and a trailer that locates the
+//! The container format of backups and offloaded mail: a header, frames, and a trailer that locates the
 //! last frame.
 //!
 //! Each frame is compressed and sealed separately, so it can be read on its own. Its tag also covers the header, the
@@ -11,14 +11,15 @@ use bytes::{Buf, Bytes};
 use zstd::bulk::{Compressor, Decompressor};
 
 use crate::error::{Error, Result};
-use crate::seal::{BackupKey, FrameNumber, Seal, TAG_BYTES};
+use crate::seal::{FrameNumber, Seal, SealKey, TAG_BYTES};
 
 const MAGIC: &[u8; 8] = b"facteurB";
-pub(crate) const HEADER_BYTES: usize = 26;
+/// Size of the header.
+pub const HEADER_BYTES: usize = 26;
 /// Size of each frame's length prefix.
-pub(crate) const LENGTH_BYTES: usize = 4;
+pub const LENGTH_BYTES: usize = 4;
 /// Size of the trailer: the last frame's length (including its prefix) and number.
-pub(crate) const TRAILER_BYTES: usize = 8;
+pub const TRAILER_BYTES: usize = 8;
 
 /// Halves mail text, faster than a disk can write.
 const COMPRESSION_LEVEL: i32 = 1;
@@ -36,7 +37,7 @@ thread_local! {
 /// What a file holds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// Message bodies and account rows.
     Pack = 1,
     /// The record of a run.
@@ -49,13 +50,16 @@ pub(crate) enum Kind {
     Manifest = 5,
     /// The cache of the bodies that log files reference.
     LogReferences = 6,
+    /// The offloaded bodies of one account.
+    Mail = 7,
 }
 
 /// A file's permanent, random ID. It is an input to the key of its frames.
-pub(crate) type FileId = [u8; 16];
+pub type FileId = [u8; 16];
 
 /// Returns a new unique ID.
-pub(crate) fn new_id() -> FileId {
+#[must_use]
+pub fn new_id() -> FileId {
     let mut id = FileId::default();
     rand::fill(&mut id).expect("invariant: the system RNG is available");
     id
@@ -72,14 +76,16 @@ fn header(kind: Kind, is_encrypted: bool, id: FileId) -> [u8; HEADER_BYTES] {
 }
 
 /// Builds a file in memory.
-pub(crate) struct FileWriter {
+pub struct FileWriter {
     data: Vec<u8>,
     seal: Seal,
     frames: u32,
 }
 
 impl FileWriter {
-    pub(crate) fn new(key: Option<&BackupKey>, kind: Kind, id: FileId) -> Self {
+    /// Starts a file, which is encrypted if there is a key.
+    #[must_use]
+    pub fn new(key: Option<&SealKey>, kind: Kind, id: FileId) -> Self {
         let header = header(kind, key.is_some(), id);
         Self {
             data: header.to_vec(),
@@ -89,12 +95,13 @@ impl FileWriter {
     }
 
     /// Adds a frame and returns its size, including the length prefix.
-    pub(crate) fn add(&mut self, content: &[u8]) -> u32 {
+    pub fn add(&mut self, content: &[u8]) -> u32 {
         self.close(content, false)
     }
 
     /// Adds the last frame.
-    pub(crate) fn finish(mut self, content: &[u8]) -> Bytes {
+    #[must_use]
+    pub fn finish(mut self, content: &[u8]) -> Bytes {
         let number = self.frames;
         let length = self.close(content, true);
         self.data.extend_from_slice(&trailer(length, number));
@@ -121,18 +128,21 @@ fn trailer(length: u32, number: u32) -> [u8; TRAILER_BYTES] {
 }
 
 /// Parses the trailer into the length and number of the last frame.
-pub(crate) fn last_frame(trailer: [u8; TRAILER_BYTES]) -> (u32, u32) {
+#[must_use]
+pub fn last_frame(trailer: [u8; TRAILER_BYTES]) -> (u32, u32) {
     let [a, b, c, d, e, f, g, h] = trailer;
     (u32::from_be_bytes([a, b, c, d]), u32::from_be_bytes([e, f, g, h]))
 }
 
 /// Verifies and decodes the frames of one file.
-pub(crate) struct FrameReader {
+pub struct FrameReader {
     seal: Seal,
 }
 
 impl FrameReader {
-    pub(crate) fn new(key: Option<&BackupKey>, kind: Kind, id: FileId) -> Self {
+    /// Returns the reader of the file with this ID.
+    #[must_use]
+    pub fn new(key: Option<&SealKey>, kind: Kind, id: FileId) -> Self {
         let header = header(kind, key.is_some(), id);
         Self {
             seal: Seal::new(key, &header),
@@ -140,7 +150,8 @@ impl FrameReader {
     }
 
     /// Returns the content of a length-prefixed frame, or `None` if it is damaged.
-    pub(crate) fn open(&self, mut data: Bytes, number: u32, is_last: bool) -> Option<Bytes> {
+    #[must_use]
+    pub fn open(&self, mut data: Bytes, number: u32, is_last: bool) -> Option<Bytes> {
         let length = data.try_get_u32().ok()?;
         if data.len() != usize::try_from(length).ok()? {
             return None;
@@ -157,11 +168,7 @@ impl FrameReader {
 ///
 /// # Errors
 /// [`Error::Damaged`]; no frames are returned in that case.
-pub(crate) fn read(
-    (key, kind): (Option<&BackupKey>, Kind),
-    name: &str,
-    data: Bytes,
-) -> Result<(FileId, Vec<Bytes>)> {
+pub fn read((key, kind): (Option<&SealKey>, Kind), name: &str, data: Bytes) -> Result<(FileId, Vec<Bytes>)> {
     let mut frames = Frames::begin((key, kind), data).ok_or_else(|| Error::damaged(name, "header"))?;
     let mut contents = Vec::new();
     for content in frames.by_ref() {
@@ -172,8 +179,9 @@ pub(crate) fn read(
 
 /// Iterates over a file's frames, yielding `None` for a damaged one. Stops after the first frame whose end cannot be
 /// determined.
-pub(crate) struct Frames {
-    pub(crate) id: FileId,
+pub struct Frames {
+    /// The ID of the file.
+    pub id: FileId,
     reader: FrameReader,
     rest: Option<Bytes>,
     number: u32,
@@ -181,7 +189,8 @@ pub(crate) struct Frames {
 
 impl Frames {
     /// Returns `None` if the header is not valid for this kind of file.
-    pub(crate) fn begin((key, kind): (Option<&BackupKey>, Kind), mut data: Bytes) -> Option<Self> {
+    #[must_use]
+    pub fn begin((key, kind): (Option<&SealKey>, Kind), mut data: Bytes) -> Option<Self> {
         let begins = data.get(..HEADER_BYTES)?;
         let id: FileId = begins.get(10..)?.try_into().ok()?;
         if begins != header(kind, key.is_some(), id) {
@@ -270,7 +279,7 @@ mod tests {
 
     use super::*;
 
-    fn file(key: Option<&BackupKey>, contents: &[&[u8]]) -> Bytes {
+    fn file(key: Option<&SealKey>, contents: &[&[u8]]) -> Bytes {
         let mut writer = FileWriter::new(key, Kind::Log, new_id());
         let (last, others) = contents.split_last().expect("a frame");
         for content in others {
@@ -283,7 +292,7 @@ mod tests {
     fn frames_round_trip_and_any_corrupt_byte_is_detected() {
         let text = b"Received: from a by b; ".repeat(9);
         let contents: [&[u8]; 4] = [b"first", b"", &text, b"last"];
-        let key = BackupKey::from_key_file(&Zeroizing::new("0".repeat(32))).expect("a key");
+        let key = SealKey::from_key_file(&Zeroizing::new("0".repeat(32))).expect("a key");
         for key in [None, Some(&key)] {
             let whole = file(key, &contents);
             let (_, read_back) = read((key, Kind::Log), "file", whole.clone()).expect("whole");

@@ -1,0 +1,121 @@
+//! Commands on the packs of offloaded bodies.
+
+use std::collections::BTreeSet;
+
+use super::Abort;
+use super::workspace::Workspace;
+use crate::layout::{key, offload};
+use crate::read;
+use mailstore::error::Rejection;
+use mailstore::offload::{
+    BodyName, PACK_BODIES_MAX, PackCommand, PackCommit, PackCounters, PackId, PackState,
+};
+
+/// The rejection of a command that does not suit the state of the packs.
+const REFUSED: Rejection = Rejection::NotPermitted;
+
+pub(super) fn run(work: &mut Workspace<'_>, command: &PackCommand) -> Result<(), Abort> {
+    let id = match command {
+        PackCommand::Begin(id) | PackCommand::Abandon(id) | PackCommand::Forget(id) => *id,
+        PackCommand::Commit(commit) => commit.id,
+    };
+    let counters = read::pack_counters(work.stored())?;
+    match (command, read::pack(work.stored(), id)?.map(|pack| pack.state)) {
+        (PackCommand::Begin(_), None) if id.number() > counters.newest && !counters.is_purged => {
+            set_state(work, id, &PackState::Pending);
+            let newest = id.number();
+            set_counters(work, PackCounters { newest, ..counters });
+        }
+        (PackCommand::Commit(new), Some(PackState::Pending)) => {
+            commit(work, new)?;
+            let version = next_version(work, counters);
+            set_counters(work, PackCounters { version, ..counters });
+        }
+        (PackCommand::Abandon(_), Some(PackState::Pending)) => set_state(work, id, &PackState::Retired),
+        (PackCommand::Forget(_), Some(PackState::Retired)) => work.delete(key::pack(id)),
+        (PackCommand::Commit(new), Some(PackState::Live(contents))) if contents == new.contents => {}
+        (PackCommand::Begin(_), Some(PackState::Pending))
+        | (PackCommand::Abandon(_), Some(PackState::Retired))
+        | (PackCommand::Forget(_), None) => {}
+        _ => return Err(REFUSED.into()),
+    }
+    Ok(())
+}
+
+fn commit(work: &mut Workspace<'_>, commit: &PackCommit) -> Result<(), Abort> {
+    if work.counters.transfers > 0 || commit.contents.bodies.len() > PACK_BODIES_MAX {
+        return Err(REFUSED.into());
+    }
+    if !commit.replaces.is_empty() {
+        check_nothing_is_lost(work, commit)?;
+    }
+    for id in &commit.replaces {
+        set_state(work, *id, &PackState::Retired);
+    }
+    let state = match commit.contents.bodies.is_empty() {
+        true => PackState::Retired,
+        false => PackState::Live(commit.contents.clone()),
+    };
+    set_state(work, commit.id, &state);
+    Ok(())
+}
+
+/// Checks that the replaced packs are live, and that each of their bodies is kept or unreferenced. The proposer cannot know that: a
+/// dead body may have been appended again, and swept from the nodes because its pack listed it.
+fn check_nothing_is_lost(work: &Workspace<'_>, commit: &PackCommit) -> Result<(), Abort> {
+    let mut unseen: BTreeSet<_> = commit.replaces.iter().collect();
+    let mut dropped = BTreeSet::new();
+    let mut kept: BTreeSet<_> = commit.returned.iter().copied().map(BodyName::of).collect();
+    kept.extend(commit.contents.bodies.iter().map(|body| body.name));
+    for pack in read::packs(work.stored())? {
+        if let PackState::Live(contents) = pack.state {
+            let names = if unseen.remove(&pack.id) {
+                &mut dropped
+            } else {
+                &mut kept
+            };
+            names.extend(contents.bodies.iter().map(|body| body.name));
+        }
+    }
+    let mut is_safe = unseen.is_empty();
+    read::live_blobs(work.stored(), &mut |blob| {
+        let name = BodyName::of(blob);
+        is_safe &= !dropped.contains(&name) || kept.contains(&name);
+    })?;
+    match is_safe {
+        true => Ok(()),
+        false => Err(REFUSED.into()),
+    }
+}
+
+/// Retires all packs of an account that is being purged. Returns whether it has any: their rows must outlive their objects.
+pub(super) fn retire_all(work: &mut Workspace<'_>) -> Result<bool, Abort> {
+    let packs = read::packs(work.stored())?;
+    if packs.is_empty() {
+        return Ok(false);
+    }
+    for pack in packs.iter().filter(|pack| pack.state != PackState::Retired) {
+        set_state(work, pack.id, &PackState::Retired);
+    }
+    let counters = read::pack_counters(work.stored())?;
+    let purged = PackCounters {
+        version: next_version(work, counters),
+        is_purged: true,
+        ..counters
+    };
+    set_counters(work, purged);
+    Ok(true)
+}
+
+/// Follows the log time, so that an account that is restored under its former ID repeats no version.
+fn next_version(work: &Workspace<'_>, counters: PackCounters) -> u64 {
+    counters.version.saturating_add(1).max(work.counters.log_time.0)
+}
+
+fn set_state(work: &mut Workspace<'_>, id: PackId, state: &PackState) {
+    work.put(key::pack(id), offload::encode(state, work.counters.log_time));
+}
+
+fn set_counters(work: &mut Workspace<'_>, counters: PackCounters) {
+    work.put(key::PACK_COUNTERS.to_vec(), offload::encode_counters(counters));
+}

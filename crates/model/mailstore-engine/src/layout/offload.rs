@@ -1,0 +1,50 @@
+//! Rows of the packs of offloaded bodies.
+
+use bytes::Bytes;
+
+use super::row::{read, write};
+use mailstore::codec::field::optional;
+use mailstore::codec::proto;
+use mailstore::error::DecodeError;
+use mailstore::offload::{Pack, PackCounters, PackId, PackState};
+use mailstore::time::Timestamp;
+
+pub(crate) fn encode(state: &PackState, since: Timestamp) -> Bytes {
+    write(&proto::PackRow {
+        since: since.0,
+        contents: match state {
+            PackState::Live(contents) => Some(contents.into()),
+            PackState::Pending | PackState::Retired => None,
+        },
+        is_retired: *state == PackState::Retired,
+    })
+}
+
+pub(crate) fn decode(id: PackId, bytes: &Bytes) -> Result<Pack, DecodeError> {
+    let row: proto::PackRow = read(bytes)?;
+    let state = match (optional(row.contents)?, row.is_retired) {
+        (None, false) => PackState::Pending,
+        (Some(contents), false) => PackState::Live(contents),
+        (None, true) => PackState::Retired,
+        (Some(_), true) => return Err(DecodeError::Invalid("pack state")),
+    };
+    let since = Timestamp(row.since);
+    Ok(Pack { id, state, since })
+}
+
+pub(crate) fn encode_counters(counters: PackCounters) -> Bytes {
+    write(&proto::PackCountersRow {
+        newest: counters.newest,
+        version: counters.version,
+        is_purged: counters.is_purged,
+    })
+}
+
+pub(crate) fn decode_counters(bytes: &Bytes) -> Result<PackCounters, DecodeError> {
+    let row: proto::PackCountersRow = read(bytes)?;
+    Ok(PackCounters {
+        newest: row.newest,
+        version: row.version,
+        is_purged: row.is_purged,
+    })
+}

@@ -1,0 +1,126 @@
+//! The packs of offloaded bodies, and what they leave to the nodes.
+
+use std::collections::BTreeSet;
+
+use super::ReadError;
+use super::account::{counters, profile_and_counters};
+use super::blobs::live_blobs;
+use super::changes::scan;
+use super::expiry::first_messages;
+use crate::layout::row::MailboxRow;
+use crate::layout::{key, offload};
+use crate::rows::ReadRows;
+use mailstore::account::AccountState;
+use mailstore::ids::{BlobId, MailboxId};
+use mailstore::limits::EXPUNGED_RETENTION;
+use mailstore::mailbox::SpecialUse;
+use mailstore::offload::{BodyName, Pack, PackCounters, PackId, PackState};
+use mailstore::time::Timestamp;
+
+/// Returns the counters of the account's packs.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn pack_counters(rows: &dyn ReadRows) -> Result<PackCounters, ReadError> {
+    let counters = rows
+        .get(key::PACK_COUNTERS)?
+        .map(|row| offload::decode_counters(&row));
+    Ok(counters.transpose()?.unwrap_or_default())
+}
+
+pub(crate) fn pack(rows: &dyn ReadRows, id: PackId) -> Result<Option<Pack>, ReadError> {
+    Ok(rows
+        .get(&key::pack(id))?
+        .map(|row| offload::decode(id, &row))
+        .transpose()?)
+}
+
+/// Returns all packs, oldest first.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn packs(rows: &dyn ReadRows) -> Result<Vec<Pack>, ReadError> {
+    let mut packs = Vec::new();
+    scan(rows, &key::all_packs(), &mut |key, value| {
+        packs.push(offload::decode(key::pack_in(key)?, value)?);
+        Ok(true)
+    })?;
+    Ok(packs)
+}
+
+/// Calls `visit` with every blob that the nodes must keep: the [live](live_blobs) ones that no live pack holds, and the summaries of
+/// those packs. Any other blob may be garbage-collected.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn local_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result<(), ReadError> {
+    let packed = packed_bodies(rows, visit)?;
+    live_blobs(rows, &mut |blob| {
+        if !packed.contains(&BodyName::of(blob)) {
+            visit(blob);
+        }
+    })
+}
+
+/// Returns whether the account is in use, and a pack could be committed now.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn accepts_packs(rows: &dyn ReadRows) -> Result<bool, ReadError> {
+    Ok(profile_and_counters(rows)?.is_some_and(|(profile, counters)| {
+        counters.transfers == 0 && !matches!(profile.state, AccountState::Removed { .. })
+    }))
+}
+
+/// Returns whether the records of expunged messages keep bodies alive only because no entry has come to prune them.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn has_stale_expunged(rows: &dyn ReadRows, now: Timestamp) -> Result<bool, ReadError> {
+    let oldest = counters(rows)?.and_then(|counters| counters.expunged_oldest);
+    Ok(oldest.is_some_and(|oldest| oldest < now.before(EXPUNGED_RETENTION)))
+}
+
+/// Returns the bodies that may be packed, with their sizes, in mailbox and UID order: those whose INTERNALDATE is before a time, except
+/// in Trash, Junk and deleted mail.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn offload_candidates(rows: &dyn ReadRows, before: Timestamp) -> Result<Vec<(BlobId, u32)>, ReadError> {
+    let mut mailboxes = Vec::new();
+    scan(rows, &key::mailboxes(), &mut |_, value| {
+        let mailbox = MailboxRow::decode(value)?.mailbox;
+        let is_discarded =
+            [SpecialUse::TRASH, SpecialUse::JUNK].map(|role| mailbox.special_use.contains(role));
+        if !mailbox.is_virtual && mailbox.id != MailboxId::DELETED && !is_discarded.contains(&true) {
+            mailboxes.push(mailbox.id);
+        }
+        Ok(true)
+    })?;
+    let (mut taken, mut candidates) = (packed_bodies(rows, &mut |_| {})?, Vec::new());
+    for mailbox in mailboxes {
+        first_messages(rows, mailbox, &mut |record| {
+            let is_old = i128::from(record.internal_date.seconds) * 1000 < i128::from(before.0);
+            if is_old && taken.insert(BodyName::of(record.blob)) {
+                candidates.push((record.blob, record.size));
+            }
+            true
+        })?;
+    }
+    Ok(candidates)
+}
+
+/// Returns the bodies of the live packs, and calls `visit` with each one's blob of summaries.
+fn packed_bodies(
+    rows: &dyn ReadRows,
+    visit: &mut dyn FnMut(BlobId),
+) -> Result<BTreeSet<BodyName>, ReadError> {
+    let mut packed = BTreeSet::new();
+    for pack in packs(rows)? {
+        if let PackState::Live(contents) = pack.state {
+            visit(contents.summaries);
+            packed.extend(contents.bodies.iter().map(|body| body.name));
+        }
+    }
+    Ok(packed)
+}

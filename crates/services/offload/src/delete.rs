@@ -1,0 +1,77 @@
+//! Deletes the objects of retired packs. Only a committed row permits that, never the absence of one.
+
+use std::time::Duration;
+
+use mailstore::command::Subject;
+use mailstore::offload::{PackCommand, PackId, PackState};
+use mailstore::time::Timestamp;
+use mailstore::{StoreError, TableError};
+use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
+use packs::ObjectName;
+
+use crate::error::OffloadError;
+use crate::offloader::{Offloader, Owner};
+
+/// How often, and at which interval, the members' logs are checked. The account's last entry may be a moment old.
+const LOG_CHECKS: u32 = 20;
+const LOG_CHECK_PAUSE: Duration = Duration::from_millis(50);
+
+impl Offloader {
+    /// Retires the packs that have stayed pending, and deletes those that have stayed retired. Returns the number deleted.
+    pub(crate) async fn clean_up(&self, owner: Owner) -> Result<u64, OffloadError> {
+        let (group, account) = owner;
+        let before = self.store.steady_now().before(self.options.times.settle_time);
+        let (pending, retired) = self.query(owner, move |rows| settled(rows, before)).await?;
+        for id in pending {
+            self.change(account, PackCommand::Abandon(id)).await?;
+        }
+        if retired.is_empty() {
+            return Ok(0);
+        }
+        self.check_claim().await?;
+        let mut deleted = 0;
+        loop {
+            let next =
+                move |rows: &dyn ReadRows| Ok(settled(rows, before)?.1.pop().zip(read::applied_index(rows)?));
+            let Some((id, index)) = self
+                .store
+                .query_group(group, Subject::Account(account), next)
+                .await?
+            else {
+                return Ok(deleted);
+            };
+            self.wait_for_members(owner, index).await?;
+            self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
+                .await?;
+            self.change(account, PackCommand::Forget(id)).await?;
+            deleted += 1;
+        }
+    }
+
+    /// Waits until every member has logged an entry. A cluster may be recovered from any one of them, to which the pack would be live.
+    async fn wait_for_members(&self, (group, _): Owner, index: u64) -> Result<(), StoreError> {
+        for _ in 0..LOG_CHECKS {
+            if self.store.replication().is_logged_everywhere(group, index) {
+                return Ok(());
+            }
+            tokio::time::sleep(LOG_CHECK_PAUSE).await;
+        }
+        Err(StoreError::unavailable(
+            "a replica is behind, so no pack is deleted",
+        ))
+    }
+}
+
+/// Returns the packs that have been pending, and those that have been retired, since before a time.
+fn settled(rows: &dyn ReadRows, before: Timestamp) -> Result<(Vec<PackId>, Vec<PackId>), TableError> {
+    let packs = read::packs(rows)?;
+    let those = |state| {
+        packs
+            .iter()
+            .filter(|pack| pack.state == state && pack.since <= before)
+            .map(|pack| pack.id)
+            .collect()
+    };
+    Ok((those(PackState::Pending), those(PackState::Retired)))
+}

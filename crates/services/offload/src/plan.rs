@@ -1,0 +1,205 @@
+//! Decides which packs an account needs.
+
+use std::collections::BTreeMap;
+
+use mailstore::offload::{BodyName, PACK_BODIES_MAX, Pack, PackContents, PackId, PackState};
+use mailstore::time::Timestamp;
+use mailstore::{BlobId, TableError};
+use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
+
+use crate::options::OffloadOptions;
+
+/// A pack is small below the maximum size divided by this, and small ones are merged once there are this many.
+const MERGE_COUNT: u64 = 8;
+
+/// A live pack that is to be replaced.
+pub(crate) struct OldPack {
+    pub(crate) id: PackId,
+    pub(crate) contents: PackContents,
+    /// Its bodies that are still referenced, and their stored size.
+    pub(crate) kept: Vec<BlobId>,
+    kept_bytes: u64,
+}
+
+/// What goes into one new pack.
+pub(crate) enum Source {
+    /// Bodies on the nodes.
+    Local(Vec<BlobId>),
+    /// What is left of these packs.
+    Packs(Vec<OldPack>),
+}
+
+/// The part of the options that planning needs.
+#[derive(Clone, Copy)]
+pub(crate) struct Rules {
+    pack_before: Timestamp,
+    rewrite_before: Timestamp,
+    bytes_min: u64,
+    bytes_max: u64,
+}
+
+impl Rules {
+    pub(crate) fn at(now: Timestamp, options: &OffloadOptions) -> Self {
+        Self {
+            pack_before: now.before(options.after),
+            rewrite_before: now.before(options.times.rewrite_after),
+            bytes_min: options.pack_bytes_min,
+            bytes_max: options.pack_bytes_max,
+        }
+    }
+
+    /// Returns the packs to write. The rows may be stale: applying a command checks it, and a body may be in several packs.
+    pub(crate) fn plan(self, rows: &dyn ReadRows) -> Result<Vec<Source>, TableError> {
+        if !read::accepts_packs(rows)? {
+            return Ok(Vec::new());
+        }
+        let rewrites = self.rewrites(live_packs(rows)?).into_iter().map(Source::Packs);
+        let portions = self.portions(read::offload_candidates(rows, self.pack_before)?);
+        Ok(rewrites.chain(portions.into_iter().map(Source::Local)).collect())
+    }
+
+    /// Divides bodies among packs. A rest that is too small waits for more.
+    fn portions(self, candidates: Vec<(BlobId, u32)>) -> Vec<Vec<BlobId>> {
+        let (mut portions, mut open, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for (blob, size) in candidates {
+            open.push(blob);
+            bytes += u64::from(size);
+            if bytes >= self.bytes_max || open.len() == PACK_BODIES_MAX {
+                portions.push(std::mem::take(&mut open));
+                bytes = 0;
+            }
+        }
+        portions.extend((bytes >= self.bytes_min && !open.is_empty()).then_some(open));
+        portions
+    }
+
+    /// Groups the packs that are mostly dead, that are old and have a dead body, or that are small and many.
+    fn rewrites(self, packs: Vec<(OldPack, Timestamp)>) -> Vec<Vec<OldPack>> {
+        let is_small = |pack: &OldPack| {
+            pack.kept_bytes * MERGE_COUNT < self.bytes_max
+                && pack.kept.len() as u64 * MERGE_COUNT < PACK_BODIES_MAX as u64
+        };
+        let merges = packs.iter().filter(|(pack, _)| is_small(pack)).count() as u64 >= MERGE_COUNT;
+        let (mut groups, mut filled) = (Vec::<Vec<OldPack>>::new(), (0, 0));
+        for (pack, since) in packs {
+            let bytes: u64 = pack
+                .contents
+                .bodies
+                .iter()
+                .map(|body| u64::from(body.frame_bytes))
+                .sum();
+            let has_dead = pack.kept.len() < pack.contents.bodies.len();
+            if !(pack.kept_bytes * 2 < bytes
+                || has_dead && since <= self.rewrite_before
+                || merges && is_small(&pack))
+            {
+                continue;
+            }
+            filled = (filled.0 + pack.kept_bytes, filled.1 + pack.kept.len());
+            match groups.last_mut() {
+                Some(group) if filled.0 <= self.bytes_max && filled.1 <= PACK_BODIES_MAX => group.push(pack),
+                Some(_) | None => {
+                    filled = (pack.kept_bytes, pack.kept.len());
+                    groups.push(vec![pack]);
+                }
+            }
+        }
+        groups
+    }
+}
+
+/// Returns the live packs, each with the time of its commit.
+pub(crate) fn live_packs(rows: &dyn ReadRows) -> Result<Vec<(OldPack, Timestamp)>, TableError> {
+    let (packs, mut referenced) = (read::packs(rows)?, BTreeMap::new());
+    if !packs.is_empty() {
+        read::live_blobs(rows, &mut |blob| referenced.extend([(BodyName::of(blob), blob)]))?;
+    }
+    let weigh = |Pack { id, state, since }| {
+        let PackState::Live(contents) = state else {
+            return None;
+        };
+        let bodies = contents.bodies.iter();
+        let kept =
+            bodies.filter_map(|body| Some((*referenced.get(&body.name)?, u64::from(body.frame_bytes))));
+        let (kept, sizes): (Vec<_>, Vec<_>) = kept.unzip();
+        let kept_bytes = sizes.iter().sum();
+        Some((
+            OldPack {
+                id,
+                contents,
+                kept,
+                kept_bytes,
+            },
+            since,
+        ))
+    };
+    Ok(packs.into_iter().filter_map(weigh).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use mailstore::offload::{PackKey, PackedBody};
+
+    use super::*;
+
+    const RULES: Rules = Rules {
+        pack_before: Timestamp(0),
+        rewrite_before: Timestamp(5),
+        bytes_min: 30,
+        bytes_max: 100,
+    };
+
+    /// Checks which packs are rewritten together. Each is given as its bodies of 10 bytes, how many are kept, and its time.
+    fn check(packs: &[(usize, usize, u64)], expected: &[&[u32]]) {
+        let body = PackedBody {
+            name: BodyName([0; 16]),
+            frame_bytes: 10,
+            summary_bytes: 1,
+        };
+        let packs = packs.iter().zip(1..).map(|(&(bodies, kept, since), number)| {
+            let pack = OldPack {
+                id: PackId::new(number, [0; 12]),
+                contents: PackContents {
+                    key: PackKey([0; 32]),
+                    summaries: BlobId([0; 32]),
+                    bodies: vec![body; bodies],
+                },
+                kept: vec![BlobId([0; 32]); kept],
+                kept_bytes: 10 * kept as u64,
+            };
+            (pack, Timestamp(since))
+        });
+        let numbers = |group: Vec<OldPack>| group.iter().map(|pack| pack.id.number()).collect::<Vec<_>>();
+        assert_eq!(
+            RULES
+                .rewrites(packs.collect())
+                .into_iter()
+                .map(numbers)
+                .collect::<Vec<_>>(),
+            expected
+        );
+    }
+
+    #[test]
+    fn packs_are_rewritten_when_mostly_dead_or_old_or_small_and_many() {
+        check(&[(10, 10, 0), (10, 5, 6), (1, 1, 0)], &[]);
+        check(
+            &[(10, 4, 6), (10, 0, 6), (10, 10, 6), (10, 9, 5), (2, 1, 0)],
+            &[&[1, 2], &[4, 5]],
+        );
+        check(&[(1, 1, 9); 7], &[]);
+        check(&[(1, 1, 9); 8], &[&[1, 2, 3, 4, 5, 6, 7, 8]]);
+    }
+
+    #[test]
+    fn a_small_rest_stays_on_the_nodes() {
+        let lengths = |sizes: &[u32]| {
+            let portions = RULES.portions(sizes.iter().map(|size| (BlobId([0; 32]), *size)).collect());
+            portions.iter().map(Vec::len).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths(&[60, 60, 500, 29]), [2, 1]);
+        assert_eq!(lengths(&[10, 20]), [2]);
+        assert_eq!(lengths(&[0; PACK_BODIES_MAX + 1]), [PACK_BODIES_MAX]);
+    }
+}

@@ -1,0 +1,67 @@
+//! Backups and exports of offloaded mail.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use mailstore::ports::backup::BackupRequest;
+use mailstore::ports::{ExportQuery, NodeAdmin};
+use mailstore::time::Timestamp;
+use mailstore::{BlobId, StoreError};
+use replicas::Content;
+use simulation::{BucketState, SimBucket};
+
+use super::{Site, all_accounts};
+use crate::offload::offload_all;
+use crate::support::{DEMO, mail, mailbox_id, uid, uids};
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
+    let (bucket, directory) = (
+        SimBucket::new(1),
+        Arc::new(tempfile::tempdir().expect("a directory")),
+    );
+    let old = Site::start_with(1, directory, Some(&bucket)).await;
+    let id = old.add(DEMO, &["INBOX"]).await;
+    let (router, message) = (old.world.router(), mail("Private", &id.to_string()));
+    let query = ExportQuery {
+        mailbox: mailbox_id(&old.session(DEMO).await, "INBOX").await,
+        uids: uids(&[1]),
+        content_offset: Some(0),
+    };
+    let export = async || {
+        old.world
+            .first_running()
+            .node
+            .exported_messages(id, query.clone())
+            .await
+    };
+    let exported = export().await.expect("exported");
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(offload_all(&old.world).await, 1);
+
+    // Neither takes an outage for a loss.
+    bucket.set_state(BucketState::Down);
+    assert_eq!(export().await, Err(StoreError::OffloadUnavailable));
+    old.back_up().await;
+    let request = BackupRequest {
+        since: Timestamp(0),
+        account: None,
+    };
+    let progress = router
+        .save_group(router.group_of(id), request)
+        .await
+        .expect("a leader");
+    assert!(!progress.is_done, "{progress:?}");
+
+    bucket.set_state(BucketState::Instant);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let new = old.replace().await;
+    assert!(!old.world.first_running().content.is_cached(BlobId::of(&message)));
+    assert_eq!(export().await, Ok(exported));
+    assert_eq!(new.stored_by(all_accounts()).await, 1);
+    let session = new.session(DEMO).await;
+    assert_eq!(
+        session.content(mailbox_id(&session, "INBOX").await, uid(1)).await,
+        Ok(Some(message))
+    );
+}

@@ -1,0 +1,269 @@
+//! A simulated bucket for offloaded mail.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use packs::{Bucket, BucketError, ObjectName};
+use parking_lot::Mutex;
+use storage_node::{ColdTier, OffloadOptions, OffloadTimes};
+use tokio::time::{Instant, sleep};
+
+use crate::random::Random;
+
+const LATENCY: Duration = Duration::from_millis(30);
+/// Longer than a reader waits.
+const STALL: Duration = Duration::from_secs(8);
+/// How often a flaky bucket mishandles a request.
+const FAULT_PERCENT: u64 = 25;
+
+/// How a bucket answers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BucketState {
+    /// Correctly.
+    Healthy,
+    /// Correctly and without delay, for callers on other threads, which stop a paused clock.
+    Instant,
+    /// It fails some requests, stalls, loses replies, writes late, and damages what it stores or returns.
+    Flaky,
+    /// With errors only.
+    Down,
+    /// Never.
+    Stalled,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Error,
+    Stall,
+    /// A write takes effect, or a read finds nothing.
+    WrongReply,
+    LateWrite,
+    Truncate,
+    Alter,
+}
+
+/// Returns whether a node's rows permit the deletion of an object.
+type Witness = Box<dyn Fn(ObjectName) -> bool + Send + Sync>;
+
+/// A bucket in memory. Cheap to clone.
+#[derive(Clone)]
+pub struct SimBucket(Arc<Mutex<Inner>>);
+
+impl std::fmt::Debug for SimBucket {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("SimBucket")
+    }
+}
+
+struct Inner {
+    state: BucketState,
+    random: Random,
+    objects: BTreeMap<ObjectName, Bytes>,
+    /// Writes that take effect at a later time.
+    late: Vec<(Instant, ObjectName, Bytes)>,
+    /// Every attempt to write a pack, whatever became of it.
+    writes: Vec<ObjectName>,
+    /// Likewise for deletions, with whether a witness permitted the first.
+    deletions: BTreeMap<ObjectName, bool>,
+    witnesses: BTreeMap<String, Witness>,
+    reads: u64,
+    /// See [`Mutation::SkipReadBack`](crate::Mutation::SkipReadBack).
+    echoes: Option<BTreeMap<ObjectName, Bytes>>,
+}
+
+impl SimBucket {
+    /// Returns an empty, healthy bucket.
+    #[must_use]
+    pub fn new(seed: u64) -> Self {
+        Self(Arc::new(Mutex::new(Inner {
+            state: BucketState::Healthy,
+            random: Random::new(seed),
+            objects: BTreeMap::new(),
+            late: Vec::new(),
+            writes: Vec::new(),
+            deletions: BTreeMap::new(),
+            witnesses: BTreeMap::new(),
+            reads: 0,
+            echoes: None,
+        })))
+    }
+
+    /// Returns the options of a node that offloads all mail to this bucket.
+    #[must_use]
+    pub fn options(&self, cache_bytes: u64) -> OffloadOptions {
+        OffloadOptions {
+            tier: ColdTier {
+                bucket: Arc::new(self.clone()),
+                cache_bytes,
+            },
+            after: Duration::ZERO,
+            pack_bytes_min: 1,
+            pack_bytes_max: 1024 * 1024,
+            bytes_per_second_max: NonZeroU64::MAX,
+            times: OffloadTimes::default(),
+        }
+    }
+
+    /// Changes how it answers.
+    pub fn set_state(&self, state: BucketState) {
+        self.0.lock().state = state;
+    }
+
+    /// Returns the number of requests to read a pack so far.
+    #[must_use]
+    pub fn reads(&self) -> u64 {
+        self.0.lock().reads
+    }
+
+    /// Returns the names in all requests to write a pack so far.
+    #[must_use]
+    pub fn writes(&self) -> Vec<ObjectName> {
+        self.0.lock().writes.clone()
+    }
+
+    /// Returns all objects, without a request.
+    #[must_use]
+    pub fn objects(&self) -> BTreeMap<ObjectName, Bytes> {
+        self.settled().objects.clone()
+    }
+
+    /// Returns an object, without a request.
+    #[must_use]
+    pub fn object(&self, name: ObjectName) -> Option<Bytes> {
+        self.settled().objects.get(&name).cloned()
+    }
+
+    /// Replaces or removes an object, without a request.
+    pub fn replace(&self, name: ObjectName, object: Option<Bytes>) {
+        let objects = &mut self.settled().objects;
+        objects.remove(&name);
+        objects.extend(object.map(|object| (name, object)));
+    }
+
+    /// Returns the objects that a node has tried to delete, and whether a witness permitted that.
+    pub(crate) fn deletions(&self) -> BTreeMap<ObjectName, bool> {
+        self.0.lock().deletions.clone()
+    }
+
+    /// Replaces the witness of a machine.
+    pub(crate) fn witness(&self, machine: &str, witness: Witness) {
+        self.0.lock().witnesses.insert(machine.to_owned(), witness);
+    }
+
+    /// Lets the late writes take effect whose time has come.
+    fn settled(&self) -> parking_lot::MutexGuard<'_, Inner> {
+        let mut inner = self.0.lock();
+        let due: Vec<_> = inner
+            .late
+            .extract_if(.., |(at, ..)| *at <= Instant::now())
+            .collect();
+        inner
+            .objects
+            .extend(due.into_iter().map(|(_, name, object)| (name, object)));
+        inner
+    }
+
+    /// Answers the first read of each object with what was sent, whatever was stored.
+    pub(crate) fn echo_writes(&self) {
+        self.0.lock().echoes = Some(BTreeMap::new());
+    }
+
+    /// Takes the time of a request, and returns the fault that remains to be applied.
+    async fn answer(&self) -> Result<Option<Fault>, BucketError> {
+        use Fault::{Alter, Error, LateWrite, Stall, Truncate, WrongReply};
+        let (state, fault) = {
+            let inner = &mut *self.0.lock();
+            let is_faulty = inner.state == BucketState::Flaky && inner.random.chance(FAULT_PERCENT);
+            let fault = inner
+                .random
+                .pick(&[Error, Stall, WrongReply, LateWrite, Truncate, Alter]);
+            (inner.state, fault.copied().filter(|_| is_faulty))
+        };
+        match (state, fault) {
+            (BucketState::Instant, _) => {}
+            (BucketState::Stalled, _) => std::future::pending().await,
+            (BucketState::Down, _) | (_, Some(Error)) => return Err(failure()),
+            (_, Some(Stall)) => sleep(STALL).await,
+            _ => sleep(LATENCY).await,
+        }
+        Ok(fault)
+    }
+
+    fn damaged(&self, bytes: Bytes, fault: Option<Fault>) -> Bytes {
+        let at = self.0.lock().random.index(bytes.len());
+        match fault {
+            Some(Fault::Truncate) => bytes.slice(..at),
+            Some(Fault::Alter) => bytes
+                .iter()
+                .enumerate()
+                .map(|(index, byte)| byte ^ u8::from(index == at))
+                .collect(),
+            _ => bytes,
+        }
+    }
+}
+
+fn is_pack(name: ObjectName) -> bool {
+    matches!(name, ObjectName::Pack(..))
+}
+
+fn failure() -> BucketError {
+    BucketError::Failed("503 Service Unavailable".to_owned())
+}
+
+#[async_trait]
+impl Bucket for SimBucket {
+    async fn put(&self, name: ObjectName, object: Bytes) -> Result<(), BucketError> {
+        self.0.lock().writes.extend(is_pack(name).then_some(name));
+        let fault = self.answer().await?;
+        let stored = self.damaged(object.clone(), fault);
+        let inner = &mut *self.settled();
+        match fault {
+            Some(Fault::LateWrite) => inner.late.push((Instant::now() + STALL, name, stored)),
+            _ => drop(inner.objects.insert(name, stored)),
+        }
+        if let Some(echoes) = &mut inner.echoes {
+            echoes.insert(name, object);
+        }
+        match fault {
+            Some(Fault::WrongReply | Fault::LateWrite) => Err(failure()),
+            _ => Ok(()),
+        }
+    }
+
+    async fn get(&self, name: ObjectName, range: Range<u64>) -> Result<Bytes, BucketError> {
+        self.0.lock().reads += u64::from(is_pack(name));
+        let fault = self.answer().await?;
+        let echo = self
+            .0
+            .lock()
+            .echoes
+            .as_mut()
+            .and_then(|echoes| echoes.remove(&name));
+        let object = echo
+            .or_else(|| self.object(name))
+            .filter(|_| fault != Some(Fault::WrongReply));
+        let object = object.ok_or(BucketError::Missing)?;
+        let clip = |at| usize::try_from(at).map_or(object.len(), |at: usize| at.min(object.len()));
+        Ok(self.damaged(object.slice(clip(range.start)..clip(range.end)), fault))
+    }
+
+    async fn delete(&self, name: ObjectName) -> Result<(), BucketError> {
+        {
+            let inner = &mut *self.0.lock();
+            let is_permitted = || inner.witnesses.values().any(|witness| witness(name));
+            inner.deletions.entry(name).or_insert_with(is_permitted);
+        }
+        let fault = self.answer().await?;
+        self.replace(name, None);
+        match fault {
+            Some(Fault::WrongReply) => Err(failure()),
+            _ => Ok(()),
+        }
+    }
+}
