@@ -12,6 +12,7 @@ use mailstore::{BlobId, ClusterId, GroupId, StoreError, Uid};
 use packs::{Bucket, BucketError, Location, ObjectBucket, ObjectName, S3Credentials, S3Identity, S3Location};
 use replicas::Content;
 use simulation::{SimBucket, World, WorldOptions};
+use tokio_stream::StreamExt;
 
 const GROUP: GroupId = GroupId(1);
 
@@ -89,6 +90,13 @@ async fn mail_comes_back_from_s3_until_its_object_is_cut_short() {
             Err(StoreError::OffloadUnavailable)
         );
     }
+    assert!(
+        bucket
+            .packs()
+            .collect::<Vec<_>>()
+            .await
+            .contains(&Ok((account, pack)))
+    );
     for _ in 0..2 {
         assert_eq!(bucket.delete(name).await, Ok(()));
     }

@@ -168,7 +168,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
     let (limits, auth) = (&settings.limits, &settings.auth);
     let readers = blocking_threads(settings);
     NodeOptions {
-        // No setting enables it while nothing verifies or repairs objects.
+        // No setting enables it while no command, metric or alert covers it.
         offload: None,
         name: name.to_owned(),
         version: version.to_owned(),

@@ -3,6 +3,7 @@
 //! Every failure is [`StoreError::OffloadUnavailable`], also a missing or damaged object: a wrong prefix looks the same, and callers
 //! must not record a loss.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ const READ_AHEAD_WITHIN: Duration = Duration::from_secs(60);
 const READ_AHEAD_BYTES: u64 = 8 * MIB;
 /// Stored MiB in all running requests. Each counts as at least one.
 const RUNNING_MIB_MAX: u32 = 128;
-/// Number of packs whose last miss is remembered.
+/// Number of packs whose last miss, or damage, is remembered.
 const RECENT_PACKS: NonZeroUsize = NonZeroUsize::new(4096).expect("not zero");
 
 /// The storage of offloaded bodies.
@@ -49,6 +50,8 @@ pub(crate) struct Recalls {
     running: Semaphore,
     /// The number of requests that have failed in a row, and the time of the last.
     failures: Mutex<Option<(u32, Instant)>>,
+    /// Packs that readers have found missing or damaged.
+    suspects: Mutex<BTreeSet<(AccountId, PackId)>>,
 }
 
 impl Default for Recalls {
@@ -57,6 +60,7 @@ impl Default for Recalls {
             turns: Mutex::new(LruCache::new(RECENT_PACKS)),
             running: Semaphore::new(RUNNING_MIB_MAX as usize),
             failures: Mutex::default(),
+            suspects: Mutex::default(),
         }
     }
 }
@@ -211,6 +215,7 @@ impl AccountStore {
         };
         self.content_pool().run(open).await?.ok_or_else(|| {
             tracing::error!(%account, pack = %place.pack.0, %blob, "an object of offloaded mail is damaged");
+            self.suspect((account, place.pack.0));
             StoreError::OffloadUnavailable
         })
     }
@@ -247,8 +252,24 @@ impl AccountStore {
         });
         read.map_err(|error| {
             tracing::warn!(account = %pack.0, pack = %pack.1, %error, "failed to read offloaded mail");
+            if error == BucketError::Missing {
+                self.suspect(pack);
+            }
             StoreError::OffloadUnavailable
         })
+    }
+
+    fn suspect(&self, pack: (AccountId, PackId)) {
+        let mut suspects = self.recalls().suspects.lock();
+        if suspects.len() < RECENT_PACKS.get() {
+            suspects.insert(pack);
+        }
+    }
+
+    /// Returns the packs that readers have found missing or damaged since the last call.
+    #[must_use]
+    pub fn take_suspect_packs(&self) -> BTreeSet<(AccountId, PackId)> {
+        std::mem::take(&mut self.recalls().suspects.lock())
     }
 
     fn cold_tier(&self) -> Result<&ColdTier, StoreError> {

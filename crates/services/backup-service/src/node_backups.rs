@@ -4,13 +4,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use account_store::AccountStore;
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, NO_BACKUPS};
-use mailstore::{GroupId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use replicas::Replicas;
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::{BackupAgent, BackupOptions, BackupStats};
+use crate::error::store_error;
 
 /// The backups of the groups that a node leads. Cheap to clone.
 #[derive(Clone)]
@@ -80,6 +82,24 @@ impl NodeBackups {
             if let Some(agent) = self.agent.get() {
                 agent.flush(timeout).await;
             }
+        })
+    }
+
+    /// Returns bodies of an account from its newest backup, as they were stored; `None` for those that it lacks.
+    pub fn bodies<'a>(
+        &'a self,
+        account: AccountId,
+        blobs: &'a [BlobId],
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
+        Box::pin(async move {
+            let repository = self.agent()?.repository().await.map_err(store_error)?;
+            let saved = repository.account_at(account, None).await;
+            saved
+                .map_err(store_error)?
+                .1
+                .bodies(blobs)
+                .await
+                .map_err(store_error)
         })
     }
 

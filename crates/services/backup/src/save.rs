@@ -206,7 +206,7 @@ impl Saver<'_> {
             SubjectState::Rows { index, rows } => (index, rows),
         };
         let (account, bodies) = parse_account(&rows)?;
-        // An account whose creation was interrupted has only an index.
+        // An account whose creation was interrupted has only an index, and a purged one only its packs.
         let Some(account) = account else {
             return Ok(());
         };
@@ -286,5 +286,6 @@ fn parse_account(rows: &[(Bytes, Bytes)]) -> Result<(Option<mailstore::account::
     read::live_blobs(&table, &mut |blob| {
         bodies.insert(blob);
     })?;
-    Ok((read::account(&table)?, bodies))
+    let is_purged = read::pack_counters(&table)?.is_purged;
+    Ok((read::account(&table)?.filter(|_| !is_purged), bodies))
 }

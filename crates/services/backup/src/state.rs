@@ -490,6 +490,10 @@ impl GroupState {
             {
                 added.extend(entry.command.new_blobs());
             }
+            // What a purge leaves of an account with packs is of no use to a restore.
+            if read::pack_counters(&rows)?.is_purged {
+                rows = MemoryRows::new();
+            }
         }
         Ok((rows, added))
     }

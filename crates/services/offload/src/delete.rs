@@ -1,11 +1,13 @@
-//! Deletes the objects of retired packs. Only a committed row permits that, never the absence of one.
+//! Deletes the objects of retired packs. Only a committed row permits that, never the absence of one, except when an
+//! operator asks to delete orphans.
 
 use std::time::Duration;
 
+use futures::TryStreamExt;
 use mailstore::command::Subject;
 use mailstore::offload::{PackCommand, PackId, PackState};
 use mailstore::time::Timestamp;
-use mailstore::{StoreError, TableError};
+use mailstore::{AccountId, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use packs::ObjectName;
@@ -47,6 +49,36 @@ impl Offloader {
             self.change(account, PackCommand::Forget(id)).await?;
             deleted += 1;
         }
+    }
+
+    /// Returns the objects without a row, of the accounts that this node leads, and deletes them if asked. An upload that arrives after
+    /// its pack was deleted leaves one.
+    ///
+    /// # Errors
+    /// If the bucket fails, or an account cannot be read; a moving one, for example.
+    pub async fn orphans(&self, delete: bool) -> Result<Vec<(AccountId, PackId)>, OffloadError> {
+        self.check_claim().await?;
+        let (mut objects, mut orphans) = (self.options.tier.bucket.packs(), Vec::new());
+        // A row is committed before its object is written, so it is read after the object is listed.
+        while let Some((account, id)) = self.request(objects.try_next()).await? {
+            let group = self.store.group_of(account);
+            let has_row = move |rows: &dyn ReadRows| Ok(read::packs(rows)?.iter().any(|pack| pack.id == id));
+            if !self.store.replication().leads(group)
+                || self
+                    .store
+                    .query_group(group, Subject::Account(account), has_row)
+                    .await?
+            {
+                continue;
+            }
+            if delete {
+                self.check_claim().await?;
+                self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
+                    .await?;
+            }
+            orphans.push((account, id));
+        }
+        Ok(orphans)
     }
 
     /// Waits until every member has logged an entry. A cluster may be recovered from any one of them, to which the pack would be live.

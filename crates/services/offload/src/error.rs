@@ -19,7 +19,7 @@ pub enum OffloadError {
     )]
     Conflict,
     /// The object of a pack does not hold what its row says.
-    #[error("the object of pack {1} of account {0} is missing or damaged")]
+    #[error("the object of pack {1} of account {0} is missing or damaged, and the backup cannot replace it")]
     Damaged(AccountId, PackId),
     /// Reading or changing an account has failed.
     #[error(transparent)]

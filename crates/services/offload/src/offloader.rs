@@ -18,6 +18,7 @@ use topology::FeatureLevel;
 use crate::error::OffloadError;
 use crate::options::OffloadOptions;
 use crate::plan::{Rules, Source, live_packs};
+use crate::scrub::{self, SavedBodies};
 
 /// Time limit of a request.
 const REQUEST_TIME: Duration = Duration::from_secs(300);
@@ -38,28 +39,47 @@ pub struct OffloadReport {
     pub retired: u64,
     /// Packs whose objects were deleted.
     pub deleted: u64,
+    /// Packs that were read and checked.
+    pub verified: u64,
+    /// Those among them that were damaged, and have been replaced.
+    pub repaired: u64,
 }
 
-/// The direction of a run.
+/// What a run does, apart from deleting.
 #[derive(Clone, Copy)]
 enum Task {
     Offload,
     Recall,
+    Verify,
 }
 
 /// A node's offloading.
 pub struct Offloader {
     pub(crate) store: AccountStore,
     pub(crate) options: OffloadOptions,
+    pub(crate) backup: Box<dyn SavedBodies>,
+    /// How long the nodes keep a body that nothing references.
+    blob_grace: Duration,
     rate: ContentRateLimiter,
 }
 
 impl Offloader {
     /// Creates an offloader, which does nothing yet.
     #[must_use]
-    pub fn new(store: AccountStore, options: OffloadOptions) -> Self {
+    pub fn new(
+        store: AccountStore,
+        options: OffloadOptions,
+        backup: Box<dyn SavedBodies>,
+        blob_grace: Duration,
+    ) -> Self {
         let rate = ContentRateLimiter::new(options.bytes_per_second_max);
-        Self { store, options, rate }
+        Self {
+            store,
+            options,
+            backup,
+            blob_grace,
+            rate,
+        }
     }
 
     /// Keeps the claim to the bucket, and runs on schedule. Never returns, and is cancel-safe.
@@ -85,10 +105,10 @@ impl Offloader {
                 );
             }
         };
-        tokio::join!(self.keep_claim(), runs);
+        tokio::join!(self.keep_claim(), self.scrub_suspects(), runs);
     }
 
-    /// Deletes, rewrites and writes the packs of all accounts that this node leads.
+    /// Deletes, scrubs, rewrites and writes the packs of all accounts that this node leads.
     ///
     /// # Errors
     /// The last failure. One of the bucket ends the run, so that it does not leave a pending pack in every account.
@@ -102,6 +122,14 @@ impl Offloader {
     /// As [`offload`](Self::offload).
     pub async fn recall(&self) -> Result<OffloadReport, OffloadError> {
         self.run(Task::Recall).await
+    }
+
+    /// Verifies all packs of those accounts, and repairs them.
+    ///
+    /// # Errors
+    /// As [`offload`](Self::offload).
+    pub async fn verify(&self) -> Result<OffloadReport, OffloadError> {
+        self.run(Task::Verify).await
     }
 
     async fn run(&self, task: Task) -> Result<OffloadReport, OffloadError> {
@@ -121,6 +149,7 @@ impl Offloader {
                     let worked = match task {
                         Task::Offload => self.offload_account(owner, &mut report).await,
                         Task::Recall => self.recall_account(owner, &mut report).await,
+                        Task::Verify => self.scrub(owner, |_| true, &mut report).await,
                     };
                     note(worked, &mut outcome)?;
                 }
@@ -130,7 +159,7 @@ impl Offloader {
                 after = accounts.last().copied();
             }
         }
-        if report != OffloadReport::default() {
+        if report.offloaded + report.retired + report.deleted > 0 {
             tracing::info!(
                 report.offloaded,
                 report.retired,
@@ -143,8 +172,15 @@ impl Offloader {
 
     async fn offload_account(&self, owner: Owner, report: &mut OffloadReport) -> Result<(), OffloadError> {
         self.prune_expunged(owner).await?;
-        let rules = Rules::at(self.store.steady_now(), &self.options);
-        let mut outcome = Ok(());
+        let (now, times) = (self.store.steady_now(), self.options.times);
+        let mut outcome = match self
+            .scrub(owner, move |id| scrub::is_due(id, now, times), report)
+            .await
+        {
+            Err(error @ OffloadError::Damaged(..)) => Err(error),
+            scrubbed => Ok(scrubbed?),
+        };
+        let rules = Rules::at(now, &self.options);
         for source in self.query(owner, move |rows| rules.plan(rows)).await? {
             self.check_claim().await?;
             let replaced = match &source {
@@ -162,14 +198,18 @@ impl Offloader {
     }
 
     async fn recall_account(&self, owner: Owner, report: &mut OffloadReport) -> Result<(), OffloadError> {
-        for (pack, _) in self.query(owner, live_packs).await? {
+        for (pack, _) in self.query(owner, |rows| live_packs(rows, &|_| true)).await? {
+            // Until the commit, only their grace period keeps the bodies from a sweep.
+            let recalled = tokio::time::timeout(self.blob_grace / 2, self.recall_pack(owner, pack)).await;
             // A rejected command is no reason to leave mail behind unreported.
-            self.recall_pack(owner, pack).await.map_err(|error| match error {
-                OffloadError::Store(StoreError::Rejected(rejection)) => {
-                    StoreError::Unavailable(format!("account {}: {rejection}", owner.1).into()).into()
-                }
-                error => error,
-            })?;
+            recalled
+                .unwrap_or(Err(StoreError::OutcomeUnknown.into()))
+                .map_err(|error| match error {
+                    OffloadError::Store(StoreError::Rejected(rejection)) => {
+                        StoreError::Unavailable(format!("account {}: {rejection}", owner.1).into()).into()
+                    }
+                    error => error,
+                })?;
             report.retired += 1;
         }
         Ok(())

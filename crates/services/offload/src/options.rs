@@ -33,6 +33,8 @@ pub struct OffloadTimes {
     pub settle_time: Duration,
     /// The age at which a pack is rewritten for a single dead body.
     pub rewrite_after: Duration,
+    /// The time in which every pack is read and verified once.
+    pub scrub_period: Duration,
 }
 
 impl Default for OffloadTimes {
@@ -42,6 +44,7 @@ impl Default for OffloadTimes {
             claim_interval: Duration::from_hours(1),
             settle_time: Duration::from_hours(24),
             rewrite_after: Duration::from_hours(30 * 24),
+            scrub_period: Duration::from_hours(90 * 24),
         }
     }
 }

@@ -54,7 +54,10 @@ impl Rules {
         if !read::accepts_packs(rows)? {
             return Ok(Vec::new());
         }
-        let rewrites = self.rewrites(live_packs(rows)?).into_iter().map(Source::Packs);
+        let rewrites = self
+            .rewrites(live_packs(rows, &|_| true)?)
+            .into_iter()
+            .map(Source::Packs);
         let portions = self.portions(read::offload_candidates(rows, self.pack_before)?);
         Ok(rewrites.chain(portions.into_iter().map(Source::Local)).collect())
     }
@@ -109,9 +112,13 @@ impl Rules {
     }
 }
 
-/// Returns the live packs, each with the time of its commit.
-pub(crate) fn live_packs(rows: &dyn ReadRows) -> Result<Vec<(OldPack, Timestamp)>, TableError> {
-    let (packs, mut referenced) = (read::packs(rows)?, BTreeMap::new());
+/// Returns the chosen live packs, each with the time of its commit.
+pub(crate) fn live_packs(
+    rows: &dyn ReadRows,
+    is_chosen: &dyn Fn(PackId) -> bool,
+) -> Result<Vec<(OldPack, Timestamp)>, TableError> {
+    let (mut packs, mut referenced) = (read::packs(rows)?, BTreeMap::new());
+    packs.retain(|pack| is_chosen(pack.id));
     if !packs.is_empty() {
         read::live_blobs(rows, &mut |blob| referenced.extend([(BodyName::of(blob), blob)]))?;
     }

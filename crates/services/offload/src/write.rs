@@ -2,7 +2,7 @@
 //!
 //! Nothing here deletes, because a commit that has failed may take effect nevertheless.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use account_store::GroupContent;
 use bytes::Bytes;
@@ -105,7 +105,7 @@ impl Offloader {
         self.store.content_pool().run(add).await
     }
 
-    /// Adds the referenced bodies of another pack.
+    /// Adds the referenced bodies of another pack. The backup supplies those that its object lacks.
     async fn add_kept(&self, owner: Owner, mut pack: NewPack, old: OldPack) -> Result<NewPack, OffloadError> {
         if old.kept.is_empty() {
             return Ok(pack);
@@ -116,12 +116,28 @@ impl Offloader {
         let summaries: Vec<Bytes> = self.store.with_content(owner, summaries).await?;
         let frames = self.read_frames(owner, old.id, &old.contents).await?;
         let add = move || {
-            let wanted: BTreeSet<_> = old.kept.iter().copied().collect();
-            let opened = open((old.id, &old.contents.key), (0, &old.contents.bodies), frames);
-            let mut bodies = opened.flatten().filter(|(blob, _)| wanted.contains(blob));
-            for (blob, summary) in old.kept.iter().zip(summaries) {
-                let (_, body) = bodies.next().filter(|(found, _)| found == blob)?;
-                pack.add(*blob, &body, &summary);
+            let mut wanted: BTreeMap<_, _> = old.kept.iter().copied().zip(summaries).collect();
+            for (blob, body) in open((old.id, &old.contents.key), (0, &old.contents.bodies), frames).flatten()
+            {
+                if let Some(summary) = wanted.remove(&blob) {
+                    pack.add(blob, &body, &summary);
+                }
+            }
+            (pack, wanted)
+        };
+        let (mut pack, lacking) = self.store.content_pool().run(add).await?;
+        if lacking.is_empty() {
+            return Ok(pack);
+        }
+        let blobs: Vec<_> = lacking.keys().copied().collect();
+        let mut saved = self.backup.bodies(owner.1, &blobs).await.map_err(|error| {
+            tracing::error!(account = %owner.1, %error, "failed to read the backup to repair offloaded mail");
+            damaged.clone()
+        })?.into_iter();
+        let add = move || {
+            for (blob, summary) in lacking {
+                let body = saved.next().flatten().filter(|body| BlobId::of(body) == blob)?;
+                pack.add(blob, &body, &summary);
             }
             Some(pack)
         };
@@ -145,10 +161,7 @@ impl Offloader {
         if !contents.bodies.is_empty() {
             self.put(ObjectName::Pack(account, id), pack.writer.finish())
                 .await?;
-            let frames = match self.read_frames(owner, id, &contents).await {
-                Err(OffloadError::Damaged(..)) => Bytes::new(),
-                frames => frames?,
-            };
+            let frames = self.read_frames(owner, id, &contents).await?;
             let expected = contents.clone();
             let verify =
                 move || open((id, &expected.key), (0, &expected.bodies), frames).all(|body| body.is_some());
@@ -173,8 +186,8 @@ impl Offloader {
             .await?)
     }
 
-    /// Reads the frames of all bodies of a pack, unverified.
-    async fn read_frames(
+    /// Reads the frames of all bodies of a pack, unverified. A missing object has none.
+    pub(crate) async fn read_frames(
         &self,
         (_, account): Owner,
         id: PackId,
@@ -189,7 +202,7 @@ impl Offloader {
             .get(ObjectName::Pack(account, id), FIRST_FRAME..FIRST_FRAME + length)
             .await
         {
-            Err(OffloadError::Bucket(BucketError::Missing)) => Err(OffloadError::Damaged(account, id)),
+            Err(OffloadError::Bucket(BucketError::Missing)) => Ok(Bytes::new()),
             frames => frames,
         }
     }

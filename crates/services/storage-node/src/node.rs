@@ -7,10 +7,13 @@ use std::time::Duration;
 use account_store::{AccountLimit, AccountStore, StoreParts};
 use authentication::Authenticator;
 use backup_service::{BackupOptions, BackupStats, NodeBackups};
+use bytes::Bytes;
 use delivery::{AllQueuesDue, DeliveryFilter, DeliveryParts, DeliveryService, SpamFilter};
+use futures::future::BoxFuture;
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
-use offload::Offloader;
+use mailstore::{AccountId, BlobId, StoreError};
+use offload::{Offloader, SavedBodies};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
@@ -102,15 +105,17 @@ impl Node {
         );
         let search = SearchService::new(store.clone(), options.for_search(), parts.text_indexes);
         let delivery = DeliveryService::new(&store, options.for_delivery(), delivery_parts);
+        let backups = NodeBackups::new(store.clone());
+        let offloader = options.offload.clone().map(|offload| {
+            let saved = Box::new(Saved(backups.clone()));
+            Arc::new(Offloader::new(store.clone(), offload, saved, options.blob_grace))
+        });
         Self {
             authenticator: Arc::new(authenticator),
             search: Arc::new(search),
             delivery: Arc::new(delivery),
-            backups: NodeBackups::new(store.clone()),
-            offloader: options
-                .offload
-                .clone()
-                .map(|offload| Arc::new(Offloader::new(store.clone(), offload))),
+            backups,
+            offloader,
             store,
             queues_due: parts.events.queues_due,
             leftovers: Arc::default(),
@@ -214,5 +219,18 @@ impl Node {
 impl AsRef<NodeBackups> for Node {
     fn as_ref(&self) -> &NodeBackups {
         &self.backups
+    }
+}
+
+/// Lets offloading repair packs from the backup.
+struct Saved(NodeBackups);
+
+impl SavedBodies for Saved {
+    fn bodies<'a>(
+        &'a self,
+        account: AccountId,
+        blobs: &'a [BlobId],
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
+        self.0.bodies(account, blobs)
     }
 }

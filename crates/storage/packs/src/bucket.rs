@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use mailstore::offload::PackId;
 use mailstore::{AccountId, ClusterId};
 use object_store::path::Path;
@@ -56,6 +58,9 @@ pub trait Bucket: Debug + Send + Sync + 'static {
     /// # Errors
     /// If it is not known to be gone.
     async fn delete(&self, name: ObjectName) -> std::result::Result<(), BucketError>;
+
+    /// Lists the objects of all packs.
+    fn packs(&self) -> BoxStream<'_, std::result::Result<(AccountId, PackId), BucketError>>;
 }
 
 /// A directory or an S3 bucket, whose objects are named `clusters/CLUSTER/mail/ACCOUNT/PACK`.
@@ -81,7 +86,19 @@ impl ObjectBucket {
             ObjectName::Claim => "claim".to_owned(),
             ObjectName::Conflict => "conflict".to_owned(),
         };
-        Path::from(format!("clusters/{}/mail/{name}", self.cluster))
+        Path::from(format!("{}/{name}", self.folder()))
+    }
+
+    fn folder(&self) -> Path {
+        Path::from(format!("clusters/{}/mail", self.cluster))
+    }
+
+    /// Reverses [`path`](Self::path) for a pack. Any other object is not ours to judge.
+    fn pack_at(&self, path: &Path) -> Option<(AccountId, PackId)> {
+        let mut parts = path.as_ref().rsplit('/');
+        let pack = PackId(u128::from_str_radix(parts.next()?, 16).ok()?.to_be_bytes());
+        let account = AccountId::from_hex(parts.next()?)?;
+        (self.path(ObjectName::Pack(account, pack)) == *path).then_some((account, pack))
     }
 }
 
@@ -101,6 +118,13 @@ impl Bucket for ObjectBucket {
             Err(object_store::Error::NotFound { .. }) => Ok(()),
             deleted => Ok(deleted?),
         }
+    }
+
+    fn packs(&self) -> BoxStream<'_, std::result::Result<(AccountId, PackId), BucketError>> {
+        let objects = self.store.list(Some(&self.folder())).map_err(BucketError::from);
+        objects
+            .try_filter_map(|object| std::future::ready(Ok(self.pack_at(&object.location))))
+            .boxed()
     }
 }
 

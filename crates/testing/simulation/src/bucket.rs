@@ -8,6 +8,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use mailstore::AccountId;
+use mailstore::offload::PackId;
 use packs::{Bucket, BucketError, ObjectName};
 use parking_lot::Mutex;
 use storage_node::{ColdTier, OffloadOptions, OffloadTimes};
@@ -265,5 +269,17 @@ impl Bucket for SimBucket {
             Some(Fault::WrongReply) => Err(failure()),
             _ => Ok(()),
         }
+    }
+
+    fn packs(&self) -> BoxStream<'_, Result<(AccountId, PackId), BucketError>> {
+        let packs = self.objects().into_keys().filter_map(|name| match name {
+            ObjectName::Pack(account, id) => Some((account, id)),
+            ObjectName::Claim | ObjectName::Conflict => None,
+        });
+        // The names are outdated by the time that they arrive.
+        let names = stream::iter(packs.map(Ok));
+        stream::once(self.answer().map_ok(|_| names))
+            .try_flatten()
+            .boxed()
     }
 }

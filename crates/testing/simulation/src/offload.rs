@@ -45,6 +45,7 @@ pub(crate) fn enable(bucket: &SimBucket, node: &mut NodeOptions, mutation: Optio
             SETTLE_TIME
         },
         rewrite_after: SETTLE_TIME,
+        scrub_period: PAUSE * 8,
     };
     node.offload = Some(OffloadOptions {
         times,
@@ -80,12 +81,24 @@ pub(crate) fn witness(bucket: &SimBucket, machine: &Machine, running: &RunningNo
     bucket.witness(&machine.name, Box::new(permits));
 }
 
-/// Sweeps far more often than a node does by itself. Never returns.
+/// Sweeps far more often than a node does by itself, while an operator deletes orphans and recalls mail. Never returns.
 pub(crate) async fn keep_sweeping(running: &RunningNode) {
-    loop {
-        tokio::time::sleep(SWEEP_PAUSE).await;
-        running.node.reconcile_content().await;
-    }
+    let sweep = async {
+        loop {
+            tokio::time::sleep(SWEEP_PAUSE).await;
+            running.node.reconcile_content().await;
+        }
+    };
+    let operate = async {
+        while let Some(offloader) = running.node.offloader() {
+            // Faults make both fail, which must do no harm.
+            tokio::time::sleep(SWEEP_PAUSE * 2).await;
+            let _ = offloader.orphans(true).await;
+            tokio::time::sleep(SWEEP_PAUSE * 4).await;
+            let _ = offloader.recall().await;
+        }
+    };
+    futures::future::join(sweep, operate).await;
 }
 
 /// Checks a cluster that is at rest and has this many accounts.

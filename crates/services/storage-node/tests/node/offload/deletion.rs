@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use mailstore::BlobId;
 use mailstore::command::MessageCommand;
 use mailstore::flags::{FlagOperation, SystemFlag};
-use mailstore::offload::PackState;
+use mailstore::offload::{PackId, PackState};
 use mailstore::ports::Administration;
 use mailstore::undelete::DeletedQuery;
+use mailstore::{AccountId, BlobId};
 use packs::ObjectName;
 use simulation::{BucketState, World, WorldOptions};
 use storage_node::{OffloadError, OffloadReport};
@@ -86,7 +86,7 @@ async fn a_deleted_message_leaves_an_idle_account_within_33_days() {
 async fn mail_that_can_be_undeleted_stays() {
     let site = Site::after_expunge_with(1, &[2, 3, 4], Some(60 * DAY)).await;
     site.pass(40 * DAY).await;
-    assert_eq!(site.run().await, Ok(OffloadReport::default()));
+    assert_eq!(site.run().await.expect("a run").retired, 0);
     let restored = site
         .world
         .router()
@@ -201,6 +201,29 @@ async fn two_copies_of_a_cluster_both_stop_deleting() {
     let session = copy.session(DEMO, PASSWORD).await.expect("a login");
     let read = session.content(mailbox_id(&session, "INBOX").await, uid(1)).await;
     assert_eq!(read, Ok(Some(site.messages[0].clone())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_without_a_row_is_deleted_only_on_request() {
+    let site = Site::new(1).await.offloaded().await;
+    let orphans = vec![
+        (AccountId([0; 16]), PackId([1; 16])),
+        (site.account, PackId([1; 16])),
+    ];
+    for (account, id) in &orphans {
+        site.bucket
+            .replace(ObjectName::Pack(*account, *id), Some("late".into()));
+    }
+    site.pass(100 * DAY).await;
+    site.run().await.expect("a run");
+    for (delete, left) in [(false, 3), (true, 1)] {
+        assert_eq!(
+            offloader(site.leader()).orphans(delete).await,
+            Ok(orphans.clone())
+        );
+        assert_eq!(site.objects().len(), left);
+    }
+    site.assert_inbox_of(DEMO).await;
 }
 
 #[tokio::test(start_paused = true)]

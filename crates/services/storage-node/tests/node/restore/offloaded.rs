@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mailstore::ports::backup::BackupRequest;
-use mailstore::ports::{ExportQuery, NodeAdmin};
+use mailstore::ports::{AccountSelector, ExportQuery, NodeAdmin};
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, StoreError};
+use packs::ObjectName;
 use replicas::Content;
 use simulation::{BucketState, SimBucket};
 
-use super::{Site, all_accounts};
+use super::{Site, account_to, all_accounts};
 use crate::offload::offload_all;
 use crate::support::{DEMO, mail, mailbox_id, uid, uids};
 
@@ -64,4 +65,58 @@ async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
         session.content(mailbox_id(&session, "INBOX").await, uid(1)).await,
         Ok(Some(message))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_or_missing_object_is_repaired_from_the_backup() {
+    let (bucket, directory) = (
+        SimBucket::new(1),
+        Arc::new(tempfile::tempdir().expect("a directory")),
+    );
+    let site = Site::start_with(1, directory, Some(&bucket)).await;
+    let id = site.add(DEMO, &["INBOX"]).await;
+    site.back_up().await;
+    assert_eq!(offload_all(&site.world).await, 1);
+    let (running, session) = (site.world.first_running(), site.session(DEMO).await);
+    let read = async || {
+        for _ in 0..2 {
+            running.content.age_cache().expect("aged");
+        }
+        session.content(mailbox_id(&session, "INBOX").await, uid(1)).await
+    };
+    let (offloader, message) = (
+        running.node.offloader().expect("enabled"),
+        mail("Private", &id.to_string()),
+    );
+    let newest = || -> ObjectName { bucket.writes().pop().expect("a pack") };
+    bucket.replace(newest(), bucket.object(newest()).map(|object| object.slice(..40)));
+    for repaired in [1, 0] {
+        let report = offloader.verify().await.expect("verified");
+        assert_eq!((report.verified, report.repaired), (1, repaired));
+    }
+    assert_eq!(read().await, Ok(Some(message.clone())));
+
+    // A reader's failure is enough to start a repair.
+    bucket.replace(newest(), None);
+    assert_eq!(read().await, Err(StoreError::OffloadUnavailable));
+    tokio::time::sleep(Duration::from_mins(6)).await;
+    assert_eq!(read().await, Ok(Some(message)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purged_account_that_had_packs_is_restored_with_its_mail() {
+    let (bucket, directory) = (
+        SimBucket::new(1),
+        Arc::new(tempfile::tempdir().expect("a directory")),
+    );
+    let old = Site::start_with(1, directory, Some(&bucket)).await;
+    let id = old.add(DEMO, &["INBOX"]).await;
+    old.back_up().await;
+    assert_eq!(offload_all(&old.world).await, 1);
+    old.purge(DEMO).await;
+    let (new, request) = (old.replace().await, account_to(AccountSelector::Id(id), None));
+    assert_eq!(new.stored_by(request.clone()).await, 1);
+    // Its ID is in use until its objects are deleted.
+    let refused = old.restore(request).await;
+    assert!(refused.is_err(), "{refused:?}");
 }

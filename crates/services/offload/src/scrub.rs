@@ -1,0 +1,93 @@
+//! Finds missing and damaged objects, and replaces their packs with the help of the backup.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use mailstore::offload::PackId;
+use mailstore::time::Timestamp;
+use mailstore::{AccountId, BlobId, StoreError};
+use packs::mail::open;
+
+use crate::error::OffloadError;
+use crate::offloader::{OffloadReport, Offloader, Owner};
+use crate::options::OffloadTimes;
+use crate::plan::{Source, live_packs};
+
+/// The backup, which holds every body whether or not it is offloaded.
+pub trait SavedBodies: Send + Sync + 'static {
+    /// Returns bodies of an account as they were stored; `None` for those that it lacks.
+    fn bodies<'a>(
+        &'a self,
+        account: AccountId,
+        blobs: &'a [BlobId],
+    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>>;
+}
+
+/// Returns whether a run at this time scrubs a pack. The random end of its ID gives it one run in each period, so no state is needed.
+pub(crate) fn is_due(id: PackId, now: Timestamp, times: OffloadTimes) -> bool {
+    let pause = times.run_pause.as_millis().max(1);
+    let runs = (times.scrub_period.as_millis() / pause).max(1);
+    u128::from_be_bytes(id.0) % runs == u128::from(now.0) / pause % runs
+}
+
+impl Offloader {
+    /// Verifies some packs of an account, and replaces the damaged ones. That includes damage to a dead body, which the account may
+    /// reference again at any time.
+    pub(crate) async fn scrub(
+        &self,
+        owner: Owner,
+        is_chosen: impl Fn(PackId) -> bool + Send + 'static,
+        report: &mut OffloadReport,
+    ) -> Result<(), OffloadError> {
+        let mut outcome = Ok(());
+        for (pack, _) in self
+            .query(owner, move |rows| live_packs(rows, &is_chosen))
+            .await?
+        {
+            self.check_claim().await?;
+            let (id, contents) = (pack.id, pack.contents.clone());
+            let frames = self.read_frames(owner, id, &contents).await?;
+            let verify =
+                move || open((id, &contents.key), (0, &contents.bodies), frames).all(|body| body.is_some());
+            report.verified += 1;
+            if self.store.content_pool().run(verify).await? {
+                continue;
+            }
+            tracing::error!(account = %owner.1, pack = %id, "an object of offloaded mail is missing or damaged; repairing it");
+            match self.write_pack(owner, Source::Packs(vec![pack])).await {
+                Ok(_) => report.repaired += 1,
+                Err(error @ OffloadError::Damaged(..)) => outcome = Err(error),
+                Err(error) => return Err(error),
+            }
+        }
+        outcome
+    }
+
+    /// Scrubs the packs that readers could not use. One that is not repaired comes back with its next reader. Never returns.
+    pub(crate) async fn scrub_suspects(&self) {
+        loop {
+            tokio::time::sleep(self.options.times.claim_interval / 12).await;
+            for (account, suspect) in self.store.take_suspect_packs() {
+                let (owner, mut report) = ((self.store.group_of(account), account), OffloadReport::default());
+                if self.store.replication().leads(owner.0)
+                    && let Err(error) = self.scrub(owner, move |id| id == suspect, &mut report).await
+                {
+                    tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_pack_is_due_once_in_a_period() {
+        let times = OffloadTimes::default();
+        for id in [PackId::new(1, [7; 12]), PackId::new(2, [200; 12])] {
+            let days = (0..180).map(|day| Timestamp(1_700_000_000_000).after(times.run_pause * day));
+            assert_eq!(days.filter(|now| is_due(id, *now, times)).count(), 2);
+        }
+    }
+}
