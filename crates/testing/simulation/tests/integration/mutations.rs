@@ -88,10 +88,15 @@ found! {
     finds_follower_read: ServeFollowerReads;
     finds_non_atomic_move: MoveInTwoSteps;
     finds_unreported_expunge: SwallowExpunge;
-    finds_change_abandoned_after_promotion: AbandonUnchecked;
     finds_fourth_voter: PromoteFirst;
     finds_pack_that_was_not_read_back: SkipReadBack;
     finds_early_deletion_of_a_pack: DeleteEarly;
+}
+
+/// About one seed in eight removes a node that is receiving a replica, and any change of timing selects others.
+#[test]
+fn finds_change_abandoned_after_promotion() {
+    assert!((18..66).any(|seed| !play(Mutation::AbandonUnchecked, seed).violations.is_empty()));
 }
 
 #[test]
