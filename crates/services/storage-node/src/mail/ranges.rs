@@ -6,7 +6,7 @@ use std::sync::Arc;
 use account_store::{AccountStore, Fetched};
 use bytes::Bytes;
 use consensus::CallCost;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use mailstore::ids::{MailboxId, Uid};
 use mailstore::message::MessageRecord;
 use mailstore::ports::BoxStream;
@@ -140,9 +140,28 @@ fn read_all(
         false => CallCost::Long,
     };
     let portions = futures::stream::iter(Portions(located));
-    let read = portions
-        .map(move |portion| read_portion(store.clone(), owner, portion, (policy, effort)))
+    let (reader, how) = (store.clone(), (policy, effort));
+    let ahead = portions.map(move |portion| {
+        let parts = Arc::new(portion);
+        read_portion(reader.clone(), owner, Arc::clone(&parts), how).map(|chunks| (parts, chunks))
+    });
+    let again = move |(parts, chunks): (Arc<Vec<Part>>, Vec<Result<ContentChunk, StoreError>>)| {
+        // The previous portion may have fetched the same body since. An error within a message costs the client its connection.
+        let failed = parts
+            .get(chunks.len().saturating_sub(1))
+            .and_then(|part| part.message);
+        let is_outdated = chunks.last() == Some(&Err(StoreError::OffloadUnavailable))
+            && failed.is_some_and(|message| store.content_store().is_cached(message.blob));
+        match is_outdated {
+            true => read_portion(store.clone(), owner, parts, how)
+                .boxed()
+                .left_future(),
+            false => std::future::ready(chunks).right_future(),
+        }
+    };
+    let read = ahead
         .buffered(CONCURRENT_PORTIONS)
+        .then(again)
         .flat_map(futures::stream::iter);
     let until_error = read.scan(false, |failed, chunk| {
         let over = std::mem::replace(failed, chunk.is_err());
@@ -214,10 +233,9 @@ impl LocatedRange {
 async fn read_portion(
     store: AccountStore,
     owner: (GroupId, AccountId),
-    parts: Vec<Part>,
+    parts: Arc<Vec<Part>>,
     (policy, effort): (Policy, CallCost),
 ) -> Vec<Result<ContentChunk, StoreError>> {
-    let parts = Arc::new(parts);
     let mut chunks = Vec::with_capacity(parts.len());
     // The part whose content was last fetched, so that it is not fetched twice.
     let mut fetched = None;
