@@ -130,8 +130,8 @@ fn operators_6_to_11() {
 }
 
 /// Checks seeds in which all mail is offloaded to a flaky bucket.
-fn check_offloading(moves: Moves, option: &str) {
-    for seed in 0..3 {
+fn check_offloading(moves: Moves, option: &str, seeds: [u64; 2]) {
+    for seed in seeds {
         let again = format!("{option} --offload --seeds 1 --from {seed}");
         let options = ClusterOptions {
             has_bucket: true,
@@ -145,14 +145,16 @@ fn check_offloading(moves: Moves, option: &str) {
     }
 }
 
+/// In seed 26, a lagging replica seeks bodies that the others have swept.
 #[test]
 fn offloading_meets_slot_moves() {
-    check_offloading(Moves::ReplicasAndSlots, "--slots");
+    check_offloading(Moves::ReplicasAndSlots, "--slots", [0, 26]);
 }
 
+/// In seed 2, the bucket fails for the second chunk of a message only.
 #[test]
 fn offloading_meets_operators() {
-    check_offloading(Moves::Everything, "--operators");
+    check_offloading(Moves::Everything, "--operators", [0, 2]);
 }
 
 /// Regression: a group was created on a node that had just lost its disk, which then could not be replaced.

@@ -1,9 +1,12 @@
 //! Fetches a replica's missing blobs, within the node's limits of rate and concurrency.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use mailstore::{BlobId, GroupId, StoreError};
+use mailstore::command::Subject;
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore_engine::read;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -11,6 +14,8 @@ use super::{Backfill, FILL_INTERVAL, Replicas};
 use crate::content::Content;
 use crate::stored_content::FetchFailure;
 
+/// How long the leader is asked which blobs are lost.
+const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(5);
 /// Blobs per batch. With real mail, the small ones among them come to about 2 MB.
 const BATCH_BLOBS: usize = 48;
 /// Maximum concurrent batches of all groups.
@@ -33,7 +38,7 @@ impl Replicas {
     /// Tries once to fetch each missing blob. Cancel-safe.
     pub(super) async fn fetch(&self, group: GroupId, fill: &mut Backfill) {
         let missing: Vec<BlobId> = fill.missing.iter().copied().collect();
-        let (wanted, mut bodies) = (missing.len(), 0_u64);
+        let (wanted, mut bodies, mut lost) = (missing.len(), 0_u64, BTreeSet::new());
         let batches = stream::iter(missing).chunks(BATCH_BLOBS);
         let batches = batches.map(|blobs| self.fetch_all(group, blobs));
         let mut batches = std::pin::pin!(batches.buffer_unordered(BATCHES_MAX));
@@ -42,9 +47,7 @@ impl Replicas {
                 match fetched {
                     Ok(()) => bodies += 1,
                     Err(FetchFailure::Lost) => {
-                        if fill.still_needed.remove(&blob) {
-                            tracing::error!(group = group.0, %blob, "blob is lost: no replica has it");
-                        }
+                        lost.extend(fill.still_needed.take(&blob));
                         fill.lost.insert(blob);
                     }
                     Err(FetchFailure::Unreachable) => continue,
@@ -74,6 +77,29 @@ impl Replicas {
         }
         fill.retry = Some(now + (FILL_INTERVAL * fill.failed_passes).min(RETRY_PAUSE_MAX));
         fill.plan_rescan(now);
+        self.report_lost(group, &fill.owners, lost).await;
+    }
+
+    /// Logs the blobs that the leader's rows need too. This replica may be behind, and seek bodies that have been offloaded and swept.
+    /// If the leader does not answer, the next scan brings them here again.
+    async fn report_lost(&self, group: GroupId, owners: &BTreeSet<AccountId>, mut lost: BTreeSet<BlobId>) {
+        let confirm = async {
+            for account in owners {
+                if lost.is_empty() {
+                    return;
+                }
+                let Ok(rows) = self.copy_at_leader(group, Subject::Account(*account)).await else {
+                    continue;
+                };
+                // Rows that cannot be decoded stop the leader's replica.
+                let _ = read::local_blobs(&rows, &mut |blob| {
+                    if lost.remove(&blob) {
+                        tracing::error!(group = group.0, %blob, "blob is lost: no replica has it");
+                    }
+                });
+            }
+        };
+        let _ = tokio::time::timeout(CONFIRMATION_TIME_MAX, confirm).await;
     }
 
     /// Fetches small blobs as a batch, and streams the rest. Only a stream can show that a blob is lost.
