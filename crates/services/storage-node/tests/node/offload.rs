@@ -2,6 +2,7 @@
 
 mod deletion;
 mod failures;
+mod pop3_sessions;
 mod transcripts;
 
 use std::sync::Arc;
