@@ -343,7 +343,10 @@ async fn remove(
         Format::Table => {
             let name = named(account);
             match keep.is_some_and(|keep| keep.is_zero()) {
-                true => writeln!(console.output, "Removed {name} and all its mail.")?,
+                true => writeln!(
+                    console.output,
+                    "Removed {name} for good; its mail is purged in about a day."
+                )?,
                 false => writeln!(
                     console.output,
                     "Removed {name}; it can be restored until {purge_after}."
