@@ -59,7 +59,12 @@ impl BackupRequests {
         let fulfils =
             |saved: &&FinishedRun| saved.began >= request.since && saved.requested.includes(request.account);
         if let Some(saved) = self.saved.iter().rfind(fulfils) {
-            return saved.progress.clone();
+            // Another request may have started a later run, which found nothing new.
+            let runs = self.saved.iter().filter(fulfils);
+            return BackupProgress {
+                bytes: runs.map(|run| run.progress.bytes).sum(),
+                ..saved.progress.clone()
+            };
         }
         if !self.waiting.contains(&request) && self.waiting.len() < REMEMBERED_MAX {
             self.waiting.push(request);
@@ -157,6 +162,17 @@ mod tests {
             since: Timestamp(since),
             account: account.map(|number| AccountId([number; 16])),
         }
+    }
+
+    #[test]
+    fn result_counts_the_mail_of_all_runs_since_the_request() {
+        let mut requests = BackupRequests::default();
+        for (began, bytes) in [(4, 7), (5, 100), (6, 0)] {
+            requests.begin().bytes.store(bytes, Ordering::Relaxed);
+            requests.end(Timestamp(began), Some(RequestedScope::All));
+        }
+        assert_eq!(requests.submit(request(5, None)).bytes, 100);
+        assert_eq!(requests.submit(request(6, None)).bytes, 0);
     }
 
     #[test]
