@@ -345,7 +345,7 @@ async fn remove(
             match keep.is_some_and(|keep| keep.is_zero()) {
                 true => writeln!(
                     console.output,
-                    "Removed {name} for good; its mail is purged in about a day."
+                    "Removed {name} permanently; its mail is purged in about a day."
                 )?,
                 false => writeln!(
                     console.output,
