@@ -72,8 +72,12 @@ storage:
   # PersistentVolumeClaim for backups, mounted by all storage nodes; it must be `ReadWriteMany` if there are several.
   # For S3, set `settings.backup.destination` instead.
   backupClaim: ""
+  # PersistentVolumeClaim for offloaded mail, mounted like `storage.backupClaim` but on other storage. For S3, set
+  # `settings.offload.destination` instead. Both need backups; see docs/operate/offload.md.
+  offloadClaim: ""
   serviceAccount:
-    # Create a ServiceAccount for the storage nodes, to which `settings.backup.s3_credentials` can bind an IAM role.
+    # Create a ServiceAccount for the storage nodes, to which `s3_credentials` in `settings.backup` and
+    # `settings.offload` can bind an IAM role.
     create: false
     # Name of the storage nodes' ServiceAccount. When empty: that of the StatefulSet if `create` is set, else the default.
     name: ""

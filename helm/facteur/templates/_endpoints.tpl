@@ -19,8 +19,10 @@
   "oauth" $oauth
   "ldap" (include "facteur.words" (dig "ldap" "urls" "" .) | splitList ",")
   "sql" (prepend (include "facteur.words" (dig "sql" "fallback_hosts" "" .) | splitList ",") (dig "sql" "url" "" .)) -}}
-{{- if hasPrefix "s3://" (dig "backup" "place" "" . | toString) -}}
-{{- $_ := set $endpoints "backup" (list (.backup.s3_endpoint | default "https://amazonaws.com")) -}}
+{{- range $section, $option := dict "backup" "place" "offload" "destination" -}}
+{{- if hasPrefix "s3://" (dig $section $option "" $ | toString) -}}
+{{- $_ := set $endpoints $section (list (dig $section "s3_endpoint" "" $ | default "https://amazonaws.com")) -}}
+{{- end -}}
 {{- end -}}
 {{- toJson $endpoints -}}
 {{- end -}}

@@ -5,6 +5,7 @@
 {{- if include "facteur.hasApi" . }}{{ include "facteur.guards.api" . }}{{ end -}}
 {{- include "facteur.guards.settings" . -}}
 {{- include "facteur.guards.secretFiles" . -}}
+{{- include "facteur.guards.offload" . -}}
 {{- include "facteur.guards.extras" . -}}
 {{- include "facteur.guards.before" . -}}
 {{- end -}}
@@ -104,6 +105,21 @@
 {{- end -}}
 {{- end -}}
 
+{{/* A lost or damaged object is repaired from the backup, so the two must not fail together. */}}
+{{- define "facteur.guards.offload" -}}
+{{- $settings := deepCopy .Values.settings -}}
+{{- include "facteur.useReleasedNames" $settings -}}
+{{- with .Values.storage -}}
+{{- if and (dig "offload" "destination" .offloadClaim $settings) (not (dig "backup" "place" .backupClaim $settings)) -}}
+{{- $value := dig "offload" "destination" "" $settings | empty | ternary "storage.offloadClaim" "settings.offload.destination" -}}
+{{- fail (printf "%s: nothing is offloaded without a backup: set storage.backupClaim or settings.backup.destination" $value) -}}
+{{- end -}}
+{{- if and .offloadClaim (eq .offloadClaim (default "" .backupClaim)) -}}
+{{- fail "storage.offloadClaim: offloaded mail would be lost together with its backup: use another claim than storage.backupClaim" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Additions to a pod must not replace its identity, its settings or its mail. */}}
 {{- define "facteur.guards.extras" -}}
 {{- range $name, $part := dict "storage" .Values.storage "proxy" .Values.proxy -}}
@@ -118,7 +134,7 @@
 {{- end -}}
 {{- end -}}
 {{- range $part.extraVolumes -}}
-{{- if regexMatch "^(data|tls|mail-tls|sieve|backup|secret-[0-9]+)$" .name -}}
+{{- if regexMatch "^(data|tls|mail-tls|sieve|backup|offload|secret-[0-9]+)$" .name -}}
 {{- fail (printf "%s.extraVolumes: the chart uses the name %s: choose another" $name .name) -}}
 {{- end -}}
 {{- end -}}

@@ -16,8 +16,8 @@
 {{- range $section, $options := $settings -}}
 {{- range $option, $value := $options -}}
 {{- $name := get $released (printf "%s.%s" $section $option) | default (regexReplaceAll "(^|_)ca_file$" $option "${1}authority_file") -}}
-{{- /* `telemetry.otlp_ca_file` has no alias. */ -}}
-{{- if and (ne $name $option) (ne $section "telemetry") -}}
+{{- /* `telemetry.otlp_ca_file` and `offload.s3_ca_file` have no alias. */ -}}
+{{- if and (ne $name $option) (not (has $section (list "telemetry" "offload"))) -}}
 {{- $_ := set (unset $options $option) $name $value -}}
 {{- end -}}
 {{- end -}}
@@ -114,20 +114,21 @@ cluster:
 storage:
   engine: {{ . }}
 {{- end }}
-{{ include "facteur.defaults.backup" . }}
+{{- if .Values.storage.backupClaim }}
+backup:
+  place: /backup/facteur
+{{- end }}
+{{- /* The root of the volume, because the server does not create this directory. */}}
+{{- if .Values.storage.offloadClaim }}
+offload:
+  destination: /offload
+{{- end }}
 {{- end -}}
 
 {{- define "facteur.defaults.storage" -}}
 cluster:
   rebalance: true
 {{ include "facteur.defaults.single" . }}
-{{- end -}}
-
-{{- define "facteur.defaults.backup" -}}
-{{- if .Values.storage.backupClaim -}}
-backup:
-  place: /backup/facteur
-{{- end -}}
 {{- end -}}
 
 {{- define "facteur.settings.single" -}}

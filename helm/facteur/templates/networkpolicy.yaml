@@ -104,23 +104,24 @@ spec:
         {{- end }}
 {{- end }}
 {{- end }}
-{{- $credentials := dig "backup" "s3_credentials" "access-key" $settings }}
-{{- if and $endpoints.backup (ne $credentials "access-key") }}
+{{- range $section := list "backup" "offload" }}
+{{- $credentials := dig $section "s3_credentials" "access-key" $settings }}
+{{- if and (hasKey $endpoints $section) (ne $credentials "access-key") }}
 ---
 # Storage nodes reach the one source of S3 credentials that the settings select.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "facteur.fullname" . }}-backup-credentials
+  name: {{ include "facteur.fullname" $ }}-{{ $section }}-credentials
   labels:
-    {{- include "facteur.labels" . | nindent 4 }}
+    {{- include "facteur.labels" $ | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
       {{- toYaml $storage | nindent 6 }}
   policyTypes: [Egress]
   egress:
-    {{- with $settings.backup.s3_credentials_endpoint }}
+    {{- with dig $section "s3_credentials_endpoint" "" $settings }}
     - ports:
         - port: {{ include "facteur.port" . }}
     {{- else }}
@@ -142,6 +143,7 @@ spec:
         {{- end }}
     {{- end }}
     {{- end }}
+{{- end }}
 {{- end }}
 {{- with $settings.forwarding }}
 {{- if or .servers .default_homes }}

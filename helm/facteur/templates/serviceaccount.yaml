@@ -1,6 +1,6 @@
 {{- with .Values.storage.serviceAccount }}
 {{- if .create }}
-# Has no Kubernetes permissions. EKS projects its own token into the pods for the backup IAM role.
+# Has no Kubernetes permissions. EKS projects its own token into the pods for the IAM role.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

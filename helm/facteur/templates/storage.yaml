@@ -8,6 +8,10 @@
 {{- $settings = mustMergeOverwrite $settings (include (printf "facteur.settings.%s" .) $ | fromYaml) }}
 {{- end }}
 {{- $name := include "facteur.storageName" . }}
+{{- $claims := dict }}
+{{- range $volume := list "backup" "offload" }}
+{{- with get $.Values.storage (printf "%sClaim" $volume) }}{{ $_ := set $claims $volume . }}{{ end }}
+{{- end }}
 {{- $mountsMailSecret := and (include "facteur.mailSecret" .) (or (not $cluster) (include "facteur.hasApi" .)) }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -128,11 +132,11 @@ spec:
               mountPath: /etc/facteur/sieve
               readOnly: true
             {{- end }}
-            {{- if .Values.storage.backupClaim }}
-            - name: backup
-              mountPath: /backup
+            {{- range $volume, $_ := $claims }}
+            - name: {{ $volume }}
+              mountPath: /{{ $volume }}
             {{- end }}
-      {{- $files := or (include "facteur.extraVolumes" .Values.storage) .Values.sieveScripts .Values.storage.backupClaim }}
+      {{- $files := or (include "facteur.extraVolumes" .Values.storage) .Values.sieveScripts $claims }}
       {{- if or $cluster $mountsMailSecret $files }}
       volumes:
         {{- if $cluster }}
@@ -154,10 +158,10 @@ spec:
         {{- if .Values.sieveScripts }}
         {{- include "facteur.sieveVolume" . | nindent 8 }}
         {{- end }}
-        {{- with .Values.storage.backupClaim }}
-        - name: backup
+        {{- range $volume, $claim := $claims }}
+        - name: {{ $volume }}
           persistentVolumeClaim:
-            claimName: {{ . }}
+            claimName: {{ $claim }}
         {{- end }}
       {{- end }}
   volumeClaimTemplates:
