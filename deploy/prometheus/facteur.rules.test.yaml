@@ -465,6 +465,56 @@ tests:
       - expr: ALERTS{alertname="BackupFailing"}
         eval_time: 55m
 
+  - name: OffloadFailing fires after two hours, but not if the first retry succeeds
+    interval: 1m
+    input_series:
+      - series: facteur_offload_healthy{job="facteur", instance="s1"}
+        values: 1x4 0x129 1x10
+      - series: facteur_offload_healthy{job="facteur", instance="s2"}
+        values: 1x4 0x69 1x70
+    promql_expr_test:
+      - expr: ALERTS{alertname="OffloadFailing", alertstate="firing"}
+        eval_time: 2h
+      - expr: ALERTS{alertname="OffloadFailing", alertstate="firing"}
+        eval_time: 2h10m
+        exp_samples:
+          - labels: >-
+              ALERTS{alertname="OffloadFailing", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="OffloadFailing"}
+        eval_time: 2h20m
+
+  - name: OffloadedMailUnreadable fires on lasting failures, but not on a short outage, rare failures or an idle node
+    interval: 1m
+    input_series:
+      - series: facteur_offload_reads_total{job="facteur", instance="s1", outcome="failed"}
+        values: 0+1x30 30x20
+      - series: facteur_offload_reads_total{job="facteur", instance="s1", outcome="ok"}
+        values: 0x50
+      - series: facteur_offload_reads_total{job="facteur", instance="short", outcome="failed"}
+        values: 0+100x6 600x44
+      - series: facteur_offload_reads_total{job="facteur", instance="short", outcome="ok"}
+        values: 0x50
+      - series: facteur_offload_reads_total{job="facteur", instance="busy", outcome="failed"}
+        values: 0+1x50
+      - series: facteur_offload_reads_total{job="facteur", instance="busy", outcome="ok"}
+        values: 0+100x50
+      - series: facteur_offload_reads_total{job="facteur", instance="idle", outcome="failed"}
+        values: 0x50
+      - series: facteur_offload_reads_total{job="facteur", instance="idle", outcome="ok"}
+        values: 0x50
+    promql_expr_test:
+      - expr: ALERTS{alertname="OffloadedMailUnreadable", alertstate="firing"}
+        eval_time: 15m
+      - expr: ALERTS{alertname="OffloadedMailUnreadable", alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - labels: >-
+              ALERTS{alertname="OffloadedMailUnreadable", alertstate="firing", severity="critical", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="OffloadedMailUnreadable"}
+        eval_time: 45m
+
   - name: MemoryNearBudget fires on lasting growth, but not on a peak, and resolves
     interval: 1m
     input_series:

@@ -44,6 +44,8 @@ ALERTS = (
     "TextIndexFails",
     "BackupTooOld",
     "BackupFailing",
+    "OffloadFailing",
+    "OffloadedMailUnreadable",
     "ProcessRestarts",
     "MemoryNearBudget",
     "TelemetryExportFailing",

@@ -1,4 +1,4 @@
-"""Storage dashboard: Raft leadership, replication, disks and backups."""
+"""Storage dashboard: Raft leadership, replication, disks, backups and offloading."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
 from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate
@@ -332,9 +332,54 @@ BACKUPS = Row(
     ),
 )
 
+OFFLOADING = Row(
+    "Offloading",
+    (
+        Panel(
+            "Mail in each tier",
+            "Message bodies on the nodes, counting every replica, and compressed in the bucket. The nodes free their "
+            "copies at a later sweep. The bucket's figure dips for minutes after a leader change.",
+            (
+                Query("sum(facteur_blob_size_bytes{$where})", "nodes"),
+                Query("sum(facteur_offload_size_bytes{$where})", "bucket"),
+            ),
+            unit=Unit.BYTES,
+            width=12,
+        ),
+        Panel(
+            "Offload backlog",
+            "Mail that was old enough at the daily scan and is not offloaded yet, by the node that leads its group.",
+            (each("facteur_offload_backlog_bytes"),),
+            Look.STACK,
+            Unit.BYTES,
+            width=12,
+        ),
+        Panel(
+            "Reads of offloaded mail",
+            "Reads that missed the cache, by outcome. OffloadedMailUnreadable fires if more than 10% fail on a node.",
+            (Query(rate("facteur_offload_reads_total{$where}", "outcome"), "{{outcome}}"),),
+            Look.STACK,
+            Unit.PER_SECOND,
+            runbooks=("OffloadedMailUnreadable",),
+        ),
+        Panel(
+            "Offload health",
+            "1 unless the node's last attempt to offload, delete or repair failed. OffloadFailing fires after two "
+            "hours at 0.",
+            (Query(f"min by ({PROCESS}) (facteur_offload_healthy{{$where}})", PROCESS_LEGEND),),
+            runbooks=("OffloadFailing",),
+        ),
+        Panel(
+            "Offload failures",
+            "Failed attempts per hour. Each is retried, and `facteur offload status` names the cause.",
+            (Query(f"sum by ({PROCESS}) (increase(facteur_offload_failures_total{{$where}}[1h]))", PROCESS_LEGEND),),
+        ),
+    ),
+)
+
 DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
-    "Raft leadership, replication, disks and backups of the storage nodes.",
-    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS),
+    "Raft leadership, replication, disks, backups and offloading of the storage nodes.",
+    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING),
 )

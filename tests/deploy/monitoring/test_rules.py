@@ -39,6 +39,8 @@ ALERTS = {
     "TextIndexFails",
     "BackupTooOld",
     "BackupFailing",
+    "OffloadFailing",
+    "OffloadedMailUnreadable",
     "ProcessRestarts",
     "MemoryNearBudget",
     "TelemetryExportFailing",

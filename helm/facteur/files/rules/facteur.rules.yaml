@@ -516,6 +516,33 @@ groups:
             storage nodes. `facteur cluster status` names the cause.
           runbook_url: docs/runbooks/BackupFailing.md
 
+      # After a failure of the bucket, the next attempt is an hour later.
+      - alert: OffloadFailing
+        expr: facteur_offload_healthy == 0
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Offloading is failing on {{ $labels.instance }}"
+          description: >-
+            {{ $labels.instance }} {{ $labels.pod }} has been unable to offload, delete or repair old mail for two hours.
+            `facteur offload status` names the cause.
+          runbook_url: docs/runbooks/OffloadFailing.md
+      # A share, because a busy node always has a few requests that time out. The wait outlasts the repair of an object.
+      - alert: OffloadedMailUnreadable
+        expr: >-
+          sum by (namespace, job, instance, pod) (rate(facteur_offload_reads_total{outcome="failed"}[10m]))
+          / sum by (namespace, job, instance, pod) (rate(facteur_offload_reads_total[10m])) > 0.1
+        for: 20m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot read offloaded mail"
+          description: >-
+            {{ $value | humanizePercentage }} of the reads from the bucket fail on {{ $labels.instance }} {{ $labels.pod }}.
+            Users get a temporary error when they open old messages.
+          runbook_url: docs/runbooks/OffloadedMailUnreadable.md
+
   - name: facteur-processes
     rules:
       - alert: ProcessRestarts
