@@ -45,7 +45,7 @@ def session(program: Path, data: Path) -> Iterator[imaplib.IMAP4_SSL]:
         port, lmtp_port = imaps.getsockname()[1], lmtp.getsockname()[1]
     listeners = {"imap": "", "imaps": f"127.0.0.1:{port}", "lmtp": f"127.0.0.1:{lmtp_port}", "metrics": ""}
     options = [word for name, value in listeners.items() for word in ("--set", f"listen.{name}={value}")]
-    process = subprocess.Popen([program, "serve", "--data-dir", data, *options])
+    process = subprocess.Popen([program, "serve", "--data-dir", data, "--set=storage.reserve_percent=0", *options])
     try:
         end = time.monotonic() + WAIT_SECONDS_MAX
         while True:

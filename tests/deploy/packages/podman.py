@@ -8,7 +8,6 @@ connect to those ports.
 import ctypes
 import json
 import os
-import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -50,6 +49,8 @@ class Podman:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
+        # The servers keep their default reserve, a share of the disk, of which the host's may have too little left.
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16g", "tmpfs", directory], check=True)
         conf, storage = directory / "containers.conf", directory / "storage.conf"
         conf.write_text(CONTAINERS_CONF)
         storage.write_text(STORAGE_CONF.format(directory=directory))
@@ -111,7 +112,7 @@ class Podman:
         self("rmi", "--all", "--force", check=False)
         self.holder.kill()
         self.holder.wait()
-        shutil.rmtree(self.directory, ignore_errors=True)
+        subprocess.run(["umount", "--lazy", self.directory], check=True)
 
 
 def enter_network(descriptor: int) -> None:
