@@ -6,6 +6,7 @@
 //! [`capacity`] measures how the memory, disk use and start times of one server grow with its data, and
 //! [`telemetry`] the cost of exporting over OTLP. [`fairness`] measures how one account's searches delay another account.
 //! [`repair`] measures how fast an empty node is refilled, and [`scaling`] how throughput grows with the number of nodes.
+//! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
 
 pub mod appends;
 pub mod capacity;
@@ -13,6 +14,7 @@ mod cgroup;
 pub mod fairness;
 pub mod idle;
 pub mod import_and_backup;
+pub mod offload;
 pub mod recovery;
 pub mod repair;
 pub mod scaling;

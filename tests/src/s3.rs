@@ -66,6 +66,22 @@ impl S3 {
         let _response = Program::new("curl").arguments(arguments).succeed();
     }
 
+    /// Configures a storage node to offload mail of any age to a bucket at an endpoint.
+    #[must_use]
+    pub fn configure_offload(options: ServerOptions, endpoint: &str, scratch: &Scratch) -> ServerOptions {
+        options
+            .set("backup", "destination", &format!("{:?}", scratch.join("backup")))
+            .set("offload", "destination", &format!("\"s3://{BUCKET}/old\""))
+            .set("offload", "after", "\"0\"")
+            .set("offload", "s3_endpoint", &format!("{endpoint:?}"))
+            .set("offload", "s3_key_id", "\"tests\"")
+            .set(
+                "offload",
+                "s3_secret_file",
+                &format!("{:?}", scratch.file("secret", "any\n")),
+            )
+    }
+
     /// Configures a storage node to use it as its backup destination.
     #[must_use]
     pub fn configure_backups(&self, options: ServerOptions) -> ServerOptions {

@@ -153,6 +153,15 @@ impl Server {
             .is_some_and(|process| process.exited().is_none())
     }
 
+    /// Moves the clock of a stopped server forward, to this long after the machine's.
+    ///
+    /// # Panics
+    /// If its data directory cannot be written.
+    pub fn set_clock_ahead(&self, time: std::time::Duration) {
+        let now = std::time::UNIX_EPOCH.elapsed().expect("a time after 1970");
+        std::fs::write(self.data().join("clock"), (now + time).as_millis().to_string()).expect("written");
+    }
+
     /// Changes its options for the next start.
     pub fn reconfigure(&mut self, change: impl FnOnce(ServerOptions) -> ServerOptions) {
         self.options = change(std::mem::take(&mut self.options));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::commands::offload::{self, OffloadCommand};
 use crate::commands::rename::RenameArguments;
 use clap::{Args, Subcommand, ValueEnum};
 use mailstore::address::Address;
@@ -49,13 +50,16 @@ pub enum AdminCommand {
     /// Restore mail from backups to a point in time
     #[command(after_help = examples::RESTORE)]
     Restore(RestoreArguments),
+    /// Inspect, verify and recall the old mail in object storage
+    #[command(after_help = offload::EXAMPLES)]
+    Offload(CommandGroup<OffloadCommand>),
     /// Show and set account quotas
     Quota(CommandGroup<QuotaCommand>),
     /// Show the status of every storage node; exit with 75 if any is unreachable
     Status(CommonArguments),
     /// Check the whole cluster and the services that it uses, and print a fix for each problem
     ///
-    /// Checks nodes, proxies, zones, certificates, disks, backups, user sources, the smarthost and the collector, within
+    /// Checks nodes, proxies, zones, certificates, disks, backups, offloading, user sources, the smarthost and the collector, within
     /// 10 seconds. Changes nothing. Exits with 75 if it finds a problem or cannot check everything.
     Doctor(CommonArguments),
     /// List and terminate sessions
@@ -439,6 +443,7 @@ impl AdminCommand {
             Self::Undelete(family) => &family.common,
             Self::Backup(arguments) => &arguments.common,
             Self::Restore(arguments) => &arguments.common,
+            Self::Offload(family) => &family.common,
             Self::Quota(family) => &family.common,
             Self::Session(family) => &family.common,
             Self::Queue(family) => &family.common,

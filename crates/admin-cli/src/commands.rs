@@ -17,6 +17,7 @@ mod login;
 pub(crate) mod mailbox;
 mod migration;
 pub(crate) mod node;
+pub(crate) mod offload;
 pub(crate) mod queue;
 mod quorum;
 pub(crate) mod quota;

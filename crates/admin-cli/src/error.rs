@@ -328,6 +328,10 @@ fn explain(error: &StoreError) -> String {
         _ if error.has_cause(NO_SUCH_CLUSTER) => {
             "the destination has no backups of that cluster; `facteur backup list` shows the clusters that it has"
         }
+        StoreError::NoSpace => {
+            "no space left: a storage node's disk has reached its reserve (`storage.reserve_bytes`, `storage.reserve_percent`); \
+             see `facteur doctor`"
+        }
         StoreError::Unauthorized => {
             "not authorised; over the network, admin commands need a certificate from `facteur pki issue admin`"
         }

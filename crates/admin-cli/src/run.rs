@@ -9,8 +9,8 @@ use futures::future::LocalBoxFuture;
 use crate::arguments::AdminCommand;
 use crate::cluster_service::Services;
 use crate::commands::{
-    account, acl, alias, backup, backup_health, cluster, doctor, domain, group, layout, mailbox, node, queue,
-    quota, restore, session, sieve, status, token, undelete,
+    account, acl, alias, backup, backup_health, cluster, doctor, domain, group, layout, mailbox, node,
+    offload, queue, quota, restore, session, sieve, status, token, undelete,
 };
 use crate::console::{Console, Escaping};
 use crate::error::{CliError, Exit};
@@ -91,6 +91,7 @@ async fn dispatch(
             backup_health::after_list(arguments, cluster, console).await?;
         }
         AdminCommand::Restore(arguments) => restore::run(arguments, services.backups, console).await?,
+        AdminCommand::Offload(family) => offload::run(&family.command, format, services, console).await?,
         AdminCommand::Quota(family) => quota::run(&family.command, format, service, console).await?,
         AdminCommand::Session(family) => session::run(&family.command, format, services, console).await?,
         AdminCommand::Queue(family) => queue::run(&family.command, format, service, console).await?,

@@ -5,12 +5,14 @@ pub(crate) mod accounts;
 pub(crate) mod admin;
 pub mod autoconfig;
 pub mod backup;
+pub mod destination;
 pub(crate) mod line_protocol;
 pub(crate) mod lmtp;
 pub mod logins;
 pub(crate) mod managesieve;
 pub mod memory;
 pub(crate) mod mta_services;
+pub mod offload;
 pub mod otlp;
 pub(crate) mod outgoing;
 pub mod passthrough;
@@ -44,7 +46,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     problems.extend(rspamd::problem(settings));
     problems.extend(passthrough::problems(settings));
     problems.extend(autoconfig::problems(settings));
-    problems.extend(backup::problems(settings));
+    problems.extend(destination::problems(settings));
     problems.extend(accounts::problems(settings));
     if let Err(error) = accounts::name_style(settings) {
         problems.push(format!(

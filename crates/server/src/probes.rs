@@ -1,6 +1,7 @@
 //! Tests the external services of a process. `facteur config check --connect` runs these probes itself, and
 //! `facteur doctor` has every process run them.
 
+mod offload;
 pub mod user_sources;
 
 use std::sync::Arc;
@@ -11,6 +12,8 @@ use diagnosis::Check;
 use futures::future::{BoxFuture, FutureExt};
 use host::exit::{Exit, Failure, chain};
 use observability::OtlpOptions;
+use packs::Location;
+use router::TopologyCache;
 use settings::{Role, Settings};
 use smarthost::{Smarthost, SmtpClient};
 use userdb::IdentitySources;
@@ -29,6 +32,9 @@ pub struct Probes {
     settings: Settings,
     sources: Option<Arc<IdentitySources>>,
     backups: Option<Destination>,
+    offload: Option<Location>,
+    /// Empty before the first start.
+    known: TopologyCache,
     smarthost: Option<SmtpClient>,
     otlp: OtlpOptions,
 }
@@ -39,31 +45,39 @@ impl Probes {
     /// # Errors
     ///
     /// Fails if their settings, or a file that they name, are invalid.
-    pub fn new(settings: &Settings, sources: Option<Arc<IdentitySources>>) -> Result<Self, Failure> {
-        let (backups, smarthost) = match settings.server.roles.contains(&Role::Storage) {
+    pub fn new(
+        settings: &Settings,
+        sources: Option<Arc<IdentitySources>>,
+        known: TopologyCache,
+    ) -> Result<Self, Failure> {
+        let (backups, offload, smarthost) = match settings.server.roles.contains(&Role::Storage) {
             true => (
                 options::backup::backups(settings)?,
+                options::offload::location(settings)?,
                 options::outgoing::smarthost(settings, &compose::host_name(settings))?,
             ),
-            false => (None, None),
+            false => (None, None, None),
         };
         Ok(Self {
             settings: settings.clone(),
             sources,
             backups: backups.map(|options| options.destination),
             smarthost,
+            offload,
+            known,
             otlp: Otlp::of(settings).options,
         })
     }
 
     /// Returns the probe of each service. They are cancel-safe, and may run concurrently.
-    pub fn all(&self) -> [(Check, BoxFuture<'_, Probed>); 4] {
+    pub fn all(&self) -> [(Check, BoxFuture<'_, Probed>); 5] {
         [
             (
                 Check::UserSources,
                 user_sources::probe(&self.settings, self.sources.as_deref()).boxed(),
             ),
             (Check::Backups, self.backups().boxed()),
+            (Check::Offload, self.offload().boxed()),
             (Check::Smarthost, self.smarthost().boxed()),
             (Check::Collector, self.collectors().boxed()),
         ]

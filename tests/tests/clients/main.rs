@@ -20,7 +20,6 @@ mod names;
 mod neighbours;
 mod node;
 mod offlineimap;
-mod offload;
 mod passthrough;
 mod perl;
 mod postfix;

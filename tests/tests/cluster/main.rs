@@ -12,6 +12,7 @@ mod domains;
 mod encryption;
 mod imports;
 mod manual_bootstrap;
+mod offload;
 mod older_copies;
 mod readiness;
 mod relocation;

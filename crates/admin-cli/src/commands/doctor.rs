@@ -48,6 +48,9 @@ pub(crate) async fn run(
         }
         table.finish()?;
         writeln!(console.output)?;
+        if let Some(tiers) = diagnosis.tier_summary() {
+            writeln!(console.output, "{tiers}")?;
+        }
         if problems.is_empty() {
             writeln!(console.output, "{}", diagnosis.verdict())?;
         }
@@ -101,7 +104,7 @@ pub(crate) fn explain_failure(
     outcome
 }
 
-fn write_problem(problem: &Problem, console: &mut Console<'_>) -> Result<(), CliError> {
+pub(super) fn write_problem(problem: &Problem, console: &mut Console<'_>) -> Result<(), CliError> {
     let Fix { advice, command, on } = &problem.fix;
     let place = on
         .as_ref()

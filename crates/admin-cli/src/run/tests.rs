@@ -307,7 +307,8 @@ async fn destructive_commands_confirm_consistently() {
     let program = Program::command();
     let commands = program.get_subcommands().flat_map(clap::Command::get_subcommands);
     let asks = |command: &&clap::Command| command.get_arguments().any(|argument| argument.get_id() == "yes");
-    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len());
+    // `offload resume --force` needs a bucket, which the system tests have.
+    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 1);
     for (command, word, unasked) in CONFIRMING_COMMANDS {
         assert_eq!(exit_code(command, &[word]).await, None, "{command}");
         assert_eq!(

@@ -30,6 +30,7 @@ acl: list set delete
 undelete: list restore purge*
 backup: list show verify
 restore
+offload: status run verify recall resume*
 quota: show set
 status
 doctor

@@ -6,6 +6,7 @@ mod consistency;
 mod disks;
 mod domains;
 mod nodes;
+mod offload;
 pub(crate) mod processes;
 pub(crate) mod redundancy;
 mod services;
@@ -15,7 +16,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 14] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 15] = [
         consistency::disagreements,
         nodes::leaderless_groups,
         consistency::diverged_replicas,
@@ -27,6 +28,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         nodes::differing_settings,
         certificates::problems,
         backups::problems,
+        offload::problems,
         domains::leftovers,
         redundancy::missing_voters,
         processes::missing_reports,

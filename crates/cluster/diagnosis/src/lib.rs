@@ -13,6 +13,7 @@ mod page;
 mod problem;
 #[cfg(test)]
 mod tests;
+mod tiers;
 mod verdict;
 mod wording;
 

@@ -138,10 +138,17 @@ fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node) -> Html {
         ),
         ("Backup", backup),
     ];
-    let facts = facts.into_iter().flat_map(|(name, value)| {
-        let value = text(value.as_deref().unwrap_or(UNKNOWN));
-        [element("dt", "", [text(name)]), element("dd", "", [value])]
+    let offloaded = process.filter(|process| process.offload.is_some()).map(|_| {
+        let sizes = cluster.tiers(id).map(|bytes| bytes.map(human));
+        ["On disk", "In bucket", "Backlog"].into_iter().zip(sizes)
     });
+    let facts = facts
+        .into_iter()
+        .chain(offloaded.into_iter().flatten())
+        .flat_map(|(name, value)| {
+            let value = text(value.as_deref().unwrap_or(UNKNOWN));
+            [element("dt", "", [text(name)]), element("dd", "", [value])]
+        });
     let title = element("h4", "", [text(&node.name), element("b", "", [text(condition)])]);
     element("article", mood, [title, element("dl", "", facts)])
 }

@@ -18,6 +18,8 @@ pub enum Check {
     Disks,
     /// The backup destination, and the age of backups.
     Backups,
+    /// The bucket of old mail, and the work on it.
+    Offload,
     /// LDAP, SQL and passwd-files.
     UserSources,
     /// The server that outgoing mail is sent through.
@@ -28,13 +30,14 @@ pub enum Check {
 
 impl Check {
     /// All checks, in the order in which they are shown.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Nodes,
         Self::Proxies,
         Self::Zones,
         Self::Certificates,
         Self::Disks,
         Self::Backups,
+        Self::Offload,
         Self::UserSources,
         Self::Smarthost,
         Self::Collector,
@@ -50,6 +53,7 @@ impl Check {
             Self::Certificates => "certificates",
             Self::Disks => "disks",
             Self::Backups => "backups",
+            Self::Offload => "offload",
             Self::UserSources => "user_sources",
             Self::Smarthost => "smarthost",
             Self::Collector => "collector",

@@ -101,7 +101,7 @@ impl Diagnosis {
             Check::Proxies => (self.has_running_proxy(), false),
             Check::Zones => (nodes.any(|node| !node.zone.is_empty()), true),
             Check::Backups => (backups.any(|backup| backup.is_configured), has_reports),
-            Check::UserSources | Check::Smarthost | Check::Collector => (
+            Check::Offload | Check::UserSources | Check::Smarthost | Check::Collector => (
                 services.any(|service| service.check == check.as_str()),
                 has_reports,
             ),

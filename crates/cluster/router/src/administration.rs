@@ -16,6 +16,7 @@ use mailstore::ids::{MailboxId, SessionId};
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
+use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AccountAdd, AccountSelector, Administration, BoxStream, NodeStatus, SecretChange, SecretOwner,
     SessionInfo, StartedTransfer, TextIndexStatus, TransferRequest,
@@ -465,6 +466,13 @@ impl Administration for Router {
         let begun = NodeResponses::of(begun.collect(), log_message)
             .all("the rebuild began only on the nodes that responded")?;
         Ok(begun.into_iter().flatten().collect())
+    }
+
+    async fn offload(
+        &self,
+        task: OffloadTask,
+    ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError> {
+        self.start_offload_task(task)
     }
 
     async fn status(&self) -> Result<Vec<NodeStatus>, StoreError> {

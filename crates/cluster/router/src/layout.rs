@@ -76,6 +76,11 @@ impl Layout {
         }
     }
 
+    /// Gives a slot of an [initial](Self::initial) layout to another of its groups.
+    pub fn assign(&mut self, slot: Slot, group: GroupId) {
+        self.slots.assign(slot, group);
+    }
+
     /// Derives the layout from the topology. Each group's preferred leader comes first.
     #[must_use]
     pub fn of(topology: &Topology) -> Self {

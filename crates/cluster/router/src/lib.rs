@@ -27,6 +27,7 @@ mod layout;
 mod leader_check;
 mod logins;
 mod mail;
+mod offload;
 mod outgoing;
 mod passthrough;
 mod provisioning;

@@ -797,6 +797,36 @@ pub struct SaveGroupResponse {
     #[prost(string, optional, tag = "4")]
     pub failure: ::core::option::Option<::prost::alloc::string::String>,
 }
+/// Each response is a `facteur.admin.v1.OffloadStep`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OffloadGroupsRequest {
+    /// A `facteur.admin.v1.OffloadTask`.
+    #[prost(int32, tag = "1")]
+    pub task: i32,
+    /// The node works on those that it leads.
+    #[prost(uint32, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BucketAccessRequest {
+    #[prost(bool, tag = "1")]
+    pub reads_claim: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BucketAccessResponse {
+    /// The node has a bucket in its settings.
+    #[prost(bool, tag = "1")]
+    pub is_configured: bool,
+    /// Why it does not find the cluster's claim there.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+    /// Of the newest topology that it knows.
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+    /// Its free disk space is well above the reserve.
+    #[prost(bool, tag = "4")]
+    pub has_room: bool,
+}
 /// Administration of the groups that one storage node leads. Called by the admin service and by other nodes.
 pub mod node_admin {
     use crate::call::Method;
@@ -851,6 +881,14 @@ pub mod node_admin {
         super::RebuildTextIndexRequest,
         super::RebuildTextIndexResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/RebuildTextIndex");
+    pub const OFFLOAD_GROUPS: Method<
+        super::OffloadGroupsRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.NodeAdmin/OffloadGroups");
+    pub const BUCKET_ACCESS: Method<
+        super::BucketAccessRequest,
+        super::BucketAccessResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/BucketAccess");
     pub const SAVE_GROUP: Method<super::SaveGroupRequest, super::SaveGroupResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/SaveGroup",
     );
@@ -1331,6 +1369,25 @@ pub struct ProcessReport {
     /// Domains that do not exist, but that a token or an account of its groups still names.
     #[prost(string, repeated, tag = "12")]
     pub leftover_domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absent unless it is a storage node with a bucket for old mail.
+    #[prost(message, optional, tag = "13")]
+    pub offload: ::core::option::Option<OffloadReport>,
+}
+/// The offloading of the groups that a node leads.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OffloadReport {
+    /// In the bucket.
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
+    /// Old enough, but not offloaded yet.
+    #[prost(uint64, tag = "2")]
+    pub backlog_bytes: u64,
+    /// The figures include every group.
+    #[prost(bool, tag = "3")]
+    pub is_complete: bool,
+    /// Why its last attempt failed.
+    #[prost(string, optional, tag = "4")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The last complete backup of the groups that a node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

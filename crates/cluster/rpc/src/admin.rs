@@ -13,6 +13,7 @@ mod import;
 mod logins;
 mod mailboxes;
 mod nodes;
+mod offload;
 mod scripts;
 mod tenants;
 #[cfg(test)]

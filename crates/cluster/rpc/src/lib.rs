@@ -46,7 +46,9 @@ pub use control::{
     ReplicaProgress,
 };
 pub use node::{NodeClient, serve_node};
-pub use process_checks::{LastBackup, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport};
+pub use process_checks::{
+    LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport,
+};
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};
 pub use slots::{

@@ -44,6 +44,21 @@ pub struct ProcessReport {
     pub leftover_domains: Vec<String>,
     /// The external services that it is configured to use.
     pub services: Vec<ServiceReport>,
+    /// `None` unless it is a storage node with a bucket for old mail.
+    pub offload: Option<OffloadReport>,
+}
+
+/// The offloading of the groups that a node leads.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OffloadReport {
+    /// Size of their packs in the bucket.
+    pub bytes: u64,
+    /// Size of the bodies that are old enough, but not offloaded yet.
+    pub backlog_bytes: u64,
+    /// Whether these figures include every group. A new leader takes some minutes to count.
+    pub is_complete: bool,
+    /// Why its last attempt failed.
+    pub problem: Option<String>,
 }
 
 impl ProcessReport {
@@ -136,8 +151,9 @@ calls! {
 messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
-        disk_free_bytes, last_backup, services, leftover_domains,
+        disk_free_bytes, last_backup, services, leftover_domains, offload,
     };
+    OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };
     LastBackup => LastBackup { age => age_seconds as Seconds, is_overdue };
     ServiceReport => ServiceReport { check, problem };
     () [()] => ProcessHeartbeatResponse {};

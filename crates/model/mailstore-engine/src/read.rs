@@ -43,8 +43,9 @@ pub(crate) use import::{is_in_use, is_mailbox_in_use, origins_of};
 pub(crate) use login::app_passwords_row;
 pub use login::{app_passwords, login_rules};
 pub use messages::{messages, states, with_records};
-pub(crate) use offload::pack;
-pub use offload::{accepts_packs, has_stale_expunged, local_blobs, offload_candidates, pack_counters, packs};
+pub use offload::{
+    accepts_packs, has_stale_expunged, local_blobs, offload_candidates, pack, pack_counters, packs,
+};
 pub use outgoing::{has_outgoing, next_outgoing, outgoing_after, outgoing_queue};
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub use requests::recorded;

@@ -89,6 +89,14 @@ pub struct PackContents {
     pub bodies: Vec<PackedBody>,
 }
 
+impl PackContents {
+    /// Returns the stored size of all bodies.
+    #[must_use]
+    pub fn frame_bytes(&self) -> u64 {
+        self.bodies.iter().map(|body| u64::from(body.frame_bytes)).sum()
+    }
+}
+
 /// The state of a pack.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PackState {

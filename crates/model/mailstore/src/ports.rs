@@ -10,6 +10,7 @@ mod external_credential;
 pub mod import;
 mod mail;
 mod node;
+pub mod offload;
 mod script_admin;
 mod scripts;
 mod session;

@@ -111,7 +111,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -176,6 +176,9 @@ pub mod command {
         /// Issues one token. Written from feature level 11 on.
         #[prost(message, tag = "25")]
         RenewBucketClaim(super::BucketClaim),
+        /// Written from feature level 11 on.
+        #[prost(message, tag = "26")]
+        Recall(super::RecallStep),
     }
 }
 /// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.
@@ -185,6 +188,30 @@ pub struct BucketClaim {
     pub found: ::core::option::Option<::prost::bytes::Bytes>,
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub issued: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Mail is being brought back to the nodes. No slot has moved after this epoch.
+    #[prost(uint64, optional, tag = "3")]
+    pub recalling_since: ::core::option::Option<u64>,
+    /// No body is in the bucket alone.
+    #[prost(bool, tag = "4")]
+    pub recalled: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecallStep {
+    #[prost(oneof = "recall_step::Step", tags = "1, 2, 3")]
+    pub step: ::core::option::Option<recall_step::Step>,
+}
+/// Nested message and enum types in `RecallStep`.
+pub mod recall_step {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Step {
+        #[prost(bool, tag = "1")]
+        Begin(bool),
+        /// The epoch at which the scan of all groups began.
+        #[prost(uint64, tag = "2")]
+        Finish(u64),
+        #[prost(bool, tag = "3")]
+        Cancel(bool),
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Announcement {

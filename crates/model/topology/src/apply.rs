@@ -33,6 +33,9 @@ pub fn apply(topology: &mut Option<Topology>, command: Command) -> Result<Comman
             if *known != before {
                 known.epoch = Epoch(known.epoch.0 + 1);
             }
+            if known.moves != before.moves {
+                known.note_slot_move();
+            }
             Ok(done(known, node))
         }
         Err(rejection) => {
@@ -100,6 +103,7 @@ impl Topology {
             Command::MarkDomainsIndexed => self.has_domain_index = true,
             Command::AddApiToken(token) => self.add_api_token(token)?,
             Command::RenewBucketClaim { found, new } => self.bucket_claim.renew(found, new),
+            Command::Recall(step) => self.step_recall(step)?,
             Command::RevokeDomain(name) => self.revoke_domain(&name),
             Command::RevokeApiToken(name) => self.revoke_api_token(&name)?,
             Command::AdmitNode(name) => {

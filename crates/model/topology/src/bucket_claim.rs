@@ -5,6 +5,9 @@
 
 use mailstore::time::Timestamp;
 
+use crate::command::Rejection;
+use crate::model::{Epoch, Topology};
+
 /// Number of tokens that stay known, because a write may take effect after later ones.
 const ISSUED_MAX: usize = 16;
 
@@ -36,9 +39,65 @@ pub struct BucketClaim {
     pub found: Option<ClaimToken>,
     /// The latest tokens, newest last.
     pub issued: Vec<ClaimToken>,
+    /// Whether mail is offloaded or brought back.
+    pub phase: OffloadPhase,
+}
+
+/// The direction in which a cluster moves old mail.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum OffloadPhase {
+    /// To the bucket, if the nodes have one.
+    #[default]
+    Offloading,
+    /// Back to the nodes. No slot has moved after this epoch.
+    Recalling(Epoch),
+    /// No body is in the bucket alone.
+    Recalled,
+}
+
+/// A change of the [`OffloadPhase`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RecallStep {
+    /// Stops offloading.
+    Begin,
+    /// Records that a scan of all groups, begun at this epoch, has left no pack. Rejected if it may have missed one.
+    Finish(Epoch),
+    /// Resumes offloading.
+    Cancel,
+}
+
+impl Topology {
+    pub(crate) fn step_recall(&mut self, step: RecallStep) -> Result<(), Rejection> {
+        let phase = &mut self.bucket_claim.phase;
+        *phase = match (step, *phase) {
+            (RecallStep::Begin, OffloadPhase::Offloading) => OffloadPhase::Recalling(Epoch(self.epoch.0 + 1)),
+            (RecallStep::Begin, phase) | (RecallStep::Finish(_), phase @ OffloadPhase::Recalled) => phase,
+            (RecallStep::Finish(scanned), OffloadPhase::Recalling(since))
+                if since <= scanned && self.moves.is_empty() =>
+            {
+                OffloadPhase::Recalled
+            }
+            (RecallStep::Finish(_), _) => return Err(Rejection::Busy),
+            (RecallStep::Cancel, _) => OffloadPhase::Offloading,
+        };
+        Ok(())
+    }
+
+    /// Invalidates the running scans of a recall: an account that moves could be missed in both groups.
+    pub(crate) fn note_slot_move(&mut self) {
+        if let OffloadPhase::Recalling(since) = &mut self.bucket_claim.phase {
+            *since = self.epoch;
+        }
+    }
 }
 
 impl BucketClaim {
+    /// Returns whether some mail may be readable only from the bucket.
+    #[must_use]
+    pub fn is_needed(&self) -> bool {
+        self.found.is_some() && self.phase != OffloadPhase::Recalled
+    }
+
     /// Returns whether this cluster has issued a token.
     #[must_use]
     pub fn knows(&self, token: ClaimToken) -> bool {

@@ -361,6 +361,7 @@ impl From<&Command> for proto::Command {
             Command::RenewBucketClaim { found, new } => {
                 Kind::RenewBucketClaim(bucket_claim::tokens(*found, &[*new]))
             }
+            Command::Recall(step) => Kind::Recall(bucket_claim::write_step(*step)),
             Command::RevokeDomain(name) => Kind::RevokeDomain(name.to_string()),
             Command::RevokeApiToken(name) => Kind::RevokeApiToken(name.clone()),
             Command::AdmitNode(name) => Kind::LetIn(name.clone()),
@@ -410,6 +411,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::RevokeDomain(name) => {
                 Self::RevokeDomain(DomainName::parse(&name).ok_or(DecodeError::Field("domain"))?)
             }
+            Kind::Recall(step) => Self::Recall(bucket_claim::read_step(step)?),
             Kind::RenewBucketClaim(renewal) => bucket_claim::read_renewal(renewal)?,
             Kind::RevokeApiToken(name) => Self::RevokeApiToken(name),
             Kind::LetIn(name) => Self::AdmitNode(name),

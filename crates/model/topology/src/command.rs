@@ -6,7 +6,7 @@ use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 
 use crate::api_tokens::ApiToken;
-use crate::bucket_claim::ClaimToken;
+use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 
 /// A change to the topology. Commands are idempotent: a repeated one either succeeds or is rejected without effect.
@@ -87,6 +87,8 @@ pub enum Command {
         /// The token to replace it.
         new: ClaimToken,
     },
+    /// Begins, finishes or cancels the recall of offloaded mail.
+    Recall(RecallStep),
 }
 
 impl Command {
@@ -97,7 +99,7 @@ impl Command {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
-            Self::RevokeDomain(_) | Self::RenewBucketClaim { .. } => FeatureLevel::BORDERS,
+            Self::RevokeDomain(_) | Self::RenewBucketClaim { .. } | Self::Recall(_) => FeatureLevel::BORDERS,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

@@ -25,7 +25,7 @@ mod testing;
 
 pub use api_tokens::{API_TOKENS_MAX, AdminRole, ApiToken, ApiTokenHash};
 pub use apply::apply;
-pub use bucket_claim::{BucketClaim, ClaimToken};
+pub use bucket_claim::{BucketClaim, ClaimToken, OffloadPhase, RecallStep};
 pub use command::{Announcement, Command, CommandApplied, Rejection};
 pub use model::{
     Change, ChangeReason, ClusterId, DiskId, Epoch, FeatureLevel, GROUPS_MAX, Group, MembershipStatus, Node,

@@ -77,6 +77,7 @@ fn topology() -> Topology {
         bucket_claim: topology::BucketClaim {
             found: Some(topology::ClaimToken([1; 24])),
             issued: vec![topology::ClaimToken([2; 24])],
+            phase: topology::OffloadPhase::Recalling(Epoch(7)),
         },
     }
 }
@@ -130,6 +131,9 @@ fn commands_round_trip() {
         Command::FinishSlotMove(MoveId(7)),
         Command::AbandonSlotMove(MoveId(7)),
         Command::CloseSlotMove(MoveId(7)),
+        Command::Recall(topology::RecallStep::Begin),
+        Command::Recall(topology::RecallStep::Finish(Epoch(0))),
+        Command::Recall(topology::RecallStep::Cancel),
         Command::RenewBucketClaim {
             found: None,
             new: topology::ClaimToken([3; 24]),

@@ -2,6 +2,7 @@
 
 mod backups;
 mod faults;
+mod offload;
 
 use std::fs;
 use std::path::Path;
@@ -52,6 +53,7 @@ pub fn observe(
             observe_text_indexes(&meter, &indexes);
         }
         backups::observe(&meter, &storage.node);
+        offload::observe(&meter, &storage.node);
     }
 }
 

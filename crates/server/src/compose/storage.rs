@@ -29,7 +29,7 @@ use super::{ProcessContext, connections, external_auth, maintenance, rspamd, tab
 use crate::machine::Machine;
 use crate::options::memory::MemoryBudget;
 use crate::options::storage::{self as options, Reserve};
-use crate::options::{backup, outgoing, sieve};
+use crate::options::{backup, offload, outgoing, sieve};
 
 /// Timeout and poll interval of the leadership transfer at shutdown.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(2);
@@ -71,6 +71,13 @@ impl Storage {
         known: &TopologyCache,
     ) -> Result<Self, Failure> {
         let has_peers = !assigned.has_only_replica();
+        let persisted = or_exit_on_start_error(
+            replicas::persisted_topology(&*context.data.disk()),
+            "cannot start",
+        )?;
+        let topologies = persisted.map(Arc::new).into_iter().chain(known.get());
+        let newest = topologies.max_by_key(|topology| topology.epoch);
+        offload::check_configured(&context.settings, newest.as_deref())?;
         Self::open_with(context, assigned, known, has_peers).await
     }
 
@@ -91,7 +98,8 @@ impl Storage {
         let outgoing = outgoing::outgoing(&context.settings, &context.host)?;
         let backups = backup::backups(&context.settings)?;
         let name = context.name.as_str();
-        let node_options = options::node(&context.settings, name, context.version, outgoing);
+        let mut node_options = options::node(&context.settings, name, context.version, outgoing);
+        node_options.offload = offload::offload(&context.settings, known)?;
         let events = NodeEvents::new(node_options.sessions);
         let groups = consensus::GroupsContext {
             node: assigned.this,

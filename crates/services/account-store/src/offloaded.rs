@@ -52,6 +52,8 @@ pub(crate) struct Recalls {
     failures: Mutex<Option<(u32, Instant)>>,
     /// Packs that readers have found missing or damaged.
     suspects: Mutex<BTreeSet<(AccountId, PackId)>>,
+    /// The reads that have succeeded, and those that have failed.
+    reads: Mutex<(u64, u64)>,
 }
 
 impl Default for Recalls {
@@ -61,6 +63,7 @@ impl Default for Recalls {
             running: Semaphore::new(RUNNING_MIB_MAX as usize),
             failures: Mutex::default(),
             suspects: Mutex::default(),
+            reads: Mutex::default(),
         }
     }
 }
@@ -150,8 +153,25 @@ impl AccountStore {
         }
     }
 
+    /// Returns how often a body was brought into the cache, and how often that has failed.
+    #[must_use]
+    pub fn offload_reads(&self) -> (u64, u64) {
+        *self.recalls().reads.lock()
+    }
+
     /// Brings a body into the cache.
     async fn recall(&self, account: AccountId, blob: BlobId, place: &Place) -> Result<(), StoreError> {
+        let recalled = self.fill_cache(account, blob, place).await;
+        let mut reads = self.recalls().reads.lock();
+        *(if recalled.is_ok() {
+            &mut reads.0
+        } else {
+            &mut reads.1
+        }) += 1;
+        recalled
+    }
+
+    async fn fill_cache(&self, account: AccountId, blob: BlobId, place: &Place) -> Result<(), StoreError> {
         let turn = Arc::clone(
             self.recalls()
                 .turns

@@ -20,6 +20,7 @@ use mailstore::ports::backup::{
     BackedUpAccount, BackupList, BackupProgress, BackupQuery, Backups, RestoreProgress, RestoreRequest,
     RestoreSelection, VerifyStep,
 };
+use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AccountAdd, AccountExtras, AccountPage, AccountSelector, AclChange, AclEntry, Administration, BoxStream,
     Export, ExportQuery, ExportedMessage, Import, MessageWithContent, NodeStatus, ScriptAdministration,
@@ -139,6 +140,8 @@ guarded! {
         fn text_index_list(group: Option<GroupId>) -> Vec<TextIndexStatus> = quiet(Site, Target::Site);
         fn text_index_rebuild(group: GroupId, node: Option<&str>) -> Vec<String>
             = logged(Site, Target::Site).with(format!("group {} on {}", group.0, node.unwrap_or("all nodes")));
+        fn offload(task: OffloadTask) -> Items<OffloadProgress>
+            = logged(Site, Target::Site).with(format!("{task:?}")), then follow;
         fn status() -> Vec<NodeStatus> = quiet(Site, Target::Site);
     }
 
@@ -350,6 +353,12 @@ impl Progress for u64 {
 impl Progress for BackupProgress {
     fn failure(&self) -> Option<String> {
         self.failure.clone()
+    }
+}
+
+impl Progress for OffloadProgress {
+    fn failure(&self) -> Option<String> {
+        self.failures.first().cloned()
     }
 }
 

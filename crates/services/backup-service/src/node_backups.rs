@@ -85,6 +85,21 @@ impl NodeBackups {
         })
     }
 
+    /// Returns why a group that this node leads has no working backup, as a clause.
+    #[must_use]
+    pub fn problem(&self, group: GroupId) -> Option<String> {
+        let Some(agent) = self.agent.get() else {
+            return Some("there is no backup; set `backup.destination`".to_owned());
+        };
+        let has_run = agent
+            .groups
+            .lock()
+            .get(&group)
+            .is_some_and(|group| group.times.lock().has_run);
+        let missing = || "the first backup is unfinished; run `facteur backup`".to_owned();
+        agent.problem().or_else(|| (!has_run).then(missing))
+    }
+
     /// Returns bodies of an account from its newest backup, as they were stored; `None` for those that it lacks.
     pub fn bodies<'a>(
         &'a self,

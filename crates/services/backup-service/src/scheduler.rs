@@ -164,7 +164,7 @@ impl BackupAgent {
         let files = self.writable_repository().await?.group(id);
         let opened = LogArchive::open(files, &self.source(id)).await?;
         if let Some(run) = opened.last_run() {
-            group.times.lock().run = run;
+            group.note_run(run);
         }
         // Runs now have a timeline to write to.
         self.requested.notify_one();
@@ -245,7 +245,7 @@ impl BackupAgent {
             written,
             "completed a backup run of all accounts of a group"
         );
-        group.times.lock().run = run.ended;
+        group.note_run(run.ended);
         group.failures.lock().bodies = lacking_bodies(progress.lacking_bodies.load(Ordering::Relaxed));
         self.prune_backup(&files, group).await
     }

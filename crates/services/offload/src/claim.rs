@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use mailstore::StoreError;
-use packs::{BucketError, ObjectName};
+use mailstore::{GroupId, StoreError};
+use packs::{Bucket, BucketError, ObjectName};
 use replicas::random;
 use topology::{BucketClaim, ClaimToken, Command};
 
@@ -13,6 +13,8 @@ use crate::offloader::Offloader;
 
 /// Pause between checks whether the claim is due. Only the leader of group 0 can renew it.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause after a failed renewal.
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// A claim is current for this many intervals. Two clusters that have both stopped renewing it would not notice each other.
 const CURRENT_INTERVALS: u32 = 3;
 /// The object holds a token and its hash, so that damage does not look like another cluster.
@@ -22,7 +24,7 @@ const CONFLICT_TEXT: &str =
     "Two clusters with the same ID use these objects, so neither offloads or deletes.\n";
 
 /// What the bucket holds.
-enum Found {
+pub(crate) enum Found {
     Nothing,
     Damage,
     Token(ClaimToken),
@@ -36,13 +38,27 @@ impl Offloader {
             let (claim, due) = (self.known_claim(), self.store.steady_now().before(interval));
             let is_recent =
                 claim.found.is_some() && claim.issued.last().is_some_and(|last| last.time() > due);
-            if self.is_finalized() && !is_recent {
-                match self.renew_claim().await {
-                    Ok(()) | Err(OffloadError::Store(_)) => {}
-                    Err(error) => {
-                        tracing::error!(%error, "failed to renew the claim to the bucket of offloaded mail");
-                        tokio::time::sleep(interval / 12).await;
-                    }
+            let renewed = match self.is_finalized() && !is_recent {
+                true => self.renew_claim().await.map(|()| true),
+                false => Ok(false),
+            };
+            let failure = renewed
+                .clone()
+                .err()
+                .filter(|error| !matches!(error, OffloadError::Store(_)));
+            self.state.lock().claim_failure.clone_from(&failure);
+            match failure {
+                // The first token counts once it has been read back.
+                None if renewed == Ok(true)
+                    && self.known_claim().found.is_none()
+                    && claim.issued.is_empty() =>
+                {
+                    continue;
+                }
+                None | Some(OffloadError::NotClaimedYet) => {}
+                Some(error) => {
+                    tracing::error!(%error, "failed to renew the claim to the bucket of offloaded mail");
+                    tokio::time::sleep((interval / 12).min(RETRY_PAUSE)).await;
                 }
             }
             tokio::time::sleep(POLL_INTERVAL.min(interval / 4)).await;
@@ -63,8 +79,37 @@ impl Offloader {
                 return Err(OffloadError::Conflict);
             }
             Found::Nothing if claim.found.is_some() => return Err(OffloadError::Unclaimed),
-            Found::Nothing | Found::Damage => None,
+            Found::Nothing => {
+                self.check_unused().await?;
+                // A node without the bucket could not serve old mail, and could not start once the claim exists.
+                let nodes = self.store.router()?.bucket_access(None, false).await;
+                if !nodes
+                    .iter()
+                    .all(|(_, access)| access.as_ref().is_ok_and(|access| access.is_configured))
+                {
+                    return Err(OffloadError::NotClaimedYet);
+                }
+                None
+            }
+            Found::Damage => None,
         };
+        self.issue_token(found).await
+    }
+
+    /// Declares the bucket this cluster's, if this node leads group 0. A copy of the cluster that still runs notices that, and marks
+    /// the conflict again.
+    pub(crate) async fn take_over(&self) -> Result<(), OffloadError> {
+        self.current_claim().await?;
+        self.issue_token(None).await?;
+        self.request(self.options.tier.bucket.delete(ObjectName::Conflict))
+            .await?;
+        self.renew_claim().await?;
+        self.state.lock().claim_failure = None;
+        tracing::warn!("took over the bucket of offloaded mail on request");
+        Ok(())
+    }
+
+    async fn issue_token(&self, found: Option<ClaimToken>) -> Result<(), OffloadError> {
         let new = ClaimToken::new(self.store.steady_now(), random(self.store.environment()));
         self.store
             .replication()
@@ -78,7 +123,10 @@ impl Offloader {
     }
 
     /// Fails unless this node may write and delete packs.
-    pub(crate) async fn check_claim(&self) -> Result<(), OffloadError> {
+    ///
+    /// # Errors
+    /// Also if the bucket fails.
+    pub async fn check_claim(&self) -> Result<(), OffloadError> {
         let (found, claim) = (self.read_claim().await?, self.known_claim());
         let oldest = self
             .store
@@ -88,29 +136,47 @@ impl Offloader {
             Found::Token(token) if claim.found.is_some() && claim.knows(token) && token.time() > oldest => {
                 Ok(())
             }
+            _ if claim.found.is_none() => self.check_unused().await.and(Err(OffloadError::NotClaimedYet)),
             Found::Token(_) | Found::Nothing | Found::Damage => Err(OffloadError::Unclaimed),
         }
     }
 
-    /// Reads the token, unless a conflict is marked.
-    async fn read_claim(&self) -> Result<Found, OffloadError> {
-        let is_missing = |error: &OffloadError| *error == OffloadError::Bucket(BucketError::Missing);
-        match self.get(ObjectName::Conflict, 0..1).await {
-            Ok(_) => return Err(OffloadError::Conflict),
-            Err(error) if is_missing(&error) => {}
-            Err(error) => return Err(error),
+    /// Fails unless more of a group's mail may leave the nodes: it has a backup, and each replica could read it. That also detects a
+    /// directory that is not shared.
+    pub(crate) async fn check_may_offload(&self, group: GroupId) -> Result<(), OffloadError> {
+        if let Some(problem) = self.backup.problem(group).filter(|_| self.options.needs_backup) {
+            return Err(OffloadError::Paused(problem));
         }
-        let object = match self.get(ObjectName::Claim, 0..CLAIM_BYTES).await {
-            Err(error) if is_missing(&error) => return Ok(Found::Nothing),
-            object => object?,
-        };
-        let intact = object
-            .split_first_chunk()
-            .filter(|(token, hash)| blake3::hash(*token) == **hash);
-        Ok(intact.map_or(Found::Damage, |(token, _)| Found::Token(ClaimToken(*token))))
+        let nodes = self.store.router()?.bucket_access(Some(group), true).await;
+        let confirmed = &mut self.state.lock().confirmed;
+        for (node, access) in nodes {
+            let problem = match access {
+                Ok(access) if !access.is_configured => Some("has no `offload.destination`".to_owned()),
+                Ok(access) => access
+                    .problem
+                    .map(|problem| format!("cannot use the bucket: {problem}")),
+                Err(_) => (!confirmed.contains(&node)).then(|| "does not respond".to_owned()),
+            };
+            if let Some(problem) = problem {
+                confirmed.remove(&node);
+                return Err(OffloadError::Paused(format!("{node} {problem}")));
+            }
+            confirmed.insert(node);
+        }
+        Ok(())
     }
 
-    fn known_claim(&self) -> BucketClaim {
+    async fn check_unused(&self) -> Result<(), OffloadError> {
+        let other = self.request(self.options.tier.bucket.other_cluster()).await?;
+        other.map_or(Ok(()), |other| Err(OffloadError::Foreign(other)))
+    }
+
+    async fn read_claim(&self) -> Result<Found, OffloadError> {
+        self.request(async { Ok(read_claim(&*self.options.tier.bucket).await) })
+            .await?
+    }
+
+    pub(crate) fn known_claim(&self) -> BucketClaim {
         let topology = self.store.replication().known_topology();
         topology
             .map(|topology| topology.bucket_claim.clone())
@@ -123,4 +189,21 @@ impl Offloader {
             .map(|topology| topology.bucket_claim)
             .ok_or(StoreError::unavailable("there is no cluster yet"))
     }
+}
+
+/// Reads the token, unless a conflict is marked.
+pub(crate) async fn read_claim(bucket: &dyn Bucket) -> Result<Found, OffloadError> {
+    match bucket.get(ObjectName::Conflict, 0..1).await {
+        Ok(_) => return Err(OffloadError::Conflict),
+        Err(BucketError::Missing) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let object = match bucket.get(ObjectName::Claim, 0..CLAIM_BYTES).await {
+        Err(BucketError::Missing) => return Ok(Found::Nothing),
+        object => object?,
+    };
+    let intact = object
+        .split_first_chunk()
+        .filter(|(token, hash)| blake3::hash(*token) == **hash);
+    Ok(intact.map_or(Found::Damage, |(token, _)| Found::Token(ClaimToken(*token))))
 }

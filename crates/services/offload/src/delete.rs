@@ -7,13 +7,14 @@ use futures::TryStreamExt;
 use mailstore::command::Subject;
 use mailstore::offload::{PackCommand, PackId, PackState};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, StoreError, TableError};
+use mailstore::{AccountId, GroupId, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use packs::ObjectName;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
+use crate::run::Tally;
 
 /// How often, and at which interval, the members' logs are checked. The account's last entry may be a moment old.
 const LOG_CHECKS: u32 = 20;
@@ -44,26 +45,27 @@ impl Offloader {
                 return Ok(deleted);
             };
             self.wait_for_members(owner, index).await?;
-            self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
-                .await?;
+            self.delete_object(account, id).await?;
             self.change(account, PackCommand::Forget(id)).await?;
             deleted += 1;
         }
     }
 
-    /// Returns the objects without a row, of the accounts that this node leads, and deletes them if asked. An upload that arrives after
-    /// its pack was deleted leaves one.
-    ///
-    /// # Errors
-    /// If the bucket fails, or an account cannot be read; a moving one, for example.
-    pub async fn orphans(&self, delete: bool) -> Result<Vec<(AccountId, PackId)>, OffloadError> {
+    /// Counts the objects without a row in these groups, and deletes them if asked. An upload that arrives after its pack was deleted
+    /// leaves one.
+    pub(crate) async fn find_orphans(
+        &self,
+        groups: &[GroupId],
+        deletes: bool,
+        tally: &Tally,
+    ) -> Result<(), OffloadError> {
         self.check_claim().await?;
-        let (mut objects, mut orphans) = (self.options.tier.bucket.packs(), Vec::new());
+        let mut objects = self.options.tier.bucket.packs();
         // A row is committed before its object is written, so it is read after the object is listed.
         while let Some((account, id)) = self.request(objects.try_next()).await? {
             let group = self.store.group_of(account);
-            let has_row = move |rows: &dyn ReadRows| Ok(read::packs(rows)?.iter().any(|pack| pack.id == id));
-            if !self.store.replication().leads(group)
+            let has_row = move |rows: &dyn ReadRows| Ok(read::pack(rows, id)?.is_some());
+            if !groups.contains(&group)
                 || self
                     .store
                     .query_group(group, Subject::Account(account), has_row)
@@ -71,14 +73,19 @@ impl Offloader {
             {
                 continue;
             }
-            if delete {
+            tracing::info!(%account, pack = %id, deletes, "found an object that belongs to no pack");
+            if deletes {
                 self.check_claim().await?;
-                self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
-                    .await?;
+                self.delete_object(account, id).await?;
             }
-            orphans.push((account, id));
+            tally.lock().orphans += 1;
         }
-        Ok(orphans)
+        Ok(())
+    }
+
+    async fn delete_object(&self, account: AccountId, id: PackId) -> Result<(), OffloadError> {
+        self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
+            .await
     }
 
     /// Waits until every member has logged an entry. A cluster may be recovered from any one of them, to which the pack would be live.

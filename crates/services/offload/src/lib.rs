@@ -1,11 +1,10 @@
 //! Moves old bodies into packs in a bucket, rewrites packs with deleted mail, and deletes retired ones.
 //!
-//! An [`Offloader`] works on the accounts that its node leads. `plan.rs` decides what to pack, `write.rs` makes a pack, and `delete.rs`
-//! is the only code that deletes an object. `scrub.rs` finds and repairs damaged ones.
-//! `claim.rs` establishes that the bucket belongs to this cluster alone.
-//! `docs/internals/offloading.md` has the safety rules.
+//! An [`Offloader`] works on the groups that its node leads. `run.rs` schedules that, `plan.rs` decides what to pack, `write.rs` makes a
+//! pack, and `delete.rs` is the only code that deletes one. `scrub.rs` finds and repairs damaged objects, and `recall.rs` brings mail
+//! back. `claim.rs` establishes that the bucket belongs to this cluster alone. `docs/internals/offloading.md` has the safety rules.
 //!
-//! The crate deliberately serves no reads: `account-store` does. Start reading at `offloader.rs`.
+//! The crate deliberately serves no reads: `account-store` does. Start reading at `run.rs`.
 
 mod claim;
 mod delete;
@@ -13,10 +12,16 @@ mod error;
 mod offloader;
 mod options;
 mod plan;
+mod probe;
+mod recall;
+mod run;
 mod scrub;
+mod survey;
 mod write;
 
 pub use error::OffloadError;
-pub use offloader::{OffloadReport, Offloader};
+pub use offloader::Offloader;
 pub use options::{OffloadOptions, OffloadTimes};
+pub use probe::probe;
 pub use scrub::SavedBodies;
+pub use survey::OffloadStats;

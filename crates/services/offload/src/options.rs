@@ -12,6 +12,8 @@ pub struct OffloadOptions {
     pub tier: ColdTier,
     /// The age of a message, by its INTERNALDATE, at which its body is offloaded.
     pub after: Duration,
+    /// Whether bodies stay on the nodes while their group has no working backup.
+    pub needs_backup: bool,
     /// Bodies stay on the nodes until an account has this many bytes to pack.
     pub pack_bytes_min: u64,
     /// A pack is closed when its bodies have this many bytes.
@@ -25,7 +27,7 @@ pub struct OffloadOptions {
 /// The schedule of offloading. By default, a body leaves the bucket within 33 days after its last reference.
 #[derive(Clone, Copy, Debug)]
 pub struct OffloadTimes {
-    /// Pause between the runs over all accounts.
+    /// Interval between the runs over all accounts.
     pub run_pause: Duration,
     /// Interval at which the claim to the bucket is renewed, and a failed run is repeated.
     pub claim_interval: Duration,

@@ -24,25 +24,44 @@ pub(crate) struct OldPack {
 
 /// What goes into one new pack.
 pub(crate) enum Source {
-    /// Bodies on the nodes.
-    Local(Vec<BlobId>),
+    /// Bodies on the nodes, with their sizes.
+    Local(Vec<(BlobId, u32)>),
     /// What is left of these packs.
     Packs(Vec<OldPack>),
+}
+
+impl Source {
+    /// Returns the bytes that would leave the nodes.
+    pub(crate) fn local_bytes(&self) -> u64 {
+        match self {
+            Self::Local(bodies) => bodies.iter().map(|(_, size)| u64::from(*size)).sum(),
+            Self::Packs(_) => 0,
+        }
+    }
+
+    /// Returns the number of packs that would be retired.
+    pub(crate) fn replaced(&self) -> u64 {
+        match self {
+            Self::Local(_) => 0,
+            Self::Packs(packs) => packs.len() as u64,
+        }
+    }
 }
 
 /// The part of the options that planning needs.
 #[derive(Clone, Copy)]
 pub(crate) struct Rules {
-    pack_before: Timestamp,
+    /// `None` while no more mail is offloaded.
+    pack_before: Option<Timestamp>,
     rewrite_before: Timestamp,
     bytes_min: u64,
     bytes_max: u64,
 }
 
 impl Rules {
-    pub(crate) fn at(now: Timestamp, options: &OffloadOptions) -> Self {
+    pub(crate) fn at(now: Timestamp, options: &OffloadOptions, takes_more: bool) -> Self {
         Self {
-            pack_before: now.before(options.after),
+            pack_before: takes_more.then(|| now.before(options.after)),
             rewrite_before: now.before(options.times.rewrite_after),
             bytes_min: options.pack_bytes_min,
             bytes_max: options.pack_bytes_max,
@@ -58,15 +77,18 @@ impl Rules {
             .rewrites(live_packs(rows, &|_| true)?)
             .into_iter()
             .map(Source::Packs);
-        let portions = self.portions(read::offload_candidates(rows, self.pack_before)?);
+        let candidates = self
+            .pack_before
+            .map(|before| read::offload_candidates(rows, before));
+        let portions = self.portions(candidates.transpose()?.unwrap_or_default());
         Ok(rewrites.chain(portions.into_iter().map(Source::Local)).collect())
     }
 
     /// Divides bodies among packs. A rest that is too small waits for more.
-    fn portions(self, candidates: Vec<(BlobId, u32)>) -> Vec<Vec<BlobId>> {
+    fn portions(self, candidates: Vec<(BlobId, u32)>) -> Vec<Vec<(BlobId, u32)>> {
         let (mut portions, mut open, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (blob, size) in candidates {
-            open.push(blob);
+            open.push((blob, size));
             bytes += u64::from(size);
             if bytes >= self.bytes_max || open.len() == PACK_BODIES_MAX {
                 portions.push(std::mem::take(&mut open));
@@ -86,12 +108,7 @@ impl Rules {
         let merges = packs.iter().filter(|(pack, _)| is_small(pack)).count() as u64 >= MERGE_COUNT;
         let (mut groups, mut filled) = (Vec::<Vec<OldPack>>::new(), (0, 0));
         for (pack, since) in packs {
-            let bytes: u64 = pack
-                .contents
-                .bodies
-                .iter()
-                .map(|body| u64::from(body.frame_bytes))
-                .sum();
+            let bytes = pack.contents.frame_bytes();
             let has_dead = pack.kept.len() < pack.contents.bodies.len();
             if !(pack.kept_bytes * 2 < bytes
                 || has_dead && since <= self.rewrite_before
@@ -151,7 +168,7 @@ mod tests {
     use super::*;
 
     const RULES: Rules = Rules {
-        pack_before: Timestamp(0),
+        pack_before: None,
         rewrite_before: Timestamp(5),
         bytes_min: 30,
         bytes_max: 100,

@@ -2,18 +2,23 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use mailstore::offload::PackId;
+use mailstore::offload::{PackId, PackState};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, BlobId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore_engine::read;
 use packs::mail::open;
 
 use crate::error::OffloadError;
-use crate::offloader::{OffloadReport, Offloader, Owner};
+use crate::offloader::{Offloader, Owner};
 use crate::options::OffloadTimes;
 use crate::plan::{Source, live_packs};
+use crate::run::Tally;
 
 /// The backup, which holds every body whether or not it is offloaded.
 pub trait SavedBodies: Send + Sync + 'static {
+    /// Returns why a group that this node leads has no working backup, as a clause.
+    fn problem(&self, group: GroupId) -> Option<String>;
+
     /// Returns bodies of an account as they were stored; `None` for those that it lacks.
     fn bodies<'a>(
         &'a self,
@@ -36,30 +41,51 @@ impl Offloader {
         &self,
         owner: Owner,
         is_chosen: impl Fn(PackId) -> bool + Send + 'static,
-        report: &mut OffloadReport,
+        tally: &Tally,
     ) -> Result<(), OffloadError> {
-        let mut outcome = Ok(());
-        for (pack, _) in self
-            .query(owner, move |rows| live_packs(rows, &is_chosen))
-            .await?
-        {
+        let (mut outcome, account) = (Ok(()), owner.1);
+        let (chosen, all) = self
+            .query(owner, move |rows| {
+                Ok((live_packs(rows, &is_chosen)?, read::packs(rows)?))
+            })
+            .await?;
+        let is_live = |id| {
+            all.iter()
+                .any(|pack| pack.id == id && matches!(pack.state, PackState::Live(_)))
+        };
+        self.forget_damage(account, |id| !is_live(id));
+        for (pack, _) in chosen {
             self.check_claim().await?;
             let (id, contents) = (pack.id, pack.contents.clone());
             let frames = self.read_frames(owner, id, &contents).await?;
             let verify =
                 move || open((id, &contents.key), (0, &contents.bodies), frames).all(|body| body.is_some());
-            report.verified += 1;
+            tally.lock().verified += 1;
             if self.store.content_pool().run(verify).await? {
+                self.forget_damage(account, |damaged| damaged == id);
                 continue;
             }
             tracing::error!(account = %owner.1, pack = %id, "an object of offloaded mail is missing or damaged; repairing it");
             match self.write_pack(owner, Source::Packs(vec![pack])).await {
-                Ok(_) => report.repaired += 1,
-                Err(error @ OffloadError::Damaged(..)) => outcome = Err(error),
+                Ok(_) => {
+                    tally.lock().repaired += 1;
+                    self.forget_damage(account, |damaged| damaged == id);
+                }
+                Err(error @ OffloadError::Damaged(..)) => {
+                    self.state.lock().damaged.insert((account, id));
+                    tally.lock().fail(error.to_string());
+                    outcome = Err(error);
+                }
                 Err(error) => return Err(error),
             }
         }
         outcome
+    }
+
+    pub(crate) fn forget_damage(&self, account: AccountId, is_over: impl Fn(PackId) -> bool) {
+        for id in self.damaged_packs(account).filter(|id| is_over(*id)) {
+            self.state.lock().damaged.remove(&(account, id));
+        }
     }
 
     /// Scrubs the packs that readers could not use. One that is not repaired comes back with its next reader. Never returns.
@@ -67,9 +93,11 @@ impl Offloader {
         loop {
             tokio::time::sleep(self.options.times.claim_interval / 12).await;
             for (account, suspect) in self.store.take_suspect_packs() {
-                let (owner, mut report) = ((self.store.group_of(account), account), OffloadReport::default());
+                let (owner, _turn) = ((self.store.group_of(account), account), self.turn.lock().await);
                 if self.store.replication().leads(owner.0)
-                    && let Err(error) = self.scrub(owner, move |id| id == suspect, &mut report).await
+                    && let Err(error) = self
+                        .scrub(owner, move |id| id == suspect, &Tally::default())
+                        .await
                 {
                     tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
                 }

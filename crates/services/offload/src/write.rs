@@ -8,18 +8,19 @@ use account_store::GroupContent;
 use bytes::Bytes;
 use mailstore::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
 use mailstore::ports::store_content;
-use mailstore::{BlobId, StoreError};
+use mailstore::{BlobId, Rejection, StoreError};
 use mailstore_engine::read;
 use packs::mail::{FIRST_FRAME, PackWriter, open};
 use packs::{BucketError, ObjectName};
 use replicas::random;
+use topology::OffloadPhase;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::plan::{OldPack, Source};
 
 /// A pack that is being built in memory.
-struct NewPack {
+pub(crate) struct NewPack {
     id: PackId,
     key: PackKey,
     writer: PackWriter,
@@ -45,7 +46,7 @@ impl Offloader {
         let mut replaces = Vec::new();
         match source {
             Source::Local(blobs) => {
-                for blob in blobs {
+                for (blob, _) in blobs {
                     pack = self.add_local(owner, pack, blob).await?;
                 }
             }
@@ -63,19 +64,7 @@ impl Offloader {
         Ok(bodies)
     }
 
-    /// Stores the referenced bodies of a pack on the nodes again, and retires it.
-    pub(crate) async fn recall_pack(&self, owner: Owner, old: OldPack) -> Result<(), OffloadError> {
-        for blob in &old.kept {
-            self.store.check_free_space(owner.0).await?;
-            if !self.store.store_offloaded_again(owner, *blob).await? {
-                return Err(StoreError::unavailable("the pack has been replaced").into());
-            }
-        }
-        self.commit(owner, self.new_pack(owner).await?, vec![old.id], old.kept)
-            .await
-    }
-
-    async fn new_pack(&self, owner: Owner) -> Result<NewPack, StoreError> {
+    pub(crate) async fn new_pack(&self, owner: Owner) -> Result<NewPack, StoreError> {
         let newest = self
             .query(owner, |rows| Ok(read::pack_counters(rows)?.newest))
             .await?;
@@ -144,7 +133,7 @@ impl Offloader {
         self.store.content_pool().run(add).await?.ok_or(damaged)
     }
 
-    async fn commit(
+    pub(crate) async fn commit(
         &self,
         owner: Owner,
         pack: NewPack,
@@ -158,6 +147,13 @@ impl Offloader {
             bodies: pack.bodies,
         };
         self.change(account, PackCommand::Begin(id)).await?;
+        // After `Begin`: a recall that this node does not know yet will find the pack.
+        if replaces.is_empty() && self.known_claim().phase != OffloadPhase::Offloading {
+            return Ok(self
+                .change(account, PackCommand::Abandon(id))
+                .await
+                .and(Err(Rejection::NotPermitted.into()))?);
+        }
         if !contents.bodies.is_empty() {
             self.put(ObjectName::Pack(account, id), pack.writer.finish())
                 .await?;
@@ -193,11 +189,7 @@ impl Offloader {
         id: PackId,
         contents: &PackContents,
     ) -> Result<Bytes, OffloadError> {
-        let length: u64 = contents
-            .bodies
-            .iter()
-            .map(|body| u64::from(body.frame_bytes))
-            .sum();
+        let length = contents.frame_bytes();
         match self
             .get(ObjectName::Pack(account, id), FIRST_FRAME..FIRST_FRAME + length)
             .await

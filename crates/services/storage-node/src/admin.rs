@@ -3,6 +3,7 @@
 use account_store::{AccountStore, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use futures::stream::try_unfold;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::account::Credentials;
@@ -13,6 +14,7 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::login::LoginChange;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange, SecretOwner, SessionInfo,
     TextIndexStatus,
@@ -23,6 +25,7 @@ use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::undelete::{DeletedMail, DeletedQuery, UndeleteCommand};
 use mailstore::{AccountId, BlobId, GroupId, Reply, SessionId, StoreError};
 use mailstore_engine::read;
+use offload::Offloader;
 use replicas::is_not_here;
 
 use crate::node::Node;
@@ -236,6 +239,35 @@ impl NodeAdmin for Node {
             tracing::info!(group = group.0, "rebuilding the full-text index on request");
         }
         Ok(is_rebuilding)
+    }
+
+    async fn offload_groups(
+        &self,
+        task: OffloadTask,
+        groups: Vec<GroupId>,
+    ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError> {
+        let offloader = self.offloader.clone();
+        Ok(offloader
+            .ok_or(StoreError::unavailable("`offload.destination` is not set"))?
+            .start(task, groups))
+    }
+
+    async fn bucket_access(&self, reads_claim: bool) -> Result<BucketAccess, StoreError> {
+        let claim = OptionFuture::from(
+            self.offloader()
+                .filter(|_| reads_claim)
+                .map(Offloader::check_claim),
+        );
+        let (usage, known) = (
+            self.store.content_store().usage(),
+            self.store.replication().known_topology(),
+        );
+        Ok(BucketAccess {
+            is_configured: self.offloader.is_some(),
+            problem: claim.await.and_then(Result::err).map(|error| error.to_string()),
+            epoch: known.map_or(0, |known| known.epoch.0),
+            has_room: usage.free_bytes >= usage.reserve_bytes / 2 * 3,
+        })
     }
 
     async fn back_up_group(

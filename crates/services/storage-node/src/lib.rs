@@ -44,7 +44,9 @@ pub use delivery::{
     SharedMailboxes, SieveFilter, SieveOptions, Site, SiteScripts, SpamClass, SpamFilter, TrackingLookup,
     format_diagnostics,
 };
-pub use offload::{OffloadError, OffloadOptions, OffloadReport, OffloadTimes, Offloader};
+pub use offload::{
+    OffloadError, OffloadOptions, OffloadStats, OffloadTimes, Offloader, probe as probe_bucket,
+};
 pub use search::{TextIndexMetrics, TextIndexes};
 
 pub use addresses::UnsettledAddresses;

@@ -7,6 +7,7 @@ use futures::TryStreamExt;
 use futures::future::OptionFuture;
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::offload::PackCommand;
 use mailstore::ports::NodeAdmin;
 use mailstore::query::AccountInfo;
 use mailstore::rights::SharingNotice;
@@ -17,6 +18,7 @@ use offload::Offloader;
 use replicas::BackgroundJob;
 use router::Router;
 use tokio_util::sync::CancellationToken;
+use topology::OffloadPhase;
 
 use crate::addresses::UnsettledAddresses;
 use crate::group_schedule::GroupSchedule;
@@ -78,10 +80,32 @@ impl Node {
         router.release_addresses(info).await?;
         self.revoke_grants_to(router, account).await?;
         self.delivery.outbox.discard_all(account).await?;
+        self.forget_recalled_packs(account).await?;
         let purge = Command::Account(AccountCommand::Purge);
         self.store
             .propose_for(Subject::Account(account), None, purge)
             .await?;
+        Ok(())
+    }
+
+    /// Removes the rows of retired packs after the cluster has left its bucket, since they would keep the account's record forever.
+    async fn forget_recalled_packs(&self, account: AccountId) -> Result<(), StoreError> {
+        let known = self.store.replication().known_topology();
+        if self.offloader.is_some()
+            || known.is_none_or(|known| known.bucket_claim.phase != OffloadPhase::Recalled)
+        {
+            return Ok(());
+        }
+        for pack in self
+            .store
+            .read_account(account, |rows| Ok(read::packs(rows)?))
+            .await?
+        {
+            let forget = Command::Account(AccountCommand::Pack(PackCommand::Forget(pack.id)));
+            self.store
+                .propose_for(Subject::Account(account), None, forget)
+                .await?;
+        }
         Ok(())
     }
 

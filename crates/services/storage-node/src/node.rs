@@ -12,7 +12,7 @@ use delivery::{AllQueuesDue, DeliveryFilter, DeliveryParts, DeliveryService, Spa
 use futures::future::BoxFuture;
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, BlobId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use offload::{Offloader, SavedBodies};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
@@ -67,7 +67,7 @@ pub struct Node {
     pub(crate) search: Arc<SearchService>,
     pub(crate) delivery: Arc<DeliveryService>,
     pub(crate) backups: NodeBackups,
-    offloader: Option<Arc<Offloader>>,
+    pub(crate) offloader: Option<Arc<Offloader>>,
     pub(crate) queues_due: Arc<AllQueuesDue>,
     pub(crate) counters: Arc<MaintenanceCounters>,
     pub(crate) options: Arc<NodeOptions>,
@@ -154,6 +154,12 @@ impl Node {
         self.offloader.as_deref()
     }
 
+    /// Returns how many reads of offloaded mail have succeeded, and how many have failed.
+    #[must_use]
+    pub fn offload_reads(&self) -> (u64, u64) {
+        self.store.offload_reads()
+    }
+
     /// Registers the metrics of text searches.
     pub fn measure_searches(&self, meter: &Meter) {
         self.search.measure(meter);
@@ -226,6 +232,10 @@ impl AsRef<NodeBackups> for Node {
 struct Saved(NodeBackups);
 
 impl SavedBodies for Saved {
+    fn problem(&self, group: GroupId) -> Option<String> {
+        self.0.problem(group)
+    }
+
     fn bodies<'a>(
         &'a self,
         account: AccountId,

@@ -74,6 +74,23 @@ impl DataDir {
             .advise("pass the server's data directory with --data-dir, or its settings file with --config"))
     }
 
+    /// Returns a read-only view of a directory that a server has used, and may be using.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it is encrypted with other keys.
+    pub fn peek(settings: &Settings) -> Result<Option<Arc<dyn Disk>>, Failure> {
+        let path = &settings.server.data_dir;
+        if !path.join(LOCK_FILE).exists() {
+            return Ok(None);
+        }
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::unlocked(path));
+        let encryption = Encryption::open((path, &disk), settings, Opener::Tool)?;
+        Ok(Some(
+            encryption.map_or(disk, |encryption| Arc::new(encryption.disk)),
+        ))
+    }
+
     /// Returns the directory.
     pub fn path(&self) -> &Path {
         &self.path

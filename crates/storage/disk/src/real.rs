@@ -24,7 +24,7 @@ pub struct RealDisk {
     free: Arc<FreeSpace>,
     running: Arc<RunningCalls>,
     /// Dropping the file releases the lock, also when the process is killed.
-    _lock: File,
+    _lock: Option<File>,
 }
 
 impl RealDisk {
@@ -44,15 +44,25 @@ impl RealDisk {
             .open(root.join(LOCK_FILE_NAME))
             .map_err(fail(Operation::Lock))?;
         match lock.try_lock() {
-            Ok(()) => Ok(Self {
-                root: root.to_owned(),
-                opened: Instant::now(),
-                free: Arc::default(),
-                running: Arc::default(),
-                _lock: lock,
-            }),
+            Ok(()) => Ok(Self::at(root, Some(lock))),
             Err(TryLockError::WouldBlock) => Err(Error::Locked),
             Err(TryLockError::Error(source)) => Err(Error::from_io(Operation::Lock, &at, source)),
+        }
+    }
+
+    /// Opens a directory that another process may be using. Writes stay in memory.
+    #[must_use]
+    pub fn unlocked(root: &Path) -> crate::OverlayDisk {
+        crate::OverlayDisk::new(Arc::new(Self::at(root, None)))
+    }
+
+    fn at(root: &Path, lock: Option<File>) -> Self {
+        Self {
+            root: root.to_owned(),
+            opened: Instant::now(),
+            free: Arc::default(),
+            running: Arc::default(),
+            _lock: lock,
         }
     }
 

@@ -439,6 +439,34 @@ pub const METRICS: &[Metric] = &[
         "Failed attempts to back up a group. Each is retried.",
     ),
     in_bytes(gauge(
+        "facteur_offload_size",
+        &[],
+        "Compressed size of the offloaded mail of the groups that this node leads. A new leader counts it within minutes.",
+    )),
+    in_bytes(gauge(
+        "facteur_offload_backlog",
+        &[],
+        "Size of the mail of those groups that was old enough at their daily scan, and is not offloaded yet.",
+    )),
+    gauge(
+        "facteur_offload_healthy",
+        &[],
+        "1 unless the last attempt to offload, delete or repair mail of those groups, or to renew the claim to the bucket, failed.",
+    ),
+    counter(
+        "facteur_offload_failures",
+        &[],
+        "Failed attempts to offload, delete or repair the mail of a group. Each is retried.",
+    ),
+    counter(
+        "facteur_offload_reads",
+        &[Label {
+            name: "outcome",
+            values: Values::Listed(&["ok", "failed"]),
+        }],
+        "Reads of offloaded bodies that missed the cache. Clients get a temporary error for a failed one.",
+    ),
+    in_bytes(gauge(
         "facteur_disk",
         &[DISK],
         "Total, free and reserved space on the data directory's disk.",

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::choices::{Role, S3CredentialSource, UserSource};
+use crate::destination::DestinationSettings;
 use crate::problem::{Fault, Origin, Problem};
 use crate::settings::Settings;
 
@@ -36,27 +37,35 @@ pub fn check(settings: &Settings) -> Vec<Problem> {
         ),
         &mut found,
     );
-    let backup = &settings.backup;
-    require(
-        backup.s3_key_id.is_some() == backup.s3_secret_file.is_some(),
-        "backup.s3_key_id and backup.s3_secret_file must be set together",
-        &mut found,
-    );
-    let uses_access_key = backup.s3_credentials == S3CredentialSource::AccessKey;
-    require(
-        uses_access_key || backup.s3_key_id.is_none(),
-        "backup.s3_key_id requires backup.s3_credentials = \"access-key\"",
-        &mut found,
-    );
-    require(
-        !uses_access_key || backup.s3_credentials_endpoint.is_none(),
-        "backup.s3_credentials_endpoint requires a backup.s3_credentials other than \"access-key\"",
-        &mut found,
-    );
+    for destination in settings.destinations() {
+        check_s3_login(&destination, &mut found);
+    }
     found
         .into_iter()
         .map(|message| Problem::new(Origin::Combination, Fault::Conflict { message }))
         .collect()
+}
+
+fn check_s3_login(destination: &DestinationSettings<'_>, found: &mut Vec<String>) {
+    let section = destination.section;
+    require(
+        destination.s3_key_id.is_some() == destination.s3_secret_file.1.is_some(),
+        &format!("{section}.s3_key_id and {section}.s3_secret_file must be set together"),
+        found,
+    );
+    let uses_access_key = destination.s3_credentials == S3CredentialSource::AccessKey;
+    require(
+        uses_access_key || destination.s3_key_id.is_none(),
+        &format!("{section}.s3_key_id requires {section}.s3_credentials = \"access-key\""),
+        found,
+    );
+    require(
+        !uses_access_key || destination.s3_credentials_endpoint.is_none(),
+        &format!(
+            "{section}.s3_credentials_endpoint requires {section}.s3_credentials other than \"access-key\""
+        ),
+        found,
+    );
 }
 
 /// Adds the message unless the condition holds.

@@ -17,6 +17,7 @@ mod aliases;
 mod auto;
 mod checks;
 mod choices;
+mod destination;
 mod document;
 mod duration;
 mod fixed;
@@ -42,6 +43,7 @@ pub use choices::{
     Role, S3CredentialSource, SharingScope, SmarthostTls, TableEngine, TlsVersion, TokenAlgorithm,
     UserSource,
 };
+pub use destination::DestinationSettings;
 pub use document::{reference, sample};
 pub use fixed::{FIXED_LIMITS, FixedLimit};
 pub use layers::{Override, Sources};
@@ -52,8 +54,8 @@ pub use s3_login::{S3Login, aws_variable};
 pub use section::OptionInfo;
 pub use sections::{
     Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
-    OAuth, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission, Telemetry,
-    Tls, Undelete,
+    OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
+    Telemetry, Tls, Undelete,
 };
 pub use settings::{Settings, options};
 pub use shared::USER_LOOKUP_KEYS;

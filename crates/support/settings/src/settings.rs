@@ -12,8 +12,8 @@ use crate::reader::Reader;
 use crate::section::SectionInfo;
 use crate::sections::{
     Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
-    OAuth, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission, Telemetry,
-    Tls, Undelete,
+    OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
+    Telemetry, Tls, Undelete,
 };
 use crate::show::Effective;
 
@@ -69,6 +69,8 @@ pub struct Settings {
     pub undelete: Undelete,
     /// Backups.
     pub backup: Backup,
+    /// Old mail in object storage.
+    pub offload: Offload,
     /// Passthrough to backends during a migration.
     pub passthrough: Passthrough,
     /// Client autoconfiguration.
@@ -107,6 +109,7 @@ pub fn sections() -> Vec<SectionInfo> {
         Account::info(),
         Undelete::info(),
         Backup::info(),
+        Offload::info(),
         Passthrough::info(),
         Autoconfig::info(),
         Log::info(),
@@ -198,6 +201,7 @@ impl Settings {
             account: Account::read(reader),
             undelete: Undelete::read(reader),
             backup: Backup::read(reader),
+            offload: Offload::read(reader),
             passthrough: Passthrough::read(reader),
             autoconfig: Autoconfig::read(reader),
             log: Log::read(reader),

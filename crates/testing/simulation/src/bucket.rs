@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
-use mailstore::AccountId;
 use mailstore::offload::PackId;
+use mailstore::{AccountId, ClusterId};
 use packs::{Bucket, BucketError, ObjectName};
 use parking_lot::Mutex;
 use storage_node::{ColdTier, OffloadOptions, OffloadTimes};
@@ -106,6 +106,7 @@ impl SimBucket {
                 cache_bytes,
             },
             after: Duration::ZERO,
+            needs_backup: false,
             pack_bytes_min: 1,
             pack_bytes_max: 1024 * 1024,
             bytes_per_second_max: NonZeroU64::MAX,
@@ -274,12 +275,16 @@ impl Bucket for SimBucket {
     fn packs(&self) -> BoxStream<'_, Result<(AccountId, PackId), BucketError>> {
         let packs = self.objects().into_keys().filter_map(|name| match name {
             ObjectName::Pack(account, id) => Some((account, id)),
-            ObjectName::Claim | ObjectName::Conflict => None,
+            ObjectName::Claim | ObjectName::Conflict | ObjectName::Probe(_) => None,
         });
         // The names are outdated by the time that they arrive.
         let names = stream::iter(packs.map(Ok));
         stream::once(self.answer().map_ok(|_| names))
             .try_flatten()
             .boxed()
+    }
+
+    async fn other_cluster(&self) -> Result<Option<ClusterId>, BucketError> {
+        self.answer().await.map(|_| None)
     }
 }

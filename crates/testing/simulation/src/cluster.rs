@@ -163,6 +163,7 @@ impl ClusterRun {
             founders: options.founders,
             groups: 2,
             has_topology: options.moves != Moves::Nothing || options.has_bucket,
+            has_slot_blocks: options.has_bucket,
             ..WorldOptions::single(random.draw())
         });
         let bucket = options.has_bucket.then(|| SimBucket::new(options.seed));
@@ -176,6 +177,7 @@ impl ClusterRun {
             if let Some(bucket) = &bucket {
                 bucket.set_state(BucketState::Flaky);
                 offload::enable(bucket, &mut machine.options.node, options.mutation);
+                machine.options.gives_offload_commands = machine.name == "node-1";
             } else if has_operator {
                 machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
             }

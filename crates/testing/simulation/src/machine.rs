@@ -62,6 +62,8 @@ pub struct MachineOptions {
     pub feature_level: FeatureLevel,
     /// How long a node is unreachable before the controller recreates its replicas elsewhere.
     pub node_gone_after: Duration,
+    /// Whether an operator keeps giving `facteur offload` commands there.
+    pub gives_offload_commands: bool,
 }
 
 impl MachineOptions {
@@ -91,6 +93,7 @@ impl MachineOptions {
             space_reserve_bytes: 2 * MIB,
             feature_level: FeatureLevel::NEWEST,
             node_gone_after: Duration::MAX,
+            gives_offload_commands: false,
         }
     }
 }

@@ -6,14 +6,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryStreamExt;
 use mailstore::command::Subject;
 use mailstore::offload::{BodyName, Pack, PackState};
+use mailstore::ports::Administration;
+use mailstore::ports::offload::OffloadTask;
 use mailstore::{AccountId, BlobId, GroupId, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use packs::ObjectName;
-use replicas::{Content, Environment, Replication, is_not_here};
+use replicas::{Content, Environment, Replicas, Replication, is_not_here};
+use router::Router;
 use storage_node::{NodeOptions, OffloadOptions, OffloadTimes};
+use topology::OffloadPhase;
 
 use crate::bucket::SimBucket;
 use crate::history::{Check, History};
@@ -25,6 +30,8 @@ use crate::world::World;
 const PAUSE: Duration = Duration::from_millis(700);
 /// Likewise for sweeps, which take most of a run's time once slots have moved.
 const SWEEP_PAUSE: Duration = Duration::from_millis(2900);
+/// An operator interrupts a command after this time.
+const TASK_TIME: Duration = Duration::from_secs(12);
 /// Far shorter than in production, so that the nodes free bodies during the faults.
 const BLOB_GRACE: Duration = Duration::from_secs(5);
 /// Likewise, and shorter than a write may be late.
@@ -81,24 +88,49 @@ pub(crate) fn witness(bucket: &SimBucket, machine: &Machine, running: &RunningNo
     bucket.witness(&machine.name, Box::new(permits));
 }
 
-/// Sweeps far more often than a node does by itself, while an operator deletes orphans and recalls mail. Never returns.
+/// Sweeps far more often than a node does by itself. Never returns.
 pub(crate) async fn keep_sweeping(running: &RunningNode) {
-    let sweep = async {
-        loop {
-            tokio::time::sleep(SWEEP_PAUSE).await;
-            running.node.reconcile_content().await;
-        }
+    loop {
+        tokio::time::sleep(SWEEP_PAUSE).await;
+        running.node.reconcile_content().await;
+    }
+}
+
+/// Gives an operator's commands, and checks on this node that a recall which succeeds leaves no live pack. Never returns.
+pub(crate) async fn keep_operating(router: Router, replicas: Replicas) {
+    // Faults make each fail, which must do no harm.
+    let succeeds = async |task| {
+        let steps = async { router.offload(task).await?.try_collect::<Vec<_>>().await };
+        let steps = tokio::time::timeout(TASK_TIME, steps).await;
+        steps.is_ok_and(|steps| steps.is_ok_and(|steps| steps.iter().all(|step| step.failures.is_empty())))
     };
-    let operate = async {
-        while let Some(offloader) = running.node.offloader() {
-            // Faults make both fail, which must do no harm.
+    let is_recalled = || {
+        let known = replicas.known_topology();
+        known.is_some_and(|known| known.bucket_claim.phase == OffloadPhase::Recalled)
+    };
+    loop {
+        for task in [OffloadTask::Resume, OffloadTask::DeleteOrphans, OffloadTask::Run] {
+            succeeds(task).await;
             tokio::time::sleep(SWEEP_PAUSE * 2).await;
-            let _ = offloader.orphans(true).await;
-            tokio::time::sleep(SWEEP_PAUSE * 4).await;
-            let _ = offloader.recall().await;
         }
-    };
-    futures::future::join(sweep, operate).await;
+        if succeeds(OffloadTask::Recall).await {
+            tokio::time::sleep(PAUSE * 3).await;
+            let has_live_pack = |rows: &dyn ReadRows| {
+                Ok(read::packs(rows)?
+                    .iter()
+                    .any(|pack| matches!(pack.state, PackState::Live(_))))
+            };
+            for group in replicas.groups() {
+                if replicas.read_barrier(group).await.is_ok() {
+                    let found = replicas.accounts_where(group, None, has_live_pack).await;
+                    assert!(
+                        found.unwrap_or_default().is_empty() || !is_recalled(),
+                        "a recall has left a live pack"
+                    );
+                }
+            }
+        }
+    }
 }
 
 /// Checks a cluster that is at rest and has this many accounts.

@@ -17,6 +17,7 @@ use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AclEntry, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, NodeTenants,
@@ -257,6 +258,8 @@ forward! {
     fn searched_accounts(group: GroupId) -> Vec<AccountId> = call;
     fn text_index_status(group: Option<GroupId>) -> Vec<TextIndexStatus> = call;
     fn rebuild_text_index(group: GroupId) -> bool = call;
+    fn offload_groups(task: OffloadTask, groups: Vec<GroupId>) -> BoxStream<Result<OffloadProgress, StoreError>> = stream;
+    fn bucket_access(reads_claim: bool) -> BucketAccess = call;
     fn back_up_group(group: GroupId, order: BackupRequest) -> BackupProgress = call;
     fn node_status() -> NodeStatus = call;
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
+use mailstore::ids::{GroupId, SLOT_COUNT, Slot};
 use mailstore::login::LoginRules;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
@@ -54,6 +55,8 @@ pub struct WorldOptions {
     pub retry_policy: RetryPolicy,
     /// Whether there is a topology group, which lets replicas and slots move.
     pub has_topology: bool,
+    /// Whether each group has consecutive slots, unlike in a real cluster. That halves the time of a run whose topology keeps changing.
+    pub has_slot_blocks: bool,
 }
 
 impl WorldOptions {
@@ -67,6 +70,7 @@ impl WorldOptions {
             groups: 16,
             retry_policy: RetryPolicy::default(),
             has_topology: false,
+            has_slot_blocks: false,
         }
     }
 }
@@ -116,7 +120,13 @@ impl World {
             .collect();
         let founders = &nodes[..options.founders.min(nodes.len())];
         let layout = Layout::initial(founders, options.groups, 3);
-        let layout = layout.expect("invariant: machine names are unique");
+        let mut layout = layout.expect("invariant: machine names are unique");
+        for slot in (0..SLOT_COUNT).filter(|_| options.has_slot_blocks) {
+            layout.assign(
+                Slot(slot),
+                GroupId(1 + u32::from(slot) * options.groups / u32::from(SLOT_COUNT)),
+            );
+        }
         let mutated = MutatedNode::default();
         let machines = nodes.iter().map(|name| {
             let machine = Machine {

@@ -1,7 +1,9 @@
 //! `facteur config check --connect`.
 
+use data_dir::DataDir;
 use futures::future::join_all;
 use host::exit::{Exit, Failure, OrExit};
+use router::TopologyCache;
 use server::compose::user_sources;
 use server::probes::{Probed, Probes};
 use settings::Settings;
@@ -16,13 +18,29 @@ pub fn probe_all(settings: &Settings) -> Probed {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.or_exit(Exit::TemporaryFailure, "failed to start the runtime")?;
     let probed = runtime.block_on(async {
-        let probes = Probes::new(settings, user_sources::sources(settings)?)?;
+        let probes = Probes::new(
+            settings,
+            user_sources::sources(settings)?,
+            last_topology(settings)?,
+        )?;
         let outcomes = join_all(probes.all().map(|(_, probe)| probe)).await;
         outcomes.into_iter().reduce(combined).unwrap_or(Ok(Vec::new()))
     });
     // A call to a hung network share never returns.
     runtime.shutdown_background();
     probed
+}
+
+/// Returns the topology that a storage node has last saved in the data directory, even while it runs.
+fn last_topology(settings: &Settings) -> Result<TopologyCache, Failure> {
+    let known = TopologyCache::default();
+    if let Some(disk) = DataDir::peek(settings)? {
+        let persisted = replicas::persisted_topology(&*disk).or_exit(Exit::Io, "data directory")?;
+        if let Some(topology) = persisted {
+            known.learn(topology);
+        }
+    }
+    Ok(known)
 }
 
 fn combined(first: Probed, second: Probed) -> Probed {

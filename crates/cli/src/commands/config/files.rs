@@ -25,8 +25,9 @@ const SERVICE_DIRECTORIES: [&str; 4] = [
 ];
 
 /// The settings whose files must hold a secret. A database or rspamd may need no password.
-const REQUIRED_SECRETS: [&str; 6] = [
+const REQUIRED_SECRETS: [&str; 7] = [
     "backup.s3_secret_file",
+    "offload.s3_secret_file",
     "ldap.password_file",
     "oauth.client_secret_file",
     "passthrough.master_password_file",
@@ -193,7 +194,7 @@ impl FileCheck<'_> {
         ];
         let of_users = user_sources::files(self.settings);
         let files = files.into_iter().chain(of_users.into_iter().filter(|_| stores));
-        for (setting, file) in files.chain(options::backup::files(self.settings).filter(|_| stores)) {
+        for (setting, file) in files.chain(options::destination::files(self.settings).filter(|_| stores)) {
             if let Some((file, Err(error))) = file.map(|file| (file, File::open(file))) {
                 let problem = file_diagnostics::unreadable(&error, &self.user);
                 found.push(file_diagnostics::line(

@@ -46,6 +46,7 @@ fn reports_backup_failure(cluster: &Diagnosis, process: &ProcessReport) -> bool 
 fn subject(check: Check) -> &'static str {
     match check {
         Check::Backups => "the backup destination",
+        Check::Offload => "the bucket of old mail",
         Check::UserSources => "a user source",
         Check::Smarthost => "the smarthost",
         Check::Collector => "the collector",
@@ -58,6 +59,9 @@ pub(super) fn advice(check: Check) -> &'static str {
         Check::Backups => {
             "Mount the share or repair the bucket, or correct `[backup]` and restart the node. Test it, then run \
              `facteur backup`."
+        }
+        Check::Offload => {
+            "Repair the bucket, or correct `[offload]` and restart the node. Then test it. New mail is not affected."
         }
         Check::UserSources => {
             "Repair the source, or correct its settings and restart the node. Then test it."

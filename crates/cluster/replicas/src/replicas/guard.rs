@@ -52,6 +52,7 @@ impl Replicas {
             | Command::AdmitNode(_)
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
+            | Command::Recall(_)
             | Command::AddApiToken(_)
             | Command::RevokeDomain(_)
             | Command::RevokeApiToken(_) => return self.change_topology(command).await,

@@ -14,6 +14,7 @@ use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::event::Event;
 use mailstore::ids::{AccountId, BlobId, GroupId, MailboxId, ModSeq, RequestId, SessionId};
 use mailstore::name::MailboxName;
+use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, LoginRequest, Mail,
     NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, SaslExchange, Scripts, SecretChange,
@@ -169,6 +170,18 @@ impl NodeAdmin for FakeNode {
     }
 
     async fn text_index_status(&self, _: Option<GroupId>) -> Answer<Vec<TextIndexStatus>> {
+        Err(DOWN)
+    }
+
+    async fn offload_groups(
+        &self,
+        _: OffloadTask,
+        _: Vec<GroupId>,
+    ) -> Answer<BoxStream<Answer<OffloadProgress>>> {
+        Err(DOWN)
+    }
+
+    async fn bucket_access(&self, _: bool) -> Answer<BucketAccess> {
         Err(DOWN)
     }
 

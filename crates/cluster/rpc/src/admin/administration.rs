@@ -8,6 +8,7 @@ use mailstore::backend::BackendChange;
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
+use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AccountAdd, AccountSelector, Administration, BoxStream, NodeStatus, SecretChange, SessionInfo,
     StartedTransfer, TextIndexStatus, TransferRequest,
@@ -96,6 +97,9 @@ calls! {
         = admin::TEXT_INDEX_LIST(TextIndexListRequest { group }) for Admin via calls;
     fn text_index_rebuild(group: GroupId, node: Option<&str>) -> Vec<String>
         = admin::TEXT_INDEX_REBUILD(TextIndexRebuildRequest { group, node }) for Admin via calls;
+
+    fn offload(task: OffloadTask) -> BoxStream<Result<OffloadProgress, StoreError>> as Items
+        = admin::OFFLOAD(OffloadRequest { task }) for Admin via calls;
 
     fn status() -> Vec<NodeStatus>
         = admin::STATUS(StatusRequest {}) for Admin via calls;

@@ -10,6 +10,7 @@ use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AccountSelector, AclEntry, BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange,
     SecretOwner, SessionInfo, TextIndexStatus,
@@ -64,6 +65,10 @@ calls! {
         = node_admin::TEXT_INDEXES(TextIndexesRequest { group }) for AuditedAdmin via requests;
     fn rebuild_text_index(group: GroupId) -> bool
         = node_admin::REBUILD_TEXT_INDEX(RebuildTextIndexRequest { group }) for AuditedAdmin via requests;
+    fn offload_groups(task: OffloadTask, groups: Vec<GroupId>) -> BoxStream<Result<OffloadProgress, StoreError>> as Items
+        = node_admin::OFFLOAD_GROUPS(OffloadGroupsRequest { task, groups }) for AuditedAdmin via requests;
+    fn bucket_access(reads_claim: bool) -> BucketAccess
+        = node_admin::BUCKET_ACCESS(BucketAccessRequest { reads_claim }) for AuditedAdmin via requests;
     fn back_up_group(group: GroupId, backup: BackupRequest) -> BackupProgress
         = node_admin::SAVE_GROUP((group, backup)) for AuditedAdmin via requests;
     fn node_status() -> NodeStatus
@@ -121,6 +126,7 @@ messages! {
     };
     (GroupId, BackupRequest) [(group, BackupRequest { since, account })] => SaveGroupRequest { group, since, account };
     BackupProgress => SaveGroupResponse { is_done => done, accounts, bytes, failure };
+    BucketAccess => BucketAccessResponse { is_configured, problem, epoch, has_room };
     TextIndexStatus => TextIndex {
         node, group, is_enabled => kept, is_complete => whole, messages, waiting, bytes, written, damaged,
     };
@@ -132,6 +138,20 @@ wrappers! {
     SearchedAccountsResponse { accounts: Vec<Bytes> };
     TextIndexesResponse { indexes: Vec<proto::TextIndex> };
     TransferStateResponse { encoded_state: Option<Bytes> };
+}
+
+impl Wire<proto::EncodedResponse> for OffloadProgress {
+    fn into_wire(self) -> proto::EncodedResponse {
+        let step: admin::OffloadStep = self.into_wire();
+        proto::EncodedResponse {
+            encoded: step.encode_to_vec().into(),
+        }
+    }
+
+    fn from_wire(wire: proto::EncodedResponse) -> Result<Self, DecodeError> {
+        let step = admin::OffloadStep::decode(wire.encoded);
+        Self::from_wire(step.map_err(|error| DecodeError::Malformed(error.to_string()))?)
+    }
 }
 
 impl Wire<proto::EncodedRequest> for (SecretOwner, SecretChange) {

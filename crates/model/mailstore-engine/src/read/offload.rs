@@ -28,7 +28,11 @@ pub fn pack_counters(rows: &dyn ReadRows) -> Result<PackCounters, ReadError> {
     Ok(counters.transpose()?.unwrap_or_default())
 }
 
-pub(crate) fn pack(rows: &dyn ReadRows, id: PackId) -> Result<Option<Pack>, ReadError> {
+/// Returns one pack.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn pack(rows: &dyn ReadRows, id: PackId) -> Result<Option<Pack>, ReadError> {
     Ok(rows
         .get(&key::pack(id))?
         .map(|row| offload::decode(id, &row))

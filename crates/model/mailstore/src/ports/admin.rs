@@ -5,6 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use zeroize::Zeroizing;
 
+use super::offload::{OffloadProgress, OffloadTask};
 use super::{BoxStream, ScriptAdministration, TenantAdministration};
 use crate::account::QuotaLimits;
 use crate::address::Address;
@@ -428,6 +429,16 @@ pub trait Administration: ScriptAdministration + TenantAdministration {
     /// If none of the nodes responds.
     async fn text_index_rebuild(&self, group: GroupId, node: Option<&str>)
     -> Result<Vec<String>, StoreError>;
+
+    /// Runs a task on the offloaded mail of all groups, and reports progress every second. Dropping the stream ends it; completed work
+    /// is kept.
+    ///
+    /// # Errors
+    /// If a node does not respond or has no bucket; the stream may end with an error as well.
+    async fn offload(
+        &self,
+        task: OffloadTask,
+    ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError>;
 
     /// Returns the state of every node that responds.
     ///

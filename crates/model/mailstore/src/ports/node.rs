@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::backup::{BackupProgress, BackupRequest, NO_BACKUPS};
+use super::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use super::{
     BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ExportQuery,
     ExportedMessage, LoginRequest, Mail, NodeScriptAdmin, NodeStatus, NodeTenants, SaslExchange, Scripts,
@@ -305,6 +306,22 @@ pub trait NodeAdmin: Send + Sync {
     /// # Errors
     /// If the node is unavailable.
     async fn rebuild_text_index(&self, group: GroupId) -> Result<bool, StoreError>;
+
+    /// Runs a task in those of the groups that this node leads, and reports progress every second.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`] if the node has no bucket.
+    async fn offload_groups(
+        &self,
+        task: OffloadTask,
+        groups: Vec<GroupId>,
+    ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError>;
+
+    /// Returns whether this node could serve offloaded mail. It makes requests to the bucket only if it `reads_claim`.
+    ///
+    /// # Errors
+    /// If the node does not respond.
+    async fn bucket_access(&self, reads_claim: bool) -> Result<BucketAccess, StoreError>;
 
     /// Requests a backup of accounts in a group that this node leads, and returns its progress. The caller polls until
     /// it is done; after a leader change, the new leader resumes it.

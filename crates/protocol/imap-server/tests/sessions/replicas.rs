@@ -16,6 +16,7 @@ use mailstore::command::{Command, Subject};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::name::MailboxName;
+use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     Authentication, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, SaslExchange,
@@ -569,6 +570,18 @@ impl NodeAdmin for Replica {
     }
 
     async fn text_index_status(&self, _: Option<GroupId>) -> StoreResult<Vec<TextIndexStatus>> {
+        Err(NOT_HERE)
+    }
+
+    async fn offload_groups(
+        &self,
+        _: OffloadTask,
+        _: Vec<GroupId>,
+    ) -> StoreResult<BoxStream<StoreResult<OffloadProgress>>> {
+        Err(NOT_HERE)
+    }
+
+    async fn bucket_access(&self, _: bool) -> StoreResult<BucketAccess> {
         Err(NOT_HERE)
     }
 

@@ -9,8 +9,8 @@ use host::exit::Failure;
 use host::listener_status::ListenerStatus;
 use observability::State;
 use pki::Certificates;
-use rpc::{LastBackup, ProcessReport, ServiceReport};
-use storage_node::{BackupAge, BackupStats, Node};
+use rpc::{LastBackup, OffloadReport, ProcessReport, ServiceReport};
+use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -61,13 +61,18 @@ impl OwnReport {
                 .collect(),
             ..ProcessReport::default()
         };
+        let known = storage.map(|storage| storage.replicas.topology_cache().clone());
         Ok(Self {
             fixed,
             certificates: context.certificates.clone(),
             listeners,
             node: storage.map(|storage| storage.node.clone()),
             free_bytes: Arc::new(move || disk.free_bytes().ok()),
-            probes: Probes::new(settings, storage.and_then(|storage| storage.identities.clone()))?,
+            probes: Probes::new(
+                settings,
+                storage.and_then(|storage| storage.identities.clone()),
+                known.unwrap_or_default(),
+            )?,
             probed: Mutex::default(),
         })
     }
@@ -87,6 +92,7 @@ impl OwnReport {
             },
             last_backup: self.backup_stats().map(|stats| last_backup(&stats)),
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
+            offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             ..self.fixed.clone()
         }
     }
@@ -143,6 +149,16 @@ fn service_report(check: Check, outcome: Option<Probed>) -> Option<ServiceReport
     };
     let check = check.as_str().to_owned();
     Some(ServiceReport { check, problem })
+}
+
+fn offload_report(offloader: &Offloader) -> OffloadReport {
+    let stats = offloader.stats();
+    OffloadReport {
+        bytes: stats.bytes,
+        backlog_bytes: stats.backlog_bytes,
+        is_complete: stats.is_complete,
+        problem: stats.problem.map(|problem| problem.to_string()),
+    }
 }
 
 fn last_backup(stats: &BackupStats) -> LastBackup {

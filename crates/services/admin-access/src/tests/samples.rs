@@ -13,6 +13,7 @@ use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval};
 use mailstore::ports::backup::{BackupQuery, RestoreDestination, RestoreRequest, RestoreSelection};
+use mailstore::ports::offload::OffloadTask;
 use mailstore::ports::{
     AccountAdd, AccountExtras, AccountPage, AccountSelector, AclChange, ExportQuery, MessageWithContent,
     SecretChange, TransferRequest,
@@ -63,6 +64,7 @@ samples! {
     DomainName = DomainName::parse(_at).expect("a domain");
     AccountSelector = AccountId::from_hex(_at).map_or_else(|| Self::Address(Sample::sample(_at)), Self::Id);
     Option<&AccountSelector> = Some(Sample::sample(_at));
+    OffloadTask = Self::Run;
     SecretChange = Self::password("secret");
     AccountAdd = Self {
         address: Sample::sample(_at),

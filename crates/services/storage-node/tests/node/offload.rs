@@ -1,5 +1,6 @@
 //! Old mail in a bucket: clients get the same results, and a bucket that fails affects only reads of that mail.
 
+mod commands;
 mod deletion;
 mod failures;
 mod pop3_sessions;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use mailstore::command::Subject;
 use mailstore::offload::Pack;
+use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::ports::{Administration, Mail, TransferRequest};
 use mailstore::query::{ContentRange, ContentTicket, FetchedMessage, MessageParts};
 use mailstore::transfer::TransferKind;
@@ -19,7 +21,7 @@ use mailstore_engine::read;
 use packs::{Location, ObjectBucket, ObjectName};
 use replicas::{Content, Replication};
 use simulation::{BucketState, MachineOptions, RunningNode, Session, SimBucket, World, WorldOptions};
-use storage_node::{OffloadError, OffloadReport, Offloader};
+use storage_node::{OffloadError, Offloader};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 use topology::FeatureLevel;
 
@@ -56,7 +58,11 @@ pub(crate) async fn claimed(world: &World) {
 pub(crate) async fn offload_all(world: &World) -> u64 {
     let mut packed = 0;
     for running in nodes(world) {
-        packed += offloader(running).offload().await.expect("offloaded").offloaded;
+        packed += offloader(running)
+            .run(OffloadTask::Run)
+            .await
+            .expect("offloaded")
+            .offloaded;
     }
     if packed > 0 {
         tokio::time::sleep(GRACE * 2).await;
@@ -150,8 +156,8 @@ impl Site {
     }
 
     /// Runs offloading on the leader.
-    async fn run(&self) -> Result<OffloadReport, OffloadError> {
-        offloader(self.leader()).offload().await
+    async fn run(&self) -> Result<OffloadProgress, OffloadError> {
+        offloader(self.leader()).run(OffloadTask::Run).await
     }
 
     fn leader(&self) -> &RunningNode {
@@ -341,7 +347,11 @@ async fn a_transfer_puts_offloaded_bodies_on_a_majority_again() {
         .expect("a leader");
         let leading = site.world.running(&leader).expect("running");
         assert_eq!(
-            offloader(leading).offload().await.expect("offloaded").offloaded,
+            offloader(leading)
+                .run(OffloadTask::Run)
+                .await
+                .expect("offloaded")
+                .offloaded,
             2
         );
         tokio::time::sleep(GRACE * 2).await;
@@ -395,7 +405,7 @@ async fn a_directory_serves_as_the_bucket() {
         Location::Directory(directory.path().to_owned()),
         ClusterId([1; 16]),
     );
-    let bucket = Arc::new(ObjectBucket::open(&location, cluster).expect("opened"));
+    let bucket = Arc::new(ObjectBucket::new(location, move || Some(cluster)));
     let adjust = |options: &mut MachineOptions| {
         options.node.offload.as_mut().expect("enabled").tier.bucket = Arc::clone(&bucket) as _;
     };

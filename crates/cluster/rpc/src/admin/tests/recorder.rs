@@ -14,6 +14,7 @@ use mailstore::login::{
 };
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
+use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AccountAdd, AccountSelector, Administration, BoxStream, GroupStatus, LeaderStatus, NodeStatus,
     SecretChange, SessionInfo, StartedTransfer, TextIndexStatus, TransferRequest,
@@ -501,6 +502,14 @@ impl Administration for Recorder {
     ) -> Result<Vec<String>, StoreError> {
         self.record(format!("rebuild {group:?} {node:?}")).await;
         Ok(vec!["storage-1".into()])
+    }
+
+    async fn offload(
+        &self,
+        task: OffloadTask,
+    ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError> {
+        self.record(format!("offload {task:?}")).await;
+        Ok(Box::pin(futures::stream::empty()))
     }
 
     async fn status(&self) -> Result<Vec<NodeStatus>, StoreError> {

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use mailstore::command::MessageCommand;
 use mailstore::flags::{FlagOperation, SystemFlag};
-use mailstore::offload::{PackId, PackState};
+use mailstore::offload::PackState;
 use mailstore::ports::Administration;
+use mailstore::ports::offload::OffloadTask;
 use mailstore::undelete::DeletedQuery;
-use mailstore::{AccountId, BlobId};
 use packs::ObjectName;
-use simulation::{BucketState, World, WorldOptions};
-use storage_node::{OffloadError, OffloadReport};
+use simulation::{World, WorldOptions};
+use storage_node::OffloadError;
 
 use super::{GROUP, Site, empty_caches, enable, offloader};
 use crate::support::{DEMO, PASSWORD, by_address, flagged, leader_of, mail, mailbox_id, uid, uids};
 
-const DAY: Duration = Duration::from_hours(24);
+pub(super) const DAY: Duration = Duration::from_hours(24);
 
 impl Site {
     /// Moves all clocks forward, and lets the cluster renew its claim.
@@ -28,7 +28,7 @@ impl Site {
     }
 
     /// Returns a site with four offloaded messages, of which these were expunged.
-    async fn after_expunge(machines: usize, gone: &[u32]) -> Self {
+    pub(super) async fn after_expunge(machines: usize, gone: &[u32]) -> Self {
         Self::after_expunge_with(machines, gone, None).await
     }
 
@@ -114,8 +114,8 @@ async fn a_purged_account_leaves_the_bucket_and_then_the_nodes() {
         .await
         .expect("the address is free");
     assert_eq!(
-        (site.run().await, site.objects().len()),
-        (Ok(OffloadReport::default()), 1)
+        (site.run().await.expect("a run").deleted, site.objects().len()),
+        (0, 1)
     );
     site.pass(DAY).await;
     assert_eq!(
@@ -193,7 +193,7 @@ async fn two_copies_of_a_cluster_both_stop_deleting() {
     site.pass(DAY).await;
     assert_eq!(site.run().await, Err(OffloadError::Conflict));
     assert_eq!(
-        offloader(copy.first_running()).offload().await,
+        offloader(copy.first_running()).run(OffloadTask::Run).await,
         Err(OffloadError::Conflict)
     );
     assert!(site.bucket.object(ObjectName::Conflict).is_some() && site.objects().len() == 2);
@@ -201,57 +201,14 @@ async fn two_copies_of_a_cluster_both_stop_deleting() {
     let session = copy.session(DEMO, PASSWORD).await.expect("a login");
     let read = session.content(mailbox_id(&session, "INBOX").await, uid(1)).await;
     assert_eq!(read, Ok(Some(site.messages[0].clone())));
-}
 
-#[tokio::test(start_paused = true)]
-async fn an_object_without_a_row_is_deleted_only_on_request() {
-    let site = Site::new(1).await.offloaded().await;
-    let orphans = vec![
-        (AccountId([0; 16]), PackId([1; 16])),
-        (site.account, PackId([1; 16])),
-    ];
-    for (account, id) in &orphans {
-        site.bucket
-            .replace(ObjectName::Pack(*account, *id), Some("late".into()));
-    }
-    site.pass(100 * DAY).await;
-    site.run().await.expect("a run");
-    for (delete, left) in [(false, 3), (true, 1)] {
-        assert_eq!(
-            offloader(site.leader()).orphans(delete).await,
-            Ok(orphans.clone())
-        );
-        assert_eq!(site.objects().len(), left);
-    }
-    site.assert_inbox_of(DEMO).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn recalled_mail_needs_no_bucket() {
-    let site = Site::new(3).await.offloaded().await;
-    assert_eq!(
-        offloader(site.leader()).recall().await.expect("recalled").retired,
-        1
-    );
-    site.pass(DAY).await;
-    assert_eq!(
-        offloader(site.leader())
-            .recall()
-            .await
-            .expect("cleaned up")
-            .deleted,
-        2
-    );
-    assert_eq!((site.objects().len(), site.packs().len()), (0, 0));
-    site.bucket.set_state(BucketState::Down);
-    for running in super::nodes(&site.world) {
-        assert_eq!(running.node.reconcile_content().await.missing, 0);
-    }
-    assert!(
-        site.messages
-            .iter()
-            .all(|message| site.copies(BlobId::of(message)) == 3)
-    );
-    empty_caches(&site.world);
-    site.assert_inbox_of(DEMO).await;
+    // Taking over does not help while the other runs.
+    site.command(OffloadTask::TakeOver).await.expect("taken over");
+    copy.first().environment.skip(Duration::from_hours(1));
+    site.pass(Duration::ZERO).await;
+    tokio::time::sleep(Duration::from_mins(1)).await;
+    assert_eq!(site.run().await, Err(OffloadError::Conflict));
+    copy.stop("node-1").await.expect("stopped");
+    site.command(OffloadTask::TakeOver).await.expect("taken over");
+    assert_eq!(site.run().await.expect("a run").deleted, 1);
 }

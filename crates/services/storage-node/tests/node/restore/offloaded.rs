@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mailstore::ports::backup::BackupRequest;
+use mailstore::ports::offload::OffloadTask;
 use mailstore::ports::{AccountSelector, ExportQuery, NodeAdmin};
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, StoreError};
@@ -91,7 +92,7 @@ async fn a_damaged_or_missing_object_is_repaired_from_the_backup() {
     let newest = || -> ObjectName { bucket.writes().pop().expect("a pack") };
     bucket.replace(newest(), bucket.object(newest()).map(|object| object.slice(..40)));
     for repaired in [1, 0] {
-        let report = offloader.verify().await.expect("verified");
+        let report = offloader.run(OffloadTask::Verify).await.expect("verified");
         assert_eq!((report.verified, report.repaired), (1, repaired));
     }
     assert_eq!(read().await, Ok(Some(message.clone())));

@@ -1,0 +1,174 @@
+//! Scans a group for the accounts that need work, and keeps the figures that the scan yields.
+
+use std::collections::BTreeSet;
+
+use mailstore::offload::{PackId, PackState};
+use mailstore::ports::offload::OffloadTask;
+use mailstore::time::Timestamp;
+use mailstore::{AccountId, GroupId, StoreError, TableError};
+use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
+use replicas::is_not_here;
+use topology::OffloadPhase;
+
+use crate::error::OffloadError;
+use crate::offloader::{Offloader, Owner};
+use crate::plan::{Rules, Source};
+use crate::scrub;
+
+/// Number of accounts that are listed at once.
+const PAGE_ACCOUNTS: usize = 256;
+
+/// The offloading of the groups that a node leads, as of their last runs.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OffloadStats {
+    /// Size of their live packs.
+    pub bytes: u64,
+    /// Size of the bodies that are old enough, but not offloaded yet.
+    pub backlog_bytes: u64,
+    /// Whether these figures include every group.
+    pub is_complete: bool,
+    /// Why the last run of one of them failed.
+    pub problem: Option<OffloadError>,
+    /// Number of failures since the node started.
+    pub failures: u64,
+}
+
+/// The sizes of an account or a group.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Figures {
+    pub(crate) bytes: u64,
+    pub(crate) backlog_bytes: u64,
+}
+
+/// What is known of a group that this node leads.
+#[derive(Default)]
+pub(crate) struct GroupState {
+    pub(crate) figures: Figures,
+    /// When the daily run last scanned it, and the accounts that it has yet to finish.
+    pub(crate) scanned: Option<Timestamp>,
+    pub(crate) due: Vec<AccountId>,
+    pub(crate) failure: Option<OffloadError>,
+    pub(crate) retry_at: Timestamp,
+}
+
+/// What a scan has found.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(crate) figures: Figures,
+    pub(crate) due: Vec<AccountId>,
+}
+
+impl Offloader {
+    /// Returns the figures.
+    #[must_use]
+    pub fn stats(&self) -> OffloadStats {
+        let (led, state) = (self.led_groups(), self.state.lock());
+        let known: Vec<_> = led.iter().filter_map(|group| state.groups.get(group)).collect();
+        let mut damaged = state.damaged.iter();
+        let damaged = damaged.find(|(account, _)| led.contains(&self.store.group_of(*account)));
+        let failure = state
+            .claim_failure
+            .clone()
+            .or_else(|| known.iter().find_map(|group| group.failure.clone()));
+        OffloadStats {
+            bytes: known.iter().map(|group| group.figures.bytes).sum(),
+            backlog_bytes: known.iter().map(|group| group.figures.backlog_bytes).sum(),
+            is_complete: known.len() == led.len(),
+            problem: damaged
+                .map(|(account, pack)| OffloadError::Damaged(*account, *pack))
+                .or(failure),
+            failures: state.failures,
+        }
+    }
+
+    pub(crate) fn led_groups(&self) -> Vec<GroupId> {
+        let replication = self.store.replication();
+        let groups = replication.groups().into_iter();
+        groups.filter(|group| replication.leads(*group)).collect()
+    }
+
+    /// Scans all accounts of a group, as its leader, and records its figures.
+    pub(crate) async fn survey(&self, task: OffloadTask, group: GroupId) -> Result<Survey, StoreError> {
+        let (replication, mut survey, mut after) = (self.store.replication(), Survey::default(), None);
+        loop {
+            replication.read_barrier(group).await?;
+            let accounts = replication.accounts(group, after, PAGE_ACCOUNTS).await?;
+            for account in &accounts {
+                let (figures, is_due) = match self.survey_account(task, (group, *account)).await {
+                    Err(error) if is_not_here(&error) => continue,
+                    found => found?,
+                };
+                survey.figures.bytes += figures.bytes;
+                survey.figures.backlog_bytes += figures.backlog_bytes;
+                survey.due.extend(is_due.then_some(*account));
+            }
+            if accounts.len() < PAGE_ACCOUNTS {
+                replication.read_barrier(group).await?;
+                self.state.lock().groups.entry(group).or_default().figures = survey.figures;
+                return Ok(survey);
+            }
+            after = accounts.last().copied();
+        }
+    }
+
+    /// Returns an account's figures, and whether a task has work there.
+    pub(crate) async fn survey_account(
+        &self,
+        task: OffloadTask,
+        owner: Owner,
+    ) -> Result<(Figures, bool), StoreError> {
+        let (rules, is_suspect) = (self.rules(), self.scrub_choice(owner.1));
+        let now = self.store.steady_now();
+        let survey = move |rows: &dyn ReadRows| -> Result<_, TableError> {
+            let (packs, plan) = (read::packs(rows)?, rules.plan(rows)?);
+            let mut figures = Figures {
+                bytes: 0,
+                backlog_bytes: plan.iter().map(Source::local_bytes).sum(),
+            };
+            let mut is_due = task == OffloadTask::Run
+                && (!plan.is_empty() || !packs.is_empty() && read::has_stale_expunged(rows, now)?);
+            for pack in packs {
+                is_due |= match &pack.state {
+                    PackState::Live(contents) => {
+                        figures.bytes += contents.frame_bytes();
+                        task != OffloadTask::Run || is_suspect(pack.id)
+                    }
+                    PackState::Pending => matches!(task, OffloadTask::Run | OffloadTask::Recall),
+                    PackState::Retired => task == OffloadTask::Run,
+                };
+            }
+            Ok((figures, is_due))
+        };
+        self.query(owner, survey).await
+    }
+
+    /// Applies the change of an account's figures to those of its group.
+    pub(crate) fn update_figures(&self, group: GroupId, before: Figures, after: Figures) {
+        if let Some(GroupState { figures, .. }) = self.state.lock().groups.get_mut(&group) {
+            figures.bytes = (figures.bytes + after.bytes).saturating_sub(before.bytes);
+            figures.backlog_bytes =
+                (figures.backlog_bytes + after.backlog_bytes).saturating_sub(before.backlog_bytes);
+        }
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        let takes_more = self.known_claim().phase == OffloadPhase::Offloading;
+        Rules::at(self.store.steady_now(), &self.options, takes_more)
+    }
+
+    /// Returns the test for the packs of an account that a daily run verifies.
+    pub(crate) fn scrub_choice(&self, account: AccountId) -> impl Fn(PackId) -> bool + Send + use<> {
+        let (now, times) = (self.store.steady_now(), self.options.times);
+        let damaged: BTreeSet<_> = self.damaged_packs(account).collect();
+        move |id| damaged.contains(&id) || scrub::is_due(id, now, times)
+    }
+
+    pub(crate) fn damaged_packs(&self, account: AccountId) -> impl Iterator<Item = PackId> + use<> {
+        let state = self.state.lock();
+        let own = state
+            .damaged
+            .range((account, PackId([0; 16]))..=(account, PackId([u8::MAX; 16])));
+        own.map(|(_, pack)| *pack).collect::<Vec<_>>().into_iter()
+    }
+}
