@@ -2,6 +2,7 @@
 # absolute.
 #
 # Targets with the same `namespace` and `job` form one cluster; outside Kubernetes, `namespace` is simply absent.
+# With OTLP, `job` is `service.namespace/service.name`, and `instance` is `service.instance.id`.
 # `severity: critical` means that users or their mail are or will soon be affected; `warning` can wait for working hours.
 #
 # The Helm chart adds its release's labels to every selector, which it recognises by `up` or `facteur_` in the name.
@@ -10,24 +11,66 @@ groups:
   # which includes the cluster's feature level.
   - name: facteur-availability
     rules:
+      # OTLP has no `up` and no staleness markers, so a dead process's last samples stay visible for five minutes. A
+      # process is silent if its export is 30 s overdue. The role's gauge is checked first, because a restarted process
+      # omits it until it serves. Every alert on a gauge ignores silent processes, unless it waits 30 minutes or more:
+      # there the last samples matter less than a short gap in the export, which would restart the wait.
+      - record: instance:facteur_process:silent
+        expr: >-
+          group by (namespace, job, instance, pod) (
+            last_over_time(facteur_telemetry_export_interval_seconds[1h])
+            unless on (namespace, job, instance) up
+            unless on (namespace, job, instance) max by (namespace, job, instance) (
+              timestamp(facteur_groups_without_leader)
+              or on (namespace, job, instance) timestamp(facteur_feature_level{kind="cluster"})
+              or on (namespace, job, instance) timestamp(facteur_telemetry_export_interval_seconds)
+            ) + max by (namespace, job, instance) (facteur_telemetry_export_interval_seconds) + 30 > time()
+          )
       - record: job:facteur_processes:running
         labels:
           role: proxy
         expr: >-
           count by (namespace, job) (
             facteur_imap_commands_waiting and on (namespace, job, instance) facteur_feature_level{kind="cluster"}
+            unless on (namespace, job, instance) instance:facteur_process:silent
           )
       - record: job:facteur_processes:running
         labels:
           role: storage
-        expr: count by (namespace, job) (facteur_groups_without_leader)
-      # The targets that have the role, or are down and had it. The Helm chart substitutes its replica counts, because a
-      # pod that was never scheduled is no target.
-      - record: job:facteur_processes:wanted
+        expr: >-
+          count by (namespace, job) (
+            facteur_groups_without_leader unless on (namespace, job, instance) instance:facteur_process:silent
+          )
+      # Processes that export by OTLP and have run for five minutes. By then, one that they replace is no longer counted.
+      - record: job:facteur_processes:established
         labels:
           role: proxy
         expr: >-
           count by (namespace, job) (
+            group by (namespace, job, instance) (facteur_telemetry_export_interval_seconds)
+            and on (namespace, job, instance) facteur_imap_commands_waiting
+            and on (namespace, job, instance) time() - facteur_process_start_seconds > 300
+            unless on (namespace, job, instance) instance:facteur_process:silent
+          )
+      - record: job:facteur_processes:established
+        labels:
+          role: storage
+        expr: >-
+          count by (namespace, job) (
+            group by (namespace, job, instance) (facteur_telemetry_export_interval_seconds)
+            and on (namespace, job, instance) facteur_groups_without_leader
+            and on (namespace, job, instance) time() - facteur_process_start_seconds > 300
+            unless on (namespace, job, instance) instance:facteur_process:silent
+          )
+      # The targets that have the role, or are down and had it. A cluster that is not scraped has no targets, and wants
+      # the most processes that it had within a day. The Helm chart substitutes its replica counts, because a pod that
+      # was never scheduled is no target.
+      - record: job:facteur_processes:wanted
+        labels:
+          role: proxy
+        expr: >-
+          (max_over_time(job:facteur_processes:established{role="proxy"}[1d]) unless on (namespace, job) up)
+          or on (namespace, job) count by (namespace, job) (
             facteur_imap_commands_waiting
             or up == 0 and on (namespace, job, instance) last_over_time(facteur_imap_commands_waiting[7d])
           )
@@ -35,7 +78,8 @@ groups:
         labels:
           role: storage
         expr: >-
-          count by (namespace, job) (
+          (max_over_time(job:facteur_processes:established{role="storage"}[1d]) unless on (namespace, job) up)
+          or on (namespace, job) count by (namespace, job) (
             facteur_groups_without_leader
             or up == 0 and on (namespace, job, instance) last_over_time(facteur_groups_without_leader[7d])
           )
@@ -78,6 +122,29 @@ groups:
             Fewer {{ $labels.role }} processes or pods are running than are configured. The others carry their load, and
             the next failure may cause an outage.
           runbook_url: docs/runbooks/ProcessesMissing.md
+      # A partitioned node knows no leaders either. It is excluded if it hears no peer while other nodes lead groups.
+      # In another group, this rule could learn of a silent node one evaluation late, and fire on its last sample.
+      - alert: NoLeader
+        expr: >-
+          max by (namespace, job) (
+            facteur_groups_without_leader
+            unless on (namespace, job, instance) instance:facteur_process:silent
+            unless on (namespace, job, instance) (
+              min by (namespace, job, instance) (facteur_peer_silence_seconds) > 0
+              and on (namespace, job) sum by (namespace, job) (
+                facteur_groups{role="leader"} unless on (namespace, job, instance) instance:facteur_process:silent
+              ) > 0
+            )
+          ) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} Raft groups have no leader, and their accounts are unavailable"
+          description: >-
+            These groups of {{ $labels.job }} have lost quorum: a majority of their voters is down or partitioned.
+            Commands for their accounts time out, and deliveries are deferred.
+          runbook_url: docs/runbooks/NoLeader.md
 
   # Login error ratio: logins that failed because the service was unavailable. Wrong passwords are excluded from both
   # terms, so that password guessing neither counts as an error nor dilutes the ratio.
@@ -255,7 +322,10 @@ groups:
             their mail is queuing at the MTAs.
           runbook_url: docs/runbooks/HomeServerAway.md
       - alert: ScriptMailWaits
-        expr: max by (namespace, job) (facteur_outgoing_age_seconds) > 3600
+        expr: >-
+          max by (namespace, job) (
+            facteur_outgoing_age_seconds unless on (namespace, job, instance) instance:facteur_process:silent
+          ) > 3600
         for: 10m
         labels:
           severity: warning
@@ -302,7 +372,9 @@ groups:
             The storage nodes log the account; others are unaffected.
           runbook_url: docs/runbooks/AccountLimitReached.md
       - alert: UserSourceAway
-        expr: max by (namespace, job, instance, pod, source) (facteur_identity_source_up) == 0
+        expr: >-
+          max by (namespace, job, instance, pod, source) (facteur_identity_source_up) == 0
+          unless on (namespace, job, instance) instance:facteur_process:silent
         for: 5m
         labels:
           severity: critical
@@ -330,27 +402,11 @@ groups:
 
   - name: facteur-replication
     rules:
-      # A partitioned node knows no leaders either. It is excluded if it hears no peer while other nodes lead groups.
-      - alert: NoLeader
-        expr: >-
-          max by (namespace, job) (
-            facteur_groups_without_leader
-            unless on (namespace, job, instance) (
-              min by (namespace, job, instance) (facteur_peer_silence_seconds) > 0
-              and on (namespace, job) sum by (namespace, job) (facteur_groups{role="leader"}) > 0
-            )
-          ) > 0
-        for: 1m
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $value }} Raft groups have no leader, and their accounts are unavailable"
-          description: >-
-            These groups of {{ $labels.job }} have lost quorum: a majority of their voters is down or partitioned.
-            Commands for their accounts time out, and deliveries are deferred.
-          runbook_url: docs/runbooks/NoLeader.md
       - alert: QuorumAtRisk
-        expr: sum by (namespace, job) (facteur_groups_quorum_at_risk) > 0
+        expr: >-
+          sum by (namespace, job) (
+            facteur_groups_quorum_at_risk unless on (namespace, job, instance) instance:facteur_process:silent
+          ) > 0
         for: 10m
         labels:
           severity: critical
@@ -385,7 +441,9 @@ groups:
             one. An outage of that zone can cost them their quorum.
           runbook_url: docs/runbooks/VotersShareZone.md
       - alert: ReplicaDiverged
-        expr: facteur_groups_diverged > 0
+        expr: >-
+          facteur_groups_diverged > 0
+          unless on (namespace, job, instance) instance:facteur_process:silent
         labels:
           severity: critical
         annotations:
@@ -406,7 +464,10 @@ groups:
             minutes. Each election stalls users for a second or two.
           runbook_url: docs/runbooks/ElectionStorm.md
       - alert: FollowerLag
-        expr: max by (namespace, job, peer) (facteur_replication_lag) > 1000
+        expr: >-
+          max by (namespace, job, peer) (
+            facteur_replication_lag unless on (namespace, job, instance) instance:facteur_process:silent
+          ) > 1000
         for: 10m
         labels:
           severity: warning
@@ -423,6 +484,7 @@ groups:
         expr: >-
           predict_linear(facteur_disk_bytes{kind="free"}[1h], 4 * 3600)
           < ignoring (kind) facteur_disk_bytes{kind="reserve"}
+          unless on (namespace, job, instance) instance:facteur_process:silent
         for: 15m
         labels:
           severity: critical
@@ -433,7 +495,9 @@ groups:
             existing mail can still be read and deleted.
           runbook_url: docs/runbooks/DiskFillsIn4h.md
       - alert: DiskAtReserve
-        expr: max by (namespace, job, instance, pod) (facteur_disk_at_reserve) > 0
+        expr: >-
+          max by (namespace, job, instance, pod) (facteur_disk_at_reserve) > 0
+          unless on (namespace, job, instance) instance:facteur_process:silent
         for: 5m
         labels:
           severity: warning
@@ -494,7 +558,9 @@ groups:
 
       # Twice the configured interval, plus an hour for a long run.
       - alert: BackupTooOld
-        expr: facteur_backup_age_seconds > 2 * facteur_backup_interval_seconds + 3600
+        expr: >-
+          facteur_backup_age_seconds > 2 * facteur_backup_interval_seconds + 3600
+          unless on (namespace, job, instance) instance:facteur_process:silent
         labels:
           severity: warning
         annotations:
@@ -505,7 +571,9 @@ groups:
           runbook_url: docs/runbooks/BackupTooOld.md
 
       - alert: BackupFailing
-        expr: facteur_backup_healthy == 0
+        expr: >-
+          facteur_backup_healthy == 0
+          unless on (namespace, job, instance) instance:facteur_process:silent
         for: 10m
         labels:
           severity: critical
@@ -558,7 +626,9 @@ groups:
       # Anonymous memory only: the page cache fills any limit, and the kernel reclaims it.
       - alert: MemoryNearBudget
         expr: >-
-          max by (namespace, job, instance, pod) (facteur_process_anonymous_bytes / facteur_memory_budget_bytes) > 0.85
+          max by (namespace, job, instance, pod) (facteur_process_anonymous_bytes)
+          / max by (namespace, job, instance, pod) (facteur_memory_budget_bytes) > 0.85
+          unless on (namespace, job, instance) instance:facteur_process:silent
         for: 10m
         labels:
           severity: warning
@@ -604,7 +674,9 @@ groups:
             server error. Provisioning and password changes fail.
           runbook_url: docs/runbooks/ApiRequestsFail.md
       - alert: CertificateExpires
-        expr: min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time() < 14 * 86400
+        expr: >-
+          min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time() < 14 * 86400
+          unless on (namespace, job, instance) instance:facteur_process:silent
         for: 15m
         labels:
           severity: critical

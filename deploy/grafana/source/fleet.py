@@ -9,9 +9,11 @@ from queries import (
     UNTIMED,
     budget_left,
     commands_in_time,
+    live,
     logins_served,
     quantile,
     rate,
+    share_running,
 )
 
 ALERTS = (
@@ -97,7 +99,7 @@ SERVED = Row(
         Panel(
             "Commands in progress",
             "Commands received and not yet completed, excluding IDLE.",
-            (Query("sum(facteur_imap_commands_waiting{$cluster})"),),
+            (Query(f"sum({live('facteur_imap_commands_waiting')})"),),
             Look.STAT,
             limits=(50, 500),
             width=4,
@@ -107,7 +109,7 @@ SERVED = Row(
             "Groups without a leader",
             "Highest count reported by any storage node. The accounts in these groups are unavailable, unless only "
             "that node is partitioned.",
-            (Query("max(facteur_groups_without_leader{$cluster})"),),
+            (Query(f"max({live('facteur_groups_without_leader')})"),),
             Look.STAT,
             limits=(1, 2),
             width=4,
@@ -117,7 +119,7 @@ SERVED = Row(
         Panel(
             "Groups at risk",
             "Groups that lose quorum if one more storage node fails.",
-            (Query("sum(facteur_groups_quorum_at_risk{$cluster})"),),
+            (Query(f"sum({live('facteur_groups_quorum_at_risk')})"),),
             Look.STAT,
             limits=(1, 1000),
             width=4,
@@ -126,8 +128,13 @@ SERVED = Row(
         ),
         Panel(
             "Processes up",
-            "Fraction of Facteur processes that Prometheus can scrape.",
-            (Query("avg(up{$cluster} and on (namespace, job) last_over_time(facteur_build_info{$cluster}[1d]))"),),
+            "Fraction of Facteur processes that Prometheus can scrape, or of the wanted ones that export by OTLP.",
+            (
+                Query(
+                    "avg(up{$cluster} and on (namespace, job) last_over_time(facteur_build_info{$cluster}[1d])"
+                    f" or on (namespace, job) {share_running()})"
+                ),
+            ),
             Look.STAT,
             Unit.SHARE,
             (1, 0.6),
@@ -171,7 +178,7 @@ NODES = Row(
             "Unreachable storage nodes",
             "Time since any peer last heard from each storage node. Using the minimum identifies a partitioned node "
             "instead of the peers that it cannot reach.",
-            (Query("min by (peer) (facteur_peer_silence_seconds{$cluster})", "{{peer}}"),),
+            (Query(f"min by (peer) ({live('facteur_peer_silence_seconds')})", "{{peer}}"),),
             unit=Unit.SECONDS,
             limits=(3, 30),
         ),
@@ -237,7 +244,7 @@ STALLS = Row(
         Panel(
             "Commands in progress by proxy",
             "A sustained rise is a stall. On one proxy it points to that proxy; on all of them, to storage.",
-            (Query(f"sum by ({PROCESS}) (facteur_imap_commands_waiting{{$cluster}})", PROCESS_LEGEND),),
+            (Query(f"sum by ({PROCESS}) ({live('facteur_imap_commands_waiting')})", PROCESS_LEGEND),),
         ),
         Panel(
             "Queued storage requests",

@@ -308,7 +308,8 @@ def variables() -> list[Json]:
     return [
         datasource,
         labels("namespace", "Namespace", "facteur_build_info"),
-        labels("job", "Cluster", 'facteur_build_info{namespace=~"$namespace"}'),
+        # Without `All`, Grafana selects the first cluster. Panels would merge the nodes that share a name.
+        labels("job", "Cluster", 'facteur_build_info{namespace=~"$namespace"}') | {"includeAll": False, "current": {}},
         labels("instance", "Process", f"facteur_build_info{{{CLUSTER}}}"),
     ]
 

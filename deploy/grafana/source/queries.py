@@ -11,6 +11,21 @@ PROCESS = "instance, pod"
 PROCESS_HEADINGS = {"instance": "Process", "pod": "Pod"}
 PROCESS_LEGEND = "{{instance}} {{pod}}"
 
+# The recording rule for processes whose OTLP export is overdue.
+SILENT = "instance:facteur_process:silent{$cluster}"
+
+
+def live(gauge: str) -> str:
+    """Returns a gauge of the cluster, without the last samples of processes that have stopped exporting by OTLP."""
+    return f"{gauge}{{$cluster}} unless on (namespace, job, instance) {SILENT}"
+
+
+def share_running() -> str:
+    """Returns the fraction of its wanted processes that each cluster is running."""
+    wanted = "job:facteur_processes:wanted{$cluster}"
+    running = f"job:facteur_processes:running{{$cluster}} or 0 * {wanted}"
+    return f"clamp_max(sum by (namespace, job) ({running}) / sum by (namespace, job) ({wanted}), 1)"
+
 
 def rate(series: str, labels: str = "") -> str:
     """Returns the per-second rate, in total or by labels."""
@@ -48,5 +63,5 @@ def budget_left(share: str, objective: float) -> str:
 
 def memory_budget_used() -> str:
     """Returns each process's anonymous memory as a share of its budget."""
-    used = "facteur_process_anonymous_bytes{$where} / facteur_memory_budget_bytes{$where}"
-    return f"max by ({PROCESS}) ({used})"
+    used = f"max by ({PROCESS}) (facteur_process_anonymous_bytes{{$where}})"
+    return f"{used} / max by ({PROCESS}) (facteur_memory_budget_bytes{{$where}})"

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from queries import PROCESS
+from queries import PROCESS, SILENT, live, share_running
 
 
 @dataclass(frozen=True)
@@ -36,27 +36,30 @@ SIGNS = (
         f"group by ({PROCESS}) (up{{$cluster}} == 0"
         " and on (namespace, job) last_over_time(facteur_build_info{$cluster}[1d]))",
     ),
+    # A pod that was replaced is silent too, but leaves the cluster complete.
+    Sign("stopped exporting metrics", "instance", f"{SILENT} and on (namespace, job) {share_running()} < 1"),
     Sign(
         "unreachable from other storage nodes",
         "peer",
         # A partitioned node reports all its peers as silent, but they still hear each other.
-        "min by (peer) (facteur_peer_silence_seconds{$cluster}) > 3",
+        f"min by (peer) ({live('facteur_peer_silence_seconds')}) > 3",
     ),
-    Sign("replication lag", "peer", "max by (peer) (facteur_replication_lag{$cluster}) > 1000"),
+    Sign("replication lag", "peer", f"max by (peer) ({live('facteur_replication_lag')}) > 1000"),
     Sign("high request latency", "node", outliers(REQUESTS)),
     Sign("high commit latency", "instance", outliers(COMMITS)),
     Sign("slow disk", "instance", f"{SYNCS} > 0.1"),
-    Sign("hung disk", "instance", f"max by ({PROCESS}) (facteur_disk_stall_seconds{{$cluster}}) > 0"),
+    Sign("hung disk", "instance", f"max by ({PROCESS}) ({live('facteur_disk_stall_seconds')}) > 0"),
     Sign(
         "disk at reserve",
         "instance",
         f'sum by ({PROCESS}) (facteur_disk_bytes{{$cluster, kind="free"}})'
-        f' < sum by ({PROCESS}) (facteur_disk_bytes{{$cluster, kind="reserve"}})',
+        f' < sum by ({PROCESS}) (facteur_disk_bytes{{$cluster, kind="reserve"}})'
+        f" unless on (instance) {SILENT}",
     ),
     Sign(
         "groups without a known leader",
         "instance",
-        f"sum by ({PROCESS}) (facteur_groups_without_leader{{$cluster}}) > 0",
+        f"sum by ({PROCESS}) ({live('facteur_groups_without_leader')}) > 0",
     ),
     Sign(
         "corrupt message bodies",

@@ -59,7 +59,21 @@ priorityClassName: {{ . }}
       fieldPath: {{ $path }}
 {{ end -}}
 - name: OTEL_RESOURCE_ATTRIBUTES
-  value: k8s.pod.name=$(POD_NAME),k8s.pod.uid=$(POD_UID),k8s.namespace.name=$(POD_NAMESPACE),k8s.node.name=$(NODE_NAME),service.instance.id=$(POD_UID)
+  value: k8s.pod.name=$(POD_NAME),k8s.pod.uid=$(POD_UID),k8s.namespace.name=$(POD_NAMESPACE),k8s.node.name=$(NODE_NAME),service.instance.id=$(POD_UID){{ include "facteur.serviceIdentity" . }}
+{{- end -}}
+
+{{/* Resource attributes from which Prometheus derives the job NAMESPACE/RELEASE. Empty if the values name the service, or
+     expect its default name in the rules: adding either attribute would change their job. */}}
+{{- define "facteur.serviceIdentity" -}}
+{{- $telemetry := .Values.settings.telemetry | default dict -}}
+{{- $attributes := include "facteur.words" ($telemetry.resource_attributes | default "") -}}
+{{- $isNamed := or $telemetry.service_name (regexMatch `(^|[,\s])service\.name(space)?\s*=` $attributes) -}}
+{{- range concat (.Values.storage.extraEnv | default list) (.Values.proxy.extraEnv | default list) -}}
+{{- $isNamed = or $isNamed (eq .name "OTEL_SERVICE_NAME") -}}
+{{- end -}}
+{{- if not (or $isNamed (eq (dig "targetLabels" "job" "" .Values.monitoring.rules) "facteur")) -}}
+,service.namespace=$(POD_NAMESPACE),service.name={{ .Release.Name }}
+{{- end -}}
 {{- end -}}
 
 {{- define "facteur.probes" -}}

@@ -47,6 +47,11 @@ def check_firing(file: Object, series: list[str], alerts: list[str], directory: 
         "input_series": [{"series": each, "values": "0x20"} for each in series],
         "promql_expr_test": [{"expr": query, "eval_time": "20m", "exp_samples": expected}],
     }
+    check_case(file, case, directory)
+
+
+def check_case(file: Object, case: Object, directory: Path) -> None:
+    """Runs a promtool unit test on these rules."""
     (directory / "rules.yaml").write_text(yaml.safe_dump(file))
     (directory / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": [case]}))
     done = subprocess.run(["promtool", "test", "rules", "test.yaml"], cwd=directory, capture_output=True, text=True)
@@ -92,6 +97,21 @@ def test_target_labels_replace_the_scope() -> None:
     text = str(rule_file(targetLabels={"namespace": "", "job": "imap"}))
     assert 'up{namespace="", job="imap"}' in text
     assert f"'{NAMESPACE}'" not in text and f'"{RELEASE}"' not in text
+
+
+def test_rules_miss_a_pod_that_stops_exporting_by_otlp(tmp_path: Path) -> None:
+    """The series of the second proxy stop after a minute, without a staleness marker."""
+    job = f"{NAMESPACE}/{RELEASE}"
+    series = {each: "0x1" if '"p1"' in each else "0x17" for each in pods(f'job="{job}"', 3, 2)}
+    series[f'facteur_telemetry_export_interval_seconds{{job="{job}", instance="p1"}}'] = "15x1"
+    expected = [{"labels": f'{{job="{job}", alertname="ProcessesMissing", role="proxy"}}', "value": 1}]
+    query = 'count by (job, alertname, role) (ALERTS{alertstate="firing"})'
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": each, "values": values} for each, values in series.items()],
+        "promql_expr_test": [{"expr": query, "eval_time": "17m", "exp_samples": expected}],
+    }
+    check_case(rule_file(targetLabels={"namespace": "", "job": job}), case, tmp_path)
 
 
 def test_excluded_alerts_are_left_out(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from .pods import Pod
-from .rendering import CHART, CLUSTER, NAMESPACE, SINGLE, Object, Values, container, merged, render, variables
+from .rendering import CHART, CLUSTER, NAMESPACE, RELEASE, SINGLE, Object, Values, container, merged, render, variables
 
 MANUAL = (CHART.parents[1] / "docs/install/kubernetes.md").read_text()
 EXAMPLE: Values = yaml.safe_load(MANUAL.split("## OpenTelemetry")[1].split("```yaml")[1].split("```")[0])
@@ -21,17 +21,41 @@ def servers(values: Values) -> list[Object]:
     return specs
 
 
+def attributes(spec: Object) -> dict[str, str]:
+    """The resource attributes that the chart gives a pod."""
+    environment = Pod("name", {"spec": spec}, "", {}, "uid").environment()
+    return dict(pair.split("=") for pair in environment["OTEL_RESOURCE_ATTRIBUTES"].split(","))
+
+
 def test_defaults_identify_the_pod_and_render_no_telemetry_setting() -> None:
     for spec in servers({}):
-        environment = Pod("name", {"spec": spec}, "", {}, "uid").environment()
-        assert dict(pair.split("=") for pair in environment["OTEL_RESOURCE_ATTRIBUTES"].split(",")) == {
+        assert attributes(spec) == {
             "k8s.pod.name": "name",
             "k8s.pod.uid": "uid",
             "k8s.namespace.name": NAMESPACE,
             "k8s.node.name": "worker",
             "service.instance.id": "uid",
+            "service.namespace": NAMESPACE,
+            "service.name": RELEASE,
         }
-        assert not [name for name in environment if name.startswith("FACTEUR_TELEMETRY")]
+        assert not [name for name in variables(spec) if name.startswith("FACTEUR_TELEMETRY")]
+
+
+@pytest.mark.parametrize(
+    ("values", "is_named"),
+    [
+        ({"settings": {"telemetry": {"service_name": "imap"}}}, True),
+        ({"settings": {"telemetry": {"resource_attributes": ["a=b", "service.name=imap"]}}}, True),
+        ({"settings": {"telemetry": {"resource_attributes": "service.namespace=paris"}}}, True),
+        ({"storage": {"extraEnv": [{"name": "OTEL_SERVICE_NAME", "value": "imap"}]}}, True),
+        ({"monitoring": {"rules": {"targetLabels": {"namespace": "", "job": "facteur"}}}}, True),
+        ({"settings": {"telemetry": {"resource_attributes": ["peer.service.name=mta"]}}}, False),
+        ({"monitoring": {"rules": {"targetLabels": {"namespace": "", "job": f"{NAMESPACE}/{RELEASE}"}}}}, False),
+    ],
+)
+def test_values_that_name_the_service_keep_their_job(values: Values, is_named: bool) -> None:
+    for spec in servers(values):
+        assert attributes(spec).keys().isdisjoint({"service.name", "service.namespace"}) == is_named
 
 
 def test_documented_example_reaches_every_server() -> None:

@@ -63,7 +63,9 @@ def promtool(repository: Path, *arguments: str) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("file", ["facteur.rules.test.yaml", "facteur.rules.days.test.yaml"])
+@pytest.mark.parametrize(
+    "file", ["facteur.rules.test.yaml", "facteur.rules.days.test.yaml", "facteur.rules.otlp.test.yaml"]
+)
 def test_alert_unit_tests_pass(repository: Path, file: str) -> None:
     promtool(repository, "test", "rules", file)
 
