@@ -465,6 +465,23 @@ tests:
       - expr: ALERTS{alertname="BackupFailing"}
         eval_time: 55m
 
+  - name: RestartBlocked fires after half an hour, but not during an edit
+    interval: 1m
+    input_series:
+      - series: facteur_restart_blocked{job="facteur", instance="s1"}
+        values: 0x4 1x39 0x10
+      - series: facteur_restart_blocked{job="facteur", instance="s2"}
+        values: 0x4 1x19 0x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="RestartBlocked", alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - labels: >-
+              ALERTS{alertname="RestartBlocked", alertstate="firing", severity="warning", job="facteur", instance="s1"}
+            value: 1
+      - expr: ALERTS{alertname="RestartBlocked"}
+        eval_time: 50m
+
   - name: OffloadFailing fires after two hours, but not if the first retry succeeds
     interval: 1m
     input_series:

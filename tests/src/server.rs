@@ -225,17 +225,7 @@ impl Server {
     /// # Panics
     /// If it neither serves nor exits.
     pub fn try_restart(&mut self) -> Result<(), String> {
-        self.kill();
-        self.starts += 1;
-        let log = self.scratch.join(&format!("server-{}.log", self.starts));
-        let config = self.write_config();
-        let mut command = Command::new(self.options.program.as_deref().unwrap_or(binary::path()));
-        command.arg("serve").arg("--config").arg(config);
-        command.envs(self.options.variables.iter().cloned());
-        let mut process = match &self.options.host {
-            Some(host) => host.within(|| Process::start(&mut command, &log)),
-            None => Process::start(&mut command, &log),
-        };
+        let mut process = self.spawn();
         let limit = self.options.start_time_max.unwrap_or(wait::LIMIT);
         let up = wait::within(limit, || match announced(&process.output()) {
             Some(addresses) => Some(Ok(addresses)),
@@ -251,6 +241,25 @@ impl Server {
             self.access = Some(self.access_at(addresses));
         }
         Ok(())
+    }
+
+    /// Kills it if necessary, and starts it without waiting until it serves.
+    pub fn restart_without_waiting(&mut self) {
+        self.process = Some(self.spawn());
+    }
+
+    fn spawn(&mut self) -> Process {
+        self.kill();
+        self.starts += 1;
+        let log = self.scratch.join(&format!("server-{}.log", self.starts));
+        let config = self.write_config();
+        let mut command = Command::new(self.options.program.as_deref().unwrap_or(binary::path()));
+        command.arg("serve").arg("--config").arg(config);
+        command.envs(self.options.variables.iter().cloned());
+        match &self.options.host {
+            Some(host) => host.within(|| Process::start(&mut command, &log)),
+            None => Process::start(&mut command, &log),
+        }
     }
 
     /// Runs an admin command against it.
@@ -274,6 +283,15 @@ impl Server {
         let ended = self.administer(arguments, "");
         assert!(ended.status.success(), "{ended}");
         ended.text()
+    }
+
+    /// Asserts that a check of `facteur doctor` is in use and passes.
+    ///
+    /// # Panics
+    /// If it does not.
+    pub fn assert_check_passes(&self, check: &str) {
+        let report = self.administer(&["doctor", "--output", "json"], "").text();
+        assert!(report.contains(&format!("\"{check}\": \"ok\"")), "{report}");
     }
 
     fn access_at(&self, addresses: Addresses) -> Access {

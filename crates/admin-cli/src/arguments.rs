@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::commands::doctor::DoctorArguments;
 use crate::commands::offload::{self, OffloadCommand};
 use crate::commands::rename::RenameArguments;
 use clap::{Args, Subcommand, ValueEnum};
@@ -59,9 +60,9 @@ pub enum AdminCommand {
     Status(CommonArguments),
     /// Check the whole cluster and the services that it uses, and print a fix for each problem
     ///
-    /// Checks nodes, proxies, zones, certificates, disks, backups, offloading, user sources, the smarthost and the collector, within
-    /// 10 seconds. Changes nothing. Exits with 75 if it finds a problem or cannot check everything.
-    Doctor(CommonArguments),
+    /// Checks nodes, proxies, zones, certificates, disks, whether each process would start again, and every external service,
+    /// within 10 seconds. Changes nothing. Exits with 75 if it finds a problem or cannot check everything.
+    Doctor(DoctorArguments),
     /// List and terminate sessions
     Session(CommandGroup<SessionCommand>),
     /// Inspect, retry and remove queued outgoing mail from Sieve scripts
@@ -453,7 +454,8 @@ impl AdminCommand {
             Self::Node(family) => &family.common,
             Self::Group(family) => &family.common,
             Self::Layout(family) => &family.common,
-            Self::Status(common) | Self::Doctor(common) => common,
+            Self::Doctor(arguments) => &arguments.common,
+            Self::Status(common) => common,
         }
     }
 }

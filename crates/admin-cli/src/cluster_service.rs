@@ -59,7 +59,7 @@ pub trait ClusterService: Send + Sync {
     /// # Errors
     ///
     /// Fails if the node does not respond, or runs an earlier version.
-    async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError>;
+    async fn processes(&self, with_metrics: bool) -> Result<Vec<ProcessReport>, StoreError>;
 
     /// Transfers a group's leadership to its replica on `node`.
     ///
@@ -123,8 +123,8 @@ impl ClusterService for RemoteCluster {
         self.admin.report().await
     }
 
-    async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError> {
-        self.checks.check_all(Duration::ZERO).await
+    async fn processes(&self, with_metrics: bool) -> Result<Vec<ProcessReport>, StoreError> {
+        self.checks.check_all(Duration::ZERO, with_metrics).await
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {

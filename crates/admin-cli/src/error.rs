@@ -97,6 +97,14 @@ pub enum CliError {
         /// The cause.
         source: io::Error,
     },
+    /// The archive of the doctor cannot be written.
+    #[error("cannot write {path}", path = .path.display())]
+    Bundle {
+        /// The file's path.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
     /// A Sieve script is invalid.
     #[error("the script was not stored")]
     ScriptRefused,
@@ -294,6 +302,7 @@ impl CliError {
             | Self::InvalidState(_)
             | Self::SlotsLeft(_)
             | Self::FreezeExpired(_) => Exit::TemporaryFailure,
+            Self::Bundle { .. } => Exit::CannotCreate,
             Self::Input(_) | Self::Output(_) => Exit::InputOutput,
         }
     }

@@ -31,9 +31,12 @@ pub fn run<'a>(
             execute(command, clients.services(), console).await
         };
         let outcome = match command {
-            AdminCommand::Doctor(common) => {
+            AdminCommand::Doctor(arguments) if arguments.prints_bundle() => {
+                doctor::within_deadline(outcome).await
+            }
+            AdminCommand::Doctor(arguments) => {
                 let outcome = doctor::within_deadline(outcome).await;
-                doctor::explain_failure(outcome, common.output, console)
+                doctor::explain_failure(outcome, arguments.common.output, console)
             }
             _ => outcome.await,
         };
@@ -56,6 +59,7 @@ pub async fn execute(
         output: match command {
             // A script is printed exactly, so that it can be stored again.
             AdminCommand::Sieve(ScriptCommand::Get(_)) => output.0,
+            AdminCommand::Doctor(arguments) if arguments.prints_bundle() => output.0,
             _ => &mut output,
         },
         errors: &mut Escaping(console.errors),
@@ -101,7 +105,7 @@ async fn dispatch(
         AdminCommand::Node(family) => node::run(&family.command, format, cluster, console).await?,
         AdminCommand::Group(family) => group::run(&family.command, format, services, console).await?,
         AdminCommand::Layout(family) => layout::run(&family.command, format, cluster, console).await?,
-        AdminCommand::Doctor(_) => doctor::run(format, cluster, console).await?,
+        AdminCommand::Doctor(arguments) => doctor::run(arguments, cluster, console).await?,
         AdminCommand::Status(_) => status::run(format, services, console).await?,
     }
     Ok(console.output.flush()?)

@@ -101,7 +101,7 @@ pub struct ServeArguments {
 pub enum ConfigCommand {
     /// Validate the settings and print one line per problem
     Check {
-        /// Also test the user sources, the backup destination and key, the smarthost and the collector
+        /// Also test every configured service, such as user sources, backups, the bucket and the smarthost
         #[arg(long)]
         connect: bool,
     },
@@ -144,6 +144,9 @@ pub enum PkiCommand {
         /// roles; for `server`, the host name that clients connect to
         #[arg(value_parser = node_name)]
         name: tls::NodeName,
+        /// Fail instead of creating a CA if the directory has none
+        #[arg(long)]
+        renew: bool,
         /// CA directory [default: `tls.ca_dir`]
         #[arg(long, value_name = "DIR")]
         directory: Option<PathBuf>,
@@ -208,6 +211,9 @@ pub struct SecretArguments {
     /// The proxies' common `server.host_name`
     #[arg(long, value_name = "NAME", value_parser = node_name, default_value = "proxy")]
     pub proxy_name: tls::NodeName,
+    /// Fail instead of creating a CA, and keep the storage nodes and host names that the directory has certificates for
+    #[arg(long)]
+    pub renew: bool,
     /// CA directory; a CA is created if it has none [default: `tls.ca_dir`]
     #[arg(long, value_name = "DIR")]
     pub directory: Option<PathBuf>,

@@ -7,9 +7,9 @@
 
 pub mod addresses;
 mod certificate_check;
-mod checks;
+pub(crate) mod checks;
 pub mod connections;
-mod external_auth;
+pub(crate) mod external_auth;
 mod frontends;
 mod gauges;
 mod health;
@@ -19,7 +19,7 @@ pub(crate) mod listeners;
 mod maintenance;
 mod moved_nodes;
 mod mta_sockets;
-mod rspamd;
+pub(crate) mod rspamd;
 pub mod server;
 pub mod static_topology;
 pub mod storage;

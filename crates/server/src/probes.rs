@@ -9,15 +9,18 @@ use std::time::Duration;
 
 use backup::Destination;
 use diagnosis::Check;
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::{BoxFuture, FutureExt, OptionFuture};
 use host::exit::{Exit, Failure, chain};
+use oauth::Issuers;
 use observability::OtlpOptions;
 use packs::Location;
+use passthrough::{BackendMailRelay, TcpBackendConnector};
 use router::TopologyCache;
 use settings::{Role, Settings};
 use smarthost::{Smarthost, SmtpClient};
 use userdb::IdentitySources;
 
+use crate::compose::rspamd::RspamdFilter;
 use crate::options::otlp::Otlp;
 use crate::{compose, options};
 
@@ -36,6 +39,10 @@ pub struct Probes {
     /// Empty before the first start.
     known: TopologyCache,
     smarthost: Option<SmtpClient>,
+    issuers: Option<Arc<Issuers>>,
+    rspamd: Option<RspamdFilter>,
+    backend_logins: Option<TcpBackendConnector>,
+    backend_mail: Option<BackendMailRelay>,
     otlp: OtlpOptions,
 }
 
@@ -50,27 +57,42 @@ impl Probes {
         sources: Option<Arc<IdentitySources>>,
         known: TopologyCache,
     ) -> Result<Self, Failure> {
-        let (backups, offload, smarthost) = match settings.server.roles.contains(&Role::Storage) {
-            true => (
-                options::backup::backups(settings)?,
-                options::offload::location(settings)?,
-                options::outgoing::smarthost(settings, &compose::host_name(settings))?,
-            ),
-            false => (None, None, None),
-        };
+        let has = |role| settings.server.roles.contains(&role).then_some(settings);
+        let (stores, host) = (has(Role::Storage), compose::host_name(settings));
+        // The clients of the probes count nothing.
+        let meter = opentelemetry::global::meter("probes");
+        let logins = has(Role::Proxy)
+            .map(options::passthrough::backends)
+            .transpose()?
+            .flatten();
+        let mail = has(Role::Lmtp)
+            .map(|settings| options::passthrough::mail(settings, &host))
+            .transpose()?
+            .flatten();
         Ok(Self {
             settings: settings.clone(),
             sources,
-            backups: backups.map(|options| options.destination),
-            smarthost,
-            offload,
+            backups: stores
+                .map(options::backup::backups)
+                .transpose()?
+                .flatten()
+                .map(|options| options.destination),
+            offload: stores.map(options::offload::location).transpose()?.flatten(),
             known,
+            smarthost: stores
+                .map(|settings| options::outgoing::smarthost(settings, &host))
+                .transpose()?
+                .flatten(),
+            issuers: stores.map(compose::external_auth::issuer).transpose()?.flatten(),
+            rspamd: stores.map(compose::rspamd::rspamd).transpose()?.flatten(),
+            backend_logins: logins.map(|options| TcpBackendConnector::new(options, &meter)),
+            backend_mail: mail.map(|options| BackendMailRelay::new(options, &meter)),
             otlp: Otlp::of(settings).options,
         })
     }
 
     /// Returns the probe of each service. They are cancel-safe, and may run concurrently.
-    pub fn all(&self) -> [(Check, BoxFuture<'_, Probed>); 5] {
+    pub fn all(&self) -> [(Check, BoxFuture<'_, Probed>); 8] {
         [
             (
                 Check::UserSources,
@@ -79,6 +101,9 @@ impl Probes {
             (Check::Backups, self.backups().boxed()),
             (Check::Offload, self.offload().boxed()),
             (Check::Smarthost, self.smarthost().boxed()),
+            (Check::TokenIssuer, self.issuers().boxed()),
+            (Check::Rspamd, self.rspamd().boxed()),
+            (Check::Backends, self.backends().boxed()),
             (Check::Collector, self.collectors().boxed()),
         ]
     }
@@ -115,8 +140,35 @@ impl Probes {
         }
     }
 
-    async fn collectors(&self) -> Probed {
-        let probed: Result<_, String> = self.otlp.probe().await.into_iter().collect();
-        probed.map_err(|line| Failure::new(Exit::Unavailable, line))
+    async fn issuers(&self) -> Probed {
+        probed(OptionFuture::from(self.issuers.as_deref().map(Issuers::probe)).await)
     }
+
+    async fn rspamd(&self) -> Probed {
+        let outcome = OptionFuture::from(self.rspamd.as_ref().map(|filter| filter.0.probe())).await;
+        let line = |text: &str| format!("rspamd: {text}");
+        probed(outcome.map(|outcome| {
+            outcome
+                .map(|()| vec![line("reachable")])
+                .map_err(|cause| line(&cause))
+        }))
+    }
+
+    async fn backends(&self) -> Probed {
+        let logins = OptionFuture::from(self.backend_logins.as_ref().map(TcpBackendConnector::probe));
+        let mail = OptionFuture::from(self.backend_mail.as_ref().map(BackendMailRelay::probe));
+        let (logins, mail) = tokio::join!(logins, mail);
+        Ok([probed(logins)?, probed(mail)?].concat())
+    }
+
+    async fn collectors(&self) -> Probed {
+        probed(Some(self.otlp.probe().await.into_iter().collect()))
+    }
+}
+
+/// `None` is a service that is not configured.
+fn probed(outcome: Option<Result<Vec<String>, String>>) -> Probed {
+    outcome
+        .unwrap_or(Ok(Vec::new()))
+        .map_err(|line| Failure::new(Exit::Unavailable, line))
 }

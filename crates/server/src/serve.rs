@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::compose::ProcessContext;
 use crate::compose::addresses::Addresses;
+use crate::compose::checks::{CheckSettings, Launch};
 use crate::compose::server::Server;
 use crate::{compose, options};
 
@@ -49,6 +50,8 @@ pub struct ServeOptions<'a> {
     pub build: &'a Build,
     /// Loads the settings, at startup and on SIGHUP.
     pub load_settings: &'a dyn Fn() -> Result<Settings, Failure>,
+    /// Checks them as `facteur config check` does, to find out whether a restart would work.
+    pub check_settings: CheckSettings,
     /// The settings file, by which admin commands find the server.
     pub settings_file: Option<&'a Path>,
     /// The server stops when its parent process releases the lock on this file.
@@ -165,7 +168,13 @@ async fn start(
     let context = ProcessContext::open(settings, inputs.build)?;
     let socket = compose::listeners::admin_socket(&context);
     socket_discovery::publish(inputs.settings_file, socket.as_deref());
-    let mut server = Server::start(context, metrics).await?;
+    let launch = Launch {
+        settings_file: inputs
+            .settings_file
+            .and_then(|file| std::path::absolute(file).ok()),
+        check_settings: inputs.check_settings.clone(),
+    };
+    let mut server = Server::start(context, metrics, &launch).await?;
     if let Some(marker) = &marker {
         marker.write();
     }

@@ -49,6 +49,7 @@ ALERTS = (
     "OffloadFailing",
     "OffloadedMailUnreadable",
     "ProcessRestarts",
+    "RestartBlocked",
     "MemoryNearBudget",
     "TelemetryExportFailing",
     "AuditLinesLost",

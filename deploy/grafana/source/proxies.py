@@ -199,8 +199,13 @@ LIMITS = Row(
             "AuthorityNotRetired fires if that lasts a week.",
             (Query(f"max by ({PROCESS}) (facteur_certificate_authorities{{$where}})", PROCESS_LEGEND),),
             limits=(2, 3),
-            width=16,
             runbooks=("AuthorityNotRetired",),
+        ),
+        Panel(
+            "Blocked restarts",
+            "1 while a process would not work after a restart, because its settings or certificates have changed.",
+            (Query(f"max by ({PROCESS}) (facteur_restart_blocked{{$where}})", PROCESS_LEGEND),),
+            runbooks=("RestartBlocked",),
         ),
         Panel(
             "Certificates",

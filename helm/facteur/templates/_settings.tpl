@@ -128,7 +128,22 @@ offload:
 {{- define "facteur.defaults.storage" -}}
 cluster:
   rebalance: true
+  {{- if include "facteur.replacesLostVolume" . }}
+  replace_lost_volume: true
+  {{- end }}
 {{ include "facteur.defaults.single" . }}
+{{- end -}}
+
+{{/* Unless `settings` say otherwise, a new installation has it, and an existing one keeps what it has. */}}
+{{- define "facteur.replacesLostVolume" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "facteur.storageName" .) -}}
+{{- if not $installed -}}
+true
+{{- else -}}
+{{- range (first $installed.spec.template.spec.containers).env -}}
+{{- if and (eq .name "FACTEUR_CLUSTER__REPLACE_LOST_VOLUME") (eq (toString .value) "true") }}true{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "facteur.settings.single" -}}

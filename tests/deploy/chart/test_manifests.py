@@ -314,6 +314,12 @@ def test_grown_cluster_does_not_bootstrap_again() -> None:
     assert told["FACTEUR_CLUSTER__SEEDS"] == "mail-facteur-nodes:7700"
 
 
+def test_new_cluster_replaces_lost_volumes_unless_told_otherwise() -> None:
+    for settings, expected in [({}, "true"), ({"cluster": {"replace_lost_volume": False}}, "false")]:
+        pod = render(merged(CLUSTER, {"settings": settings})).one("StatefulSet")["spec"]["template"]["spec"]
+        assert variables(pod)["FACTEUR_CLUSTER__REPLACE_LOST_VOLUME"] == expected
+
+
 def test_proxies_mount_no_storage_keys() -> None:
     for values in (CLUSTER, merged(CLUSTER, ISSUER)):
         volumes = render(values).one("Deployment")["spec"]["template"]["spec"]["volumes"]

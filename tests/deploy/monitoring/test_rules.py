@@ -48,6 +48,7 @@ ALERTS = {
     "ApiRequestsFail",
     "AuthorityNotRetired",
     "CertificateExpires",
+    "RestartBlocked",
     "VersionSkew",
     "TargetAbsent",
 }

@@ -96,6 +96,7 @@ fn valid_token_logs_in() {
     let logged = with_issuer(&issuer);
     let access = logged.server.access();
     let signed = issuer.token(ALICE, "mail", 300);
+    logged.server.assert_check_passes("token_issuer");
     for token in [signed.as_str(), OPAQUE_TOKEN] {
         let ended = curl(access, ALICE, "OAUTHBEARER", &["--oauth2-bearer", token]);
         assert!(

@@ -57,6 +57,7 @@ fn client_loses_no_mail_across_cutover_and_rollback() {
     wait::until("passthrough logins to work", || {
         Imap::try_login(access, alice).ok()
     });
+    server.assert_check_passes("backends");
     deliver(&server, &[alice, bob], "One");
     fetch(&["One"]);
     assert_eq!(Imap::login_as(old.access(), bob).count("INBOX"), 1);

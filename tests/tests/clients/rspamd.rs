@@ -124,6 +124,7 @@ fn rspamd_learns_from_moved_messages() {
     let rspamd = Rspamd::learning();
     let server = Server::start_with(with_training(&scratch, rspamd.address)(ServerOptions::default()));
     rspamd.learns_from(server.access());
+    server.assert_check_passes("rspamd");
 }
 
 #[test]

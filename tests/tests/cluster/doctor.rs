@@ -1,21 +1,21 @@
 //! `facteur doctor` on real processes: each fault is provoked, found, and gone after the repair.
 
+mod fixes;
+
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
-use std::time::Duration;
 
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
+use cluster_tests::server::PASSWORD;
 use cluster_tests::smarthost::Smarthost;
-use cluster_tests::{Scratch, Server, ServerOptions, wait};
+use cluster_tests::{Program, Scratch, Server, ServerOptions, binary, wait};
 use rustix::process::Signal;
 use serde_json::Value;
-use tls::pki::{CertificateAuthority, Validity};
 
 use super::administration::patient;
 
-const CONNECT: &str = "facteur config check --connect --config /etc/facteur/facteur.toml";
 const RESTART: &str = "systemctl restart facteur";
 
 /// Returns the doctor's JSON, after checking that its exit code agrees.
@@ -101,57 +101,6 @@ fn stopped_nodes_and_proxies_are_found() {
 }
 
 #[test]
-fn full_disk_old_certificate_and_differing_setting_are_found() {
-    let scratch = Scratch::new();
-    let now = fs::metadata(scratch.path()).and_then(|made| made.modified());
-    let (now, day) = (now.expect("a time"), Duration::from_hours(24));
-    let validity = Validity {
-        issued: now - day * 355 + day / 2,
-        lasts: day * 365,
-    };
-    tls::init();
-    let authority = CertificateAuthority::create("old", validity).expect("a CA");
-    let old = authority
-        .issue_server(&["localhost".to_owned()], validity)
-        .expect("issued");
-    let (chain, key) = (
-        scratch.file("old.pem", old.chain.as_bytes()),
-        scratch.file("old.key", old.key.as_bytes()),
-    );
-    let mut cluster = Cluster::build(Plan::default(), |_, options| patient(options));
-    await_health(&cluster.nodes[0]);
-
-    cluster.proxies[0].stop();
-    cluster.proxies[0].reconfigure(|options| {
-        options
-            .set("tls", "cert_file", &format!("{chain:?}"))
-            .set("tls", "key_file", &format!("{key:?}"))
-    });
-    cluster.proxies[0].restart();
-    cluster.nodes[2].stop();
-    cluster.nodes[2].reconfigure(|options| {
-        options.set("storage", "reserve_bytes", "\"1TiB\"").set(
-            "identity",
-            "default_domain",
-            "\"example.net\"",
-        )
-    });
-    cluster.nodes[2].restart();
-    let node = &cluster.nodes[0];
-    let expiring = await_problem(node, "certificates", "of proxy-1 for mail expires in 10 days");
-    assert_eq!(expiring["on"], "proxy-1");
-    assert_fix(
-        &await_problem(node, "disks", "node-3 has reached its reserve"),
-        "facteur node add",
-        None,
-    );
-    assert_eq!(
-        await_problem(node, "nodes", "identity.default_domain")["on"],
-        "node-3"
-    );
-}
-
-#[test]
 fn printed_command_spreads_voters_over_zones() {
     let in_zone = |options: ServerOptions, zone| patient(options).set("cluster", "zone", zone);
     let mut cluster = Cluster::build(Plan::default(), |party, options| match party {
@@ -185,6 +134,10 @@ fn failing_services_are_found_by_doctor_and_config_check() {
         .set("identity", "passwd_file", &format!("{users:?}"))
         .set("backup", "destination", &format!("{share:?}"));
     let mut server = Server::start_process(options);
+    let connect = format!(
+        "facteur config check --connect --config {}",
+        server.config_path().display()
+    );
     let checks = await_health(&server)["checks"].clone();
     let states = ["backups", "user_sources", "smarthost", "collector"].map(|check| checks[check].as_str());
     assert_eq!(states, ["ok", "ok", "ok", "unused"].map(Some));
@@ -202,7 +155,7 @@ fn failing_services_are_found_by_doctor_and_config_check() {
     );
     let checked = server.administer(&["config", "check", "--connect"], "");
     for (check, cause) in causes {
-        assert_fix(&await_problem(&server, check, cause), CONNECT, Some("node-1"));
+        assert_fix(&await_problem(&server, check, cause), &connect, Some("node-1"));
         assert!(
             !checked.status.success() && checked.errors.contains(cause),
             "{checked}"
@@ -211,7 +164,7 @@ fn failing_services_are_found_by_doctor_and_config_check() {
     fs::remove_file(&users).expect("removed");
     assert_fix(
         &await_problem(&server, "user_sources", "passwd-file"),
-        CONNECT,
+        &connect,
         Some("node-1"),
     );
 
@@ -227,7 +180,7 @@ fn failing_services_are_found_by_doctor_and_config_check() {
     server.restart();
     assert_fix(
         &await_problem(&server, "collector", "failed to export"),
-        CONNECT,
+        &connect,
         Some("node-1"),
     );
 }
@@ -242,12 +195,27 @@ fn hung_services_and_a_hung_node_do_not_hang_the_doctor() {
         .set("submission", "tls", "\"none\"")
         .set("identity", "sources", "[\"ldap\"]")
         .set("ldap", "urls", &format!("[\"ldaps://{hung}\"]"))
-        .set("ldap", "base", "\"dc=example,dc=org\"");
+        .set("ldap", "base", "\"dc=example,dc=org\"")
+        .set("oauth", "issuer", &format!("\"https://{hung}\""))
+        .set("oauth", "audiences", "[\"mail\"]")
+        .set("oauth", "keys_url", &format!("\"https://{hung}/keys\""))
+        .set("rspamd", "url", &format!("\"http://{hung}\""))
+        .set("passthrough", "servers", &format!("[\"{}\"]", hung.ip()))
+        .set("passthrough", "imap_port", &hung.port().to_string())
+        .set("passthrough", "mail_port", &hung.port().to_string());
     let mut server = Server::start_process(options);
-    wait::until("three problems in one run", || {
+    wait::until("all problems in one run", || {
         let checks = doctor(&server)["checks"].clone();
-        let states = ["user_sources", "smarthost", "collector"].map(|check| checks[check] == "problem");
-        (states == [true; 3]).then_some(())
+        let states = [
+            "user_sources",
+            "smarthost",
+            "collector",
+            "token_issuer",
+            "rspamd",
+            "backends",
+        ]
+        .map(|check| checks[check] == "problem");
+        (states == [true; 6]).then_some(())
     });
 
     server.signal(Signal::STOP);
@@ -259,4 +227,64 @@ fn hung_services_and_a_hung_node_do_not_hang_the_doctor() {
             .contains("nothing could be checked: the connected node did not respond"),
         "{report}"
     );
+}
+
+#[test]
+fn bundle_has_the_figures_but_no_secret_address_or_mail() {
+    let scratch = Scratch::new();
+    let options = ServerOptions::default()
+        .set("submission", "smarthost", &format!("\"{}\"", free_address()))
+        .set("submission", "tls", "\"none\"")
+        .set("auth", "master_users", "[\"boss@example.org\"]");
+    let server = Server::start_with(options);
+    let token = server.admin_ok(&[
+        "token",
+        "add",
+        "portal",
+        "--role",
+        "site-admin",
+        "--output",
+        "json",
+    ]);
+    let archive = scratch.join("bundle.tar.gz").display().to_string();
+    for exit in [75, 73] {
+        assert_eq!(
+            server
+                .administer(&["doctor", "--bundle", &archive], "")
+                .status
+                .code(),
+            Some(exit)
+        );
+    }
+    let piped = format!(
+        "{:?} doctor --bundle - --config {:?} | tar -tz",
+        binary::path(),
+        server.config_path()
+    );
+    assert!(
+        Program::new("sh")
+            .arguments(["-c", &piped])
+            .succeed()
+            .contains("facteur-bundle/metrics/node-1.txt")
+    );
+    let all = Program::new("tar").arguments(["-xOzf", &archive]).succeed();
+    for wanted in [
+        "node-1 cannot use the smarthost",
+        "applied_index",
+        "storage.groups = 2",
+        "submission.smarthost = [withheld]",
+        "facteur_groups{",
+    ] {
+        assert!(all.contains(wanted), "{wanted}");
+    }
+    assert!(token.contains("portal"));
+    for private in [
+        "example.org",
+        "127.0.0.1",
+        "portal",
+        PASSWORD,
+        &*server.data().to_string_lossy(),
+    ] {
+        assert!(!all.contains(private), "{private}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
@@ -122,37 +122,53 @@ fn a_replaced_node_serves_and_salvages_mail_from_s3_and_takes_it_back() {
 }
 
 #[test]
-fn a_lost_bucket_is_refilled_from_the_backup_and_a_removed_account_leaves_it() {
+fn a_lost_bucket_is_refilled_and_a_removed_account_leaves_it() {
     let scratch = Scratch::new();
     let old = scratch.folder("old");
     let mut server = Server::start_with(to_directory(ServerOptions::default(), &scratch));
+    server.admin_ok(&["backup"]);
     add_mail(&server);
-    offload(&server);
+    assert!(
+        server
+            .admin_ok(&["offload", "run"])
+            .starts_with("Offloaded 3 messages")
+    );
+    let saved = files(&scratch.join("backup"))
+        .into_iter()
+        .map(|file| fs::metadata(file).map_or(0, |file| file.len()));
+    assert!(saved.sum::<u64>() > 400_000, "the backup has the mail first");
     assert!(server.admin_ok(&["doctor"]).contains("0 B waiting for it"));
     assert!(watch::get(&server, "/status").body.contains("In bucket"));
     assert!(watch::metric(&server, "facteur_offload_size_bytes").is_some_and(|bytes| bytes > 100_000.0));
 
+    // The node still has its own copies.
     fs::write(&packs(&scratch)[0], "").expect("emptied");
+    fs::rename(scratch.join("backup"), scratch.join("away")).expect("unmounted");
     assert_eq!(
         server.admin_ok(&["offload", "verify"]),
         "Verified 1 object, and repaired 1.\n"
     );
+    drop(fs::remove_dir_all(scratch.join("backup")));
+    fs::rename(scratch.join("away"), scratch.join("backup")).expect("mounted");
     fs::remove_dir_all(old.join("clusters")).expect("lost");
     for command in [
         "doctor",
         "offload status",
         "offload verify",
+        "offload run",
+        "offload resume",
         "config check --connect",
     ] {
         assert_fails(&server, command, "offload resume --force");
     }
     assert_fails(&server, "offload resume --force", "--yes");
-    server.admin_ok(&["offload", "resume", "--force", "--yes"]);
     assert_eq!(
-        server.admin_ok(&["offload", "verify"]),
+        server.admin_ok(&["offload", "resume", "--force", "--yes"]),
         "Verified 1 object, and repaired 1.\n"
     );
-    server.admin_ok(&["doctor"]);
+    wait::until("a healthy cluster", || {
+        server.administer(&["doctor"], "").status.success().then_some(())
+    });
 
     server.stop();
     server.reconfigure(|options| options.set("offload", "destination", "\"\""));
@@ -171,14 +187,30 @@ fn a_lost_bucket_is_refilled_from_the_backup_and_a_removed_account_leaves_it() {
     server.stop();
     server.set_clock_ahead(Duration::from_hours(25));
     server.restart();
-    wait::until("the claim to be renewed", || {
-        server
-            .administer(&["offload", "run"], "")
-            .status
-            .success()
-            .then_some(())
-    });
+    server.admin_ok(&["offload", "run"]);
     assert_eq!(packs(&scratch), [] as [PathBuf; 0]);
+}
+
+#[test]
+fn only_an_old_object_without_a_record_is_an_orphan() {
+    let scratch = Scratch::new();
+    fs::create_dir(scratch.join("old")).expect("created");
+    let server = Server::start_with(to_directory(ServerOptions::default(), &scratch));
+    add_mail(&server);
+    offload(&server);
+    let young = packs(&scratch)[0].with_file_name("f".repeat(32));
+    fs::write(&young, "of a copy of the cluster").expect("written");
+    for (age, deleted) in [(23, "Deleted 0 orphans"), (25, "Deleted 1 orphan")] {
+        let written = UNIX_EPOCH + UNIX_EPOCH.elapsed().expect("a time") - Duration::from_hours(age);
+        fs::File::open(&young)
+            .and_then(|file| file.set_modified(written))
+            .expect("aged");
+        assert!(
+            server
+                .admin_ok(&["offload", "verify", "--delete-orphans"])
+                .contains(deleted)
+        );
+    }
 }
 
 #[test]

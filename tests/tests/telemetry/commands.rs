@@ -2,13 +2,15 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::server::{ACCOUNTS, PASSWORD};
 use cluster_tests::services::Services;
-use cluster_tests::{Imap, Scratch, Server, ServerOptions, mail, managesieve, wait};
+use cluster_tests::{Imap, Scratch, Server, ServerOptions, mail, managesieve, wait, watch};
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
+use rustix::process::Signal;
 
 use crate::metrics::deliver;
 use crate::receiver::Receiver;
@@ -78,7 +80,7 @@ fn each_protocol_is_traced_through_the_storage_node() {
     for (protocol, command, stages) in [
         ("imap", Some("login"), "user.lookup password.check"),
         ("imap", Some("append"), "blob.store consensus.quorum wal.sync"),
-        ("lmtp", Some("rcpt"), "rpc.serve"),
+        ("lmtp", Some("rcpt"), "facteur.node.v1."),
         ("lmtp", None, "blob.store sieve.run consensus.quorum wal.sync"),
         ("pop3", Some("quit"), "wal.sync"),
         ("managesieve", Some("putscript"), "wal.sync"),
@@ -87,7 +89,7 @@ fn each_protocol_is_traced_through_the_storage_node() {
             let found = spans
                 .spans
                 .iter()
-                .filter(|span| span.name == stage && span.process == "node-1");
+                .filter(|span| span.name.starts_with(stage) && span.process == "node-1");
             let mut roots = found.filter_map(|span| spans.ancestry(span).pop());
             let root = roots.find(|root| {
                 root.attribute("network.protocol.name").as_deref() == Some(protocol)
@@ -111,6 +113,7 @@ fn failure_gives_the_client_the_trace_id_of_its_log_line() {
     let (mut cluster, services) = start(|options| {
         receiver
             .configure(options)
+            .set("telemetry", "trace_ratio", "0.0")
             .set("cluster", "leaderless_timeout", "\"2s\"")
     });
     let mut client = Imap::login(cluster.access());
@@ -147,6 +150,83 @@ fn failure_gives_the_client_the_trace_id_of_its_log_line() {
         .iter()
         .filter(|span| span.is_error && span.parent.is_empty());
     assert_eq!(failed.count(), replies.len());
+    for (protocol, reply) in &replies {
+        let trace = u128::from_str_radix(trace_id_after(reply, "(support code "), 16).expect("an ID");
+        let mut own = spans.iter().filter(|span| span.trace == trace.to_be_bytes());
+        let call = own.find(|span| span.name.starts_with("storage.call ") && span.is_error);
+        assert_eq!(
+            call.and_then(|call| call.attribute("node")).as_deref(),
+            Some("node-1"),
+            "{protocol}"
+        );
+    }
+    assert!(
+        !spans.iter().any(|span| span.name == "imap login"),
+        "it was not sampled"
+    );
+}
+
+#[test]
+fn a_slow_client_is_not_the_servers_time_but_paused_storage_is() {
+    const PAUSE: Duration = Duration::from_secs(4);
+    let receiver = Receiver::start();
+    let (mut cluster, _) = start(|options| receiver.configure(options).set("log", "slow_command", "\"3s\""));
+    // More than the sockets between the node and the client hold.
+    let message = mail::incompressible_message("Large", 30_000_000);
+    let (mut client, small) = (Imap::login(cluster.access()), &message[..400_000]);
+    let tag = client
+        .begin(format!("APPEND INBOX {{{}}}", small.len()))
+        .expect("sent");
+    client.read_continuation();
+    client.send(&small[..200_000]).expect("sent");
+    wait::pass(PAUSE);
+    client.send(&[&small[200_000..], b"\r\n"].concat()).expect("sent");
+    client.end(&tag).expect("a response");
+    let seconds = |server, name| watch::metric(server, name).expect(name);
+    let of_server = seconds(
+        cluster.front(),
+        "facteur_imap_command_duration_seconds_sum{command=\"append\"}",
+    );
+    let of_node = seconds(
+        &cluster.nodes[0],
+        "facteur_rpc_serve_duration_seconds_sum{service=\"mail\"}",
+    );
+    assert!(
+        of_server.max(of_node) < PAUSE.as_secs_f64(),
+        "{of_server} {of_node}"
+    );
+    assert!(!cluster.front().output().contains("command=append"));
+
+    client.append_all("Drafts", std::slice::from_ref(&message));
+    client.ok("SELECT Drafts");
+    let tag = client.begin("FETCH 1 BODY.PEEK[]").expect("sent");
+    client.collect(1).expect("the beginning");
+    cluster.nodes[0].signal(Signal::STOP);
+    std::thread::scope(|scope| {
+        scope.spawn(|| client.end(&tag).expect("a response"));
+        wait::pass(2 * PAUSE);
+        cluster.nodes[0].signal(Signal::CONT);
+    });
+    let line = log_line(cluster.front(), &["slow command", "command=fetch"]);
+    let of_storage = line
+        .split_once("storage.call:")
+        .and_then(|(_, rest)| rest.split_once("ms")?.0.parse().ok());
+    assert!(
+        of_storage.is_some_and(|time| Duration::from_millis(time) > PAUSE),
+        "{line}"
+    );
+
+    cluster.proxies[0].stop();
+    let spans = receiver.spans().spans;
+    let longest = |name: &str| {
+        spans
+            .iter()
+            .filter(|span| span.name == name)
+            .map(|span| span.duration)
+            .max()
+    };
+    assert!(longest("storage.call upload") < Some(PAUSE) && longest("storage.wait content") > Some(PAUSE));
+    assert!(longest("client.wait") > Some(PAUSE / 2));
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn three_signals_arrive_over_mutual_tls_with_headers() {
         assert!(metrics.any(|metric| metric.name == "facteur_commit_duration" && metric.unit == "s"));
         let delivery = spans
             .iter()
-            .find(|span| span.name == "lmtp.transaction")
+            .find(|span| span.name == "lmtp data")
             .expect("a span");
         let mut records = logs
             .iter()

@@ -89,10 +89,13 @@ fn every_documented_metric_is_exported() {
             .arguments(["encryption", "key"])
             .succeed(),
     );
+    let collector = format!("\"http://{}\"", cluster_tests::ports::free_address());
     // Three nodes, because some metrics describe peers.
     let cluster = Cluster::start_with(3, |options| {
         options
             .set("backup", "place", &format!("{:?}", scratch.folder("backups")))
+            .set("offload", "destination", &format!("{:?}", scratch.folder("old")))
+            .set("telemetry", "otlp_endpoint", &collector)
             .set("encryption", "keys_file", &format!("{keys:?}"))
             .set("identity", "sources", "[\"passwd-file\", \"accounts\"]")
             .set("identity", "passwd_file", &format!("{users:?}"))
@@ -104,6 +107,13 @@ fn every_documented_metric_is_exported() {
             .set("limits", "preauth_bad_commands_max", "1")
     });
     exercise(cluster.access());
+    let scan = || {
+        cluster.nodes[0]
+            .administer(&["offload", "run"], "")
+            .status
+            .success()
+    };
+    cluster_tests::wait::until("a scan for old mail", || scan().then_some(()));
     let processes = cluster.proxies.iter().chain(&cluster.nodes);
     let all: BTreeSet<String> = processes.flat_map(served).collect();
     let missing: Vec<_> = documented().difference(&all).cloned().collect();

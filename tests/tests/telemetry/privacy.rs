@@ -105,7 +105,7 @@ fn single_process_logs_names_only_in_authentication_and_audit_logs() {
     check("logs", &log, &private);
     server.stop();
     let spans = receiver.spans();
-    assert!(spans.spans.iter().any(|span| span.name == "imap.command"));
+    assert!(spans.spans.iter().any(|span| span.name == "imap append"));
     check("spans", &spans.all, &private);
     let attempts = std::fs::read_to_string(attempts).expect("the authentication log");
     assert!(

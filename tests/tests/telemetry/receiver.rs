@@ -173,6 +173,7 @@ impl Receiver {
                     process: process.clone(),
                     name: span.name.clone(),
                     kind: span.kind(),
+                    duration: Duration::from_nanos(span.end_time_unix_nano - span.start_time_unix_nano),
                     is_error: span
                         .status
                         .as_ref()
@@ -203,6 +204,7 @@ pub struct Span {
     pub name: String,
     pub kind: SpanKind,
     pub is_error: bool,
+    pub duration: Duration,
     pub trace: Vec<u8>,
     pub id: Vec<u8>,
     pub parent: Vec<u8>,

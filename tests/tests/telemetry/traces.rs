@@ -17,7 +17,7 @@ fn fsync_ancestry(spans: &Spans, from: impl Fn(&Span) -> bool) -> Vec<&Span> {
 
 fn is_append(span: &Span) -> bool {
     let attribute = |key| span.attribute(key);
-    span.name == "imap.command"
+    span.name == "imap append"
         && attribute("command").as_deref() == Some("append")
         && attribute("outcome").as_deref() == Some("ok")
 }
@@ -44,8 +44,8 @@ fn append_is_one_trace_down_to_fsync() {
     check(
         &fsync_ancestry(&receiver.spans(), is_append),
         &[
-            ("imap.command", "node-1"),
-            ("storage.call", "node-1"),
+            ("imap append", "node-1"),
+            ("storage.call submit", "node-1"),
             ("consensus.propose", "node-1"),
             ("wal.sync", "node-1"),
         ],
@@ -62,10 +62,10 @@ fn delivery_is_one_trace_down_to_fsync() {
     let (spans, id) = (receiver.spans(), transaction(&replies));
     let is_found = |span: &Span| span.attribute("transaction").as_deref() == Some(id.as_str());
     check(
-        &fsync_ancestry(&spans, |span| span.name == "lmtp.transaction" && is_found(span)),
+        &fsync_ancestry(&spans, |span| span.name == "lmtp data" && is_found(span)),
         &[
-            ("lmtp.transaction", "node-1"),
-            ("storage.call", "node-1"),
+            ("lmtp data", "node-1"),
+            ("storage.call deliver", "node-1"),
             ("consensus.propose", "node-1"),
             ("wal.sync", "node-1"),
         ],
@@ -85,9 +85,9 @@ fn trace_continues_in_storage_process() {
     check(
         &fsync_ancestry(&receiver.spans(), is_append),
         &[
-            ("imap.command", "proxy-1"),
-            ("storage.call", "proxy-1"),
-            ("rpc.serve", "node-1"),
+            ("imap append", "proxy-1"),
+            ("storage.call submit", "proxy-1"),
+            ("facteur.node.v1.Mail/Exchange", "node-1"),
             ("consensus.propose", "node-1"),
             ("wal.sync", "node-1"),
         ],

@@ -1,13 +1,17 @@
 //! `facteur doctor`.
 
+mod bundle;
+
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use diagnosis::{Check, CheckState, ClusterState, Diagnosis, Fix, Problem};
 use mailstore::plural::counted;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::arguments::Format;
+use crate::arguments::{CommonArguments, Format};
 use crate::cluster_service::{ClusterService, TOPOLOGY_TIMEOUT};
 use crate::console::Console;
 use crate::error::{CliError, Exit};
@@ -18,11 +22,33 @@ use crate::table::{Align, TableWriter};
 /// Time for the whole command, including the connection. The manual promises 10 seconds.
 const DEADLINE: Duration = Duration::from_secs(9);
 
+/// The arguments of `doctor`.
+#[derive(Clone, Debug, Args)]
+pub struct DoctorArguments {
+    #[command(flatten)]
+    pub(crate) common: CommonArguments,
+    /// Also write an archive for a bug report, without secrets, addresses or mail; `-` writes only that, to standard output
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "facteur-bundle.tar.gz")]
+    bundle: Option<PathBuf>,
+}
+
+impl DoctorArguments {
+    /// Returns whether standard output gets the archive instead of the verdict.
+    pub(crate) fn prints_bundle(&self) -> bool {
+        self.bundle.as_deref() == Some(Path::new("-"))
+    }
+}
+
 /// Collects all reports concurrently, and diagnoses them.
 pub(super) async fn diagnose(service: &dyn ClusterService) -> Result<Diagnosis, CliError> {
+    diagnose_with(service, false).await
+}
+
+async fn diagnose_with(service: &dyn ClusterService, with_metrics: bool) -> Result<Diagnosis, CliError> {
     let asked = Instant::now();
     let report = async { (service.report().await, asked.elapsed()) };
-    let (topology, (nodes, waited), processes) = tokio::join!(known(service), report, service.processes());
+    let (topology, (nodes, waited), processes) =
+        tokio::join!(known(service), report, service.processes(with_metrics));
     // A hung node sends no topology either, but one without a cluster rejects the other call at once.
     if matches!(topology, Err(CliError::NoCluster)) && nodes.is_err() && waited >= TOPOLOGY_TIMEOUT {
         return Err(CliError::NoResponse(waited));
@@ -33,13 +59,19 @@ pub(super) async fn diagnose(service: &dyn ClusterService) -> Result<Diagnosis, 
 }
 
 pub(crate) async fn run(
-    format: Format,
+    arguments: &DoctorArguments,
     service: &dyn ClusterService,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let diagnosis = diagnose(service).await?;
+    let diagnosis = diagnose_with(service, arguments.bundle.is_some()).await?;
     let (problems, unchecked) = (&diagnosis.problems, &diagnosis.unchecked);
-    if format == Format::Json {
+    if let Some(path) = arguments.bundle.as_ref().filter(|_| !arguments.prints_bundle()) {
+        bundle::save(&diagnosis, path)?;
+        writeln!(console.errors, "wrote {}", path.display())?;
+    }
+    if arguments.prints_bundle() {
+        bundle::write(&diagnosis, &mut *console.output)?;
+    } else if arguments.common.output == Format::Json {
         write_json(|check| diagnosis.check_state(check), problems, unchecked, console)?;
     } else {
         let mut table = TableWriter::begin(console.output, [("CHECK", Align::Left), ("STATE", Align::Left)]);
@@ -91,7 +123,11 @@ pub(crate) fn explain_failure(
     };
     let advice = "Check that the storage node is running, or ask another one with --server.";
     let text = format!("nothing could be checked: {}", error.line());
-    let problem = Problem::new(Check::Nodes, &text, Fix::new(advice, "systemctl status facteur"));
+    let command = host::pod().map_or_else(
+        || "systemctl status facteur".to_owned(),
+        |pod| format!("kubectl logs {pod}"),
+    );
+    let problem = Problem::new(Check::Nodes, &text, Fix::new(advice, command));
     let state = |check| match check == Check::Nodes {
         true => CheckState::Problem,
         false => CheckState::Unknown,

@@ -38,7 +38,7 @@ pub enum OffloadCommand {
     Run,
     /// Read all offloaded mail, and repair missing or damaged objects from the backup
     Verify {
-        /// Also delete the objects that the cluster has no record of
+        /// Also delete the objects, older than a day, that the cluster has no record of
         #[arg(long)]
         delete_orphans: bool,
     },
@@ -48,7 +48,7 @@ pub enum OffloadCommand {
     Recall,
     /// Let offloading continue after a recall
     Resume {
-        /// Take the bucket over although it is new, empty or marked as used by another cluster
+        /// Take the bucket over although it is new, empty or marked as used by another cluster, then verify it
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -62,7 +62,7 @@ pub(crate) async fn run(
     services: Services<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let task = match command {
+    let mut task = match command {
         OffloadCommand::Status => return status(&doctor::diagnose(services.cluster).await?, format, console),
         OffloadCommand::Run => OffloadTask::Run,
         OffloadCommand::Verify {
@@ -78,15 +78,19 @@ pub(crate) async fn run(
             OffloadTask::TakeOver
         }
     };
-    let progress = follow(task, services, console).await?;
+    let mut progress = follow(task, services, console).await?;
+    if task == OffloadTask::TakeOver && progress.failures.is_empty() {
+        let note = "Offloading continues. Verifying the bucket; if this is interrupted, run `facteur offload verify`.";
+        writeln!(console.errors, "{note}")?;
+        task = OffloadTask::Verify;
+        progress = follow(task, services, console).await?;
+    }
     let is_complete = progress.failures.is_empty();
     for failure in &progress.failures {
         writeln!(console.errors, "failed: {failure}")?;
     }
     match (format, task) {
-        (_, OffloadTask::Resume | OffloadTask::TakeOver) if is_complete => {
-            confirm(format, console, "Offloading continues.")?
-        }
+        (_, OffloadTask::Resume) if is_complete => confirm(format, console, "Offloading continues.")?,
         (_, OffloadTask::Resume | OffloadTask::TakeOver) => {}
         (Format::Json, _) => json::write_value(console.output, &value(&progress))?,
         (Format::Table, _) => {

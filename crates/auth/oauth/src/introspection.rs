@@ -101,7 +101,7 @@ impl Introspection {
         (*until > Instant::now()).then(|| result.clone())
     }
 
-    async fn fetch(&self, token: &Secret<String>) -> Result<IntrospectionResult, OAuthError> {
+    pub(crate) async fn fetch(&self, token: &Secret<String>) -> Result<IntrospectionResult, OAuthError> {
         let token = utf8_percent_encode(token.expose(), FORM);
         let issuer_request = IssuerRequest {
             endpoint: self.endpoint.clone(),

@@ -60,6 +60,17 @@ impl Issuer {
         })
     }
 
+    /// Fetches the keys, and asks about a token that cannot exist, which tests the client's credentials.
+    pub(crate) async fn probe(&self) -> Result<(), OAuthError> {
+        if let Some(keys) = &self.keys {
+            keys.probe().await?;
+        }
+        if let Some(introspection) = &self.introspection {
+            let _inactive = introspection.fetch(&"facteur-probe".to_owned().into()).await?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn url(&self) -> &str {
         &self.options.rules.issuer
     }

@@ -31,6 +31,26 @@ impl Issuers {
         .await;
     }
 
+    /// Tests all issuers, and returns one line for each.
+    ///
+    /// # Errors
+    ///
+    /// The line of the first that does not work.
+    pub async fn probe(&self) -> Result<Vec<String>, String> {
+        let probes = [&self.main]
+            .into_iter()
+            .chain(&self.others)
+            .map(|issuer| async move {
+                let line = |text: &str| format!("token issuer {}: {text}", issuer.url());
+                issuer
+                    .probe()
+                    .await
+                    .map(|()| line("reachable"))
+                    .map_err(|error| line(&error.detail()))
+            });
+        join_all(probes).await.into_iter().collect()
+    }
+
     fn speaks_for(&self, issuer: &Issuer, user: &Address) -> bool {
         let own = user.as_str().rsplit_once('@').map(|(_, domain)| domain);
         let mut listed = self

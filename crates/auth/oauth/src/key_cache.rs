@@ -84,6 +84,11 @@ impl KeyCache {
         }
     }
 
+    /// Fetches the keys now.
+    pub(crate) async fn probe(&self) -> Result<(), OAuthError> {
+        self.refresh(&mut *self.last.lock().await).await
+    }
+
     fn keys(&self) -> Arc<KeySet> {
         Arc::clone(&self.keys.read())
     }

@@ -67,12 +67,7 @@ fn check(arguments: &SettingsArguments, settings: &Settings, connect: bool) -> R
         Some(service) => service.run_as(all)?,
         None => all(),
     };
-    let parts = server::options::check(settings).err();
-    let parts = parts.iter().flat_map(Failure::lines).cloned();
-    let problems: Vec<String> = parts.chain(files).collect();
-    if !problems.is_empty() {
-        return Err(Failure::of_lines(Exit::Config, problems));
-    }
+    with_options(settings, files)?;
     if !connect {
         return Ok(expiries);
     }
@@ -81,6 +76,33 @@ fn check(arguments: &SettingsArguments, settings: &Settings, connect: bool) -> R
         None => connect::probe_all(settings),
     };
     Ok([expiries, services?].concat())
+}
+
+/// Checks the options and the files with the permissions of this process.
+///
+/// # Errors
+///
+/// Returns the problems found.
+pub(super) fn check_as_server(arguments: &SettingsArguments, settings: &Settings) -> Result<(), Failure> {
+    let file_check = FileCheck {
+        settings,
+        settings_file: arguments.config.as_deref(),
+        data: std::path::absolute(&settings.server.data_dir).ok(),
+        is_service: false,
+        user: "the server's user".to_owned(),
+    };
+    with_options(settings, file_check.problems())
+}
+
+/// Fails if the components' options have problems, or the files have these.
+fn with_options(settings: &Settings, of_files: Vec<String>) -> Result<(), Failure> {
+    let parts = server::options::check(settings).err();
+    let parts = parts.iter().flat_map(Failure::lines).cloned();
+    let problems: Vec<String> = parts.chain(of_files).collect();
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::of_lines(Exit::Config, problems)),
+    }
 }
 
 fn render(settings: &Settings, format: Format) -> String {

@@ -24,8 +24,15 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
         PkiCommand::Issue {
             role,
             name,
+            renew,
             directory,
-        } => issue(&ca_directory(arguments, directory)?, role, &name),
+        } => {
+            let directory = ca_directory(arguments, directory)?;
+            if renew {
+                require_ca(&directory)?;
+            }
+            issue(&directory, role, (&name, renew))
+        }
         PkiCommand::Replace {
             subject,
             step,
@@ -34,9 +41,19 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
             let instructions = replace::run(&ca_directory(arguments, directory)?, subject, step)?;
             output::print(&instructions)
         }
-        PkiCommand::Secret(secret) => {
+        PkiCommand::Secret(mut secret) => {
             let directory = ca_directory(arguments, secret.directory.clone())?;
+            if secret.renew {
+                require_ca(&directory)?;
+            }
             let authority = open(&directory)?;
+            if secret.renew {
+                secret.host_name.extend(authority.server_names());
+                let is_issued = |number: &u64| directory.join(format!("storage-node-{number}.pem")).exists();
+                secret.storage_nodes = (secret.storage_nodes..=99)
+                    .rfind(is_issued)
+                    .unwrap_or(secret.storage_nodes);
+            }
             ClusterKeys::open(&directory)?;
             output::print(&secret::manifest(&authority, &secret)?)
         }
@@ -64,14 +81,25 @@ fn init(directory: &Path) -> Result<(), Failure> {
     ))
 }
 
-fn issue(directory: &Path, holder: CertificateSubject, name: &NodeName) -> Result<(), Failure> {
+fn issue(
+    directory: &Path,
+    holder: CertificateSubject,
+    (name, keeps_names): (&NodeName, bool),
+) -> Result<(), Failure> {
     let authority = open(directory)?;
     let stored = match holder {
         CertificateSubject::Process(role) => {
             let node = name.clone();
             authority.role_certificate(&PeerIdentity { role, node }, host::now())
         }
-        CertificateSubject::MailServer => authority.server_certificate(&[name.to_string()], host::now()),
+        CertificateSubject::MailServer => {
+            let kept = if keeps_names {
+                authority.server_names()
+            } else {
+                Vec::new()
+            };
+            authority.server_certificate(&[vec![name.to_string()], kept].concat(), host::now())
+        }
     };
     let stored = stored.or_exit(Exit::CannotCreate, name)?;
     if !stored.renewed {
@@ -85,6 +113,23 @@ fn issue(directory: &Path, holder: CertificateSubject, name: &NodeName) -> Resul
         chain.display(),
         key.display()
     ))
+}
+
+fn require_ca(directory: &Path) -> Result<(), Failure> {
+    match ["ca.pem", "ca.key"]
+        .iter()
+        .all(|file| directory.join(file).exists())
+    {
+        true => Ok(()),
+        false => Err(Failure::new(
+            Exit::Config,
+            format!(
+                "{}: the cluster's ca.pem and ca.key are not here",
+                directory.display()
+            ),
+        )
+        .advise("nothing was changed; repeat this in the directory in which the CA was created")),
+    }
 }
 
 fn open(directory: &Path) -> Result<LocalCa, Failure> {
@@ -117,10 +162,15 @@ mod tests {
         issue(
             &ca_directory,
             CertificateSubject::Process(identity.role),
-            &identity.node,
+            (&identity.node, false),
         )
         .expect("issued");
-        issue(&ca_directory, CertificateSubject::MailServer, &identity.node).expect("issued");
+        issue(
+            &ca_directory,
+            CertificateSubject::MailServer,
+            (&identity.node, false),
+        )
+        .expect("issued");
         for file in [
             "ca.pem",
             "ca.key",

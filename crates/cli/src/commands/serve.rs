@@ -1,5 +1,7 @@
 //! `facteur serve`: runs a server or the demo.
 
+use std::sync::Arc;
+
 use host::exit::Failure;
 use server::{Build, Greeter, ServeOptions};
 
@@ -23,9 +25,14 @@ pub fn run(arguments: &SettingsArguments, serve: &ServeArguments, build: &Build)
         .transpose()?;
     let arguments = prepared.as_ref().unwrap_or(arguments);
     let seed: Greeter<'_> = &|server| Box::pin(demo::seed(server, warning));
+    let (own, overrides) = (arguments.clone(), serve.overrides());
     server::serve(&ServeOptions {
         build,
         load_settings: &|| commands::load(arguments, serve.overrides()),
+        check_settings: Arc::new(move || {
+            let settings = commands::load(&own, overrides.clone())?;
+            commands::config::check_as_server(&own, &settings).map(|()| settings)
+        }),
         settings_file: arguments.config.as_deref(),
         parent_lock: serve.while_locked.as_deref(),
         greeter: serve.demo.then_some(seed),

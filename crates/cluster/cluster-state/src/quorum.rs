@@ -51,6 +51,10 @@ impl ClusterState {
                 Ok(())
             }
             Command::SetNodeState(node, NodeState::Lost) => check(Disruption::Replace(node)),
+            // No operator has looked, so it cannot be forced.
+            Command::ReplaceDisk(node) => {
+                self.check_replacement(node, counting.unwrap_or(Counting::UpToDate))
+            }
             Command::SetNodeState(node, NodeState::Leaving) => match self.others_usable(node) {
                 0 => Err(Refusal::LastNode),
                 _ => check(Disruption::Decommission(node)),
@@ -182,6 +186,17 @@ impl ClusterState {
                 node: self.name(node),
             }),
             false => Ok(()),
+        }
+    }
+
+    /// Fails unless a process with an empty disk may take the place of a node.
+    fn check_replacement(&self, id: NodeId, counting: Counting) -> Result<(), Refusal> {
+        let (node, report) = (self.name(id), self.reports.get(&id));
+        match report.and_then(|report| format_groups(&report.diverged)) {
+            _ if self.state_of(id) == Some(NodeState::Lost) => Ok(()),
+            _ if report.is_some_and(|report| report.reachable) => Err(Refusal::StillRuns { node }),
+            Some(groups) => Err(Refusal::Diverged { node, groups }),
+            None => self.check_quorum(Disruption::Replace(id), counting),
         }
     }
 

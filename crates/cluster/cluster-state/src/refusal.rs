@@ -5,6 +5,12 @@ use mailstore::GroupId;
 /// A change that is unsafe now. Nodes and lists of groups are given as they are printed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Refusal {
+    /// A process with an empty disk has asked to replace a node that responds.
+    #[error("{node} is still running with its data, so this is a second process with its name")]
+    StillRuns {
+        /// The node.
+        node: String,
+    },
     /// Too few up-to-date voters would remain.
     #[error(
         "{groups} would have no quorum of up-to-date voters: {causes}; nothing was changed. Retry once `facteur cluster \

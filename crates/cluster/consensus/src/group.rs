@@ -158,8 +158,24 @@ impl<M: Machine> Group<M> {
     ///
     /// # Errors
     /// As [`propose`](Self::propose).
-    #[tracing::instrument(name = "consensus.propose", skip_all, fields(group = self.id.0, bytes = entry.len()))]
     pub async fn propose_in(&self, term: Option<u64>, entry: Bytes) -> Result<Committed<M::Reply>> {
+        let span = tracing::info_span!(
+            "consensus.propose",
+            group = self.id.0,
+            bytes = entry.len(),
+            "error.type" = tracing::field::Empty
+        );
+        let committed = self.commit(term, entry).instrument(span.clone()).await;
+        if committed
+            .as_ref()
+            .is_err_and(|error| !matches!(error, Error::NotLeader { .. }))
+        {
+            span.record("error.type", "unavailable");
+        }
+        committed
+    }
+
+    async fn commit(&self, term: Option<u64>, entry: Bytes) -> Result<Committed<M::Reply>> {
         let bytes_max = self.options.entry_bytes_max;
         if entry.len() > bytes_max {
             return Err(Error::EntryTooLarge {

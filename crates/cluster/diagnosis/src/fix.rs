@@ -2,7 +2,7 @@
 
 use crate::wording::printable;
 
-/// Where the packages keep the settings. In a pod, the environment names the file.
+/// Where the packages keep the settings, for a process that does not say. In a pod, the environment names the file.
 const SETTINGS_FILE: &str = "/etc/facteur/facteur.toml";
 
 /// The remedy for a problem.
@@ -34,6 +34,7 @@ pub(crate) struct Process {
     pub(crate) name: String,
     /// Its pod, if it runs on Kubernetes.
     pub(crate) pod: Option<String>,
+    pub(crate) settings_file: Option<String>,
 }
 
 impl Process {
@@ -45,6 +46,20 @@ impl Process {
         }
     }
 
+    /// Returns a fix for a process that is down. Kubernetes starts a pod again by itself, so only its state says more.
+    pub(crate) fn start(&self, advice: impl Into<String>) -> Fix {
+        match &self.pod {
+            Some(pod) => Fix::new(
+                format!(
+                    "{} The command shows why its pod does not run; `kubectl logs --previous` shows its last log.",
+                    advice.into()
+                ),
+                format!("kubectl describe pod {}", word(pod)),
+            ),
+            None => self.restart(advice),
+        }
+    }
+
     /// Returns a fix that runs `facteur` with the settings of the process.
     pub(crate) fn run(&self, advice: impl Into<String>, arguments: &str) -> Fix {
         match &self.pod {
@@ -52,7 +67,10 @@ impl Process {
                 advice,
                 format!("kubectl exec {} -- facteur {arguments}", word(pod)),
             ),
-            None => self.locally(advice, format!("facteur {arguments} --config {SETTINGS_FILE}")),
+            None => {
+                let file = word(self.settings_file.as_deref().unwrap_or(SETTINGS_FILE));
+                self.locally(advice, format!("facteur {arguments} --config {file}"))
+            }
         }
     }
 
@@ -64,10 +82,12 @@ impl Process {
     }
 }
 
-/// Quotes a name for the shell, unless it is a plain host name.
+/// Quotes a name for the shell, unless it is a plain host name or path.
 pub(crate) fn word(name: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
-    match name.starts_with(|first: char| first.is_ascii_alphanumeric()) && name.chars().all(is_plain) {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._/".contains(letter);
+    match name.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '/')
+        && name.chars().all(is_plain)
+    {
         true => name.to_owned(),
         false => format!("'{}'", printable(name).replace('\'', r"'\''")),
     }

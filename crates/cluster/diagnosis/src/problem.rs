@@ -16,6 +16,8 @@ pub enum Check {
     Certificates,
     /// Full and hung disks.
     Disks,
+    /// Changed settings and files that would break the next start of a process.
+    Restart,
     /// The backup destination, and the age of backups.
     Backups,
     /// The bucket of old mail, and the work on it.
@@ -24,22 +26,32 @@ pub enum Check {
     UserSources,
     /// The server that outgoing mail is sent through.
     Smarthost,
+    /// The issuers of OAuth tokens.
+    TokenIssuer,
+    /// The spam filter that moved messages train.
+    Rspamd,
+    /// The servers that accounts are being migrated from.
+    Backends,
     /// The OpenTelemetry collector.
     Collector,
 }
 
 impl Check {
     /// All checks, in the order in which they are shown.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 14] = [
         Self::Nodes,
         Self::Proxies,
         Self::Zones,
         Self::Certificates,
         Self::Disks,
+        Self::Restart,
         Self::Backups,
         Self::Offload,
         Self::UserSources,
         Self::Smarthost,
+        Self::TokenIssuer,
+        Self::Rspamd,
+        Self::Backends,
         Self::Collector,
     ];
 
@@ -56,6 +68,10 @@ impl Check {
             Self::Offload => "offload",
             Self::UserSources => "user_sources",
             Self::Smarthost => "smarthost",
+            Self::Restart => "restart",
+            Self::TokenIssuer => "token_issuer",
+            Self::Rspamd => "rspamd",
+            Self::Backends => "backends",
             Self::Collector => "collector",
         }
     }

@@ -148,7 +148,7 @@ fn each_fault_of_a_node_has_its_command() {
         &after(|_, processes| processes[3].certificate = Some(end)),
         &[(
             "the certificate of mail-1 for proxy has expired",
-            "facteur pki issue proxy mail-1",
+            "facteur pki issue proxy mail-1 --renew --directory .",
         )],
     );
 }
@@ -170,7 +170,7 @@ fn commands_on_kubernetes_name_the_pod() {
         ),
         (
             "node-3 has been unreachable for at least 7s",
-            "kubectl delete pod mail-storage-3",
+            "kubectl describe pod mail-storage-3",
         ),
     ];
     check(&diagnosis, &expected);

@@ -101,7 +101,14 @@ impl Diagnosis {
             Check::Proxies => (self.has_running_proxy(), false),
             Check::Zones => (nodes.any(|node| !node.zone.is_empty()), true),
             Check::Backups => (backups.any(|backup| backup.is_configured), has_reports),
-            Check::Offload | Check::UserSources | Check::Smarthost | Check::Collector => (
+            Check::Restart
+            | Check::TokenIssuer
+            | Check::Rspamd
+            | Check::Backends
+            | Check::Offload
+            | Check::UserSources
+            | Check::Smarthost
+            | Check::Collector => (
                 services.any(|service| service.check == check.as_str()),
                 has_reports,
             ),
@@ -140,6 +147,7 @@ impl Diagnosis {
         Process {
             name: self.state.name(node),
             pod: known.and_then(|node| Some(node.address.split_once('.')?.0.to_owned())),
+            settings_file: None,
         }
     }
 }
@@ -155,6 +163,7 @@ impl From<&ProcessReport> for Process {
         Self {
             name: pod_name.unwrap_or(&report.name).clone(),
             pod: report.pod.clone(),
+            settings_file: report.settings_file.clone(),
         }
     }
 }

@@ -25,6 +25,8 @@ use crate::replicas::{Placement, StartError};
 
 /// Delay between polls of the other nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Delay before each request to replace a lost disk, for which the leader asks every node.
+const REPLACE_INTERVAL: Duration = Duration::from_secs(3);
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -40,6 +42,8 @@ pub struct JoiningNode<'a> {
     /// Set when an operator asks this node to bootstrap a cluster.
     bootstrap_requested: Arc<AtomicBool>,
     report: &'a (dyn Fn(&str) + Sync),
+    /// Whether it asks to replace a node of its name that had another disk.
+    replaces_lost_disk: bool,
 }
 
 /// What a node without replicas should do.
@@ -68,6 +72,7 @@ impl<'a> JoiningNode<'a> {
             nodes,
             bootstrap_requested: Arc::default(),
             report: &|_| {},
+            replaces_lost_disk: false,
         }
     }
 
@@ -75,6 +80,15 @@ impl<'a> JoiningNode<'a> {
     #[must_use]
     pub fn reporting_to(self, report: &'a (dyn Fn(&str) + Sync)) -> Self {
         Self { report, ..self }
+    }
+
+    /// Lets the node take the place of one with its name, as soon as every group has a healthy quorum without that.
+    #[must_use]
+    pub fn replacing_lost_disk(self, replaces_lost_disk: bool) -> Self {
+        Self {
+            replaces_lost_disk,
+            ..self
+        }
     }
 
     /// Returns the services offered to other joining nodes and to operators.
@@ -190,7 +204,15 @@ impl<'a> JoiningNode<'a> {
                     }
                     Ok(Err(Rejection::FeatureLevel)) => return Err(StartError::UnsupportedFeatureLevel),
                     Ok(Err(rejection)) => {
-                        let reason = self.explain(rejection);
+                        let mut reason = self.explain(rejection);
+                        if rejection == Rejection::OtherDisk && self.replaces_lost_disk {
+                            match self.replace_disk().await {
+                                Ok(()) => continue,
+                                Err(cause) => {
+                                    reason += &format!("; it cannot be replaced automatically yet: {cause}")
+                                }
+                            }
+                        }
                         (self.report)(&format!("cannot join: {reason}"));
                         if last_rejection.replace(rejection) != Some(rejection) {
                             tracing::warn!(rejection = %reason, "the cluster rejected this node; retrying");
@@ -204,6 +226,26 @@ impl<'a> JoiningNode<'a> {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
+    }
+
+    /// Has the node with this name declared lost. The leader of group 0 checks that this is safe.
+    async fn replace_disk(&self) -> Result<(), String> {
+        tokio::time::sleep(REPLACE_INTERVAL).await;
+        let known = self.access.poll_all(&self.name).await.newest;
+        let former = known.as_ref().and_then(|known| known.node_named(&self.name));
+        let (node, _) = former.ok_or("it is not in the topology")?;
+        match self.access.submit(&Command::ReplaceDisk(node)).await {
+            Ok(Ok(_)) => {
+                tracing::warn!(
+                    node = self.name,
+                    "the volume was lost; rejoining as a new node, whose replicas are rebuilt"
+                );
+                Ok(())
+            }
+            Ok(Err(_)) => Err("it is drained, cordoned or being removed".to_owned()),
+            Err(StoreError::Limit(refusal)) => Err(refusal.into_owned()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     /// Describes a rejection, with this node's name in the command that it suggests.

@@ -17,7 +17,7 @@ use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
 use tokio::time::Instant;
 
 use crate::resume::{RemainingRanges, resumed_content};
-use crate::router::Router;
+use crate::router::{Router, name_destination};
 
 /// Delay before a hedged request: the time that a read takes when the disk is not busy.
 const HEDGE_AFTER: Duration = Duration::from_millis(50);
@@ -126,6 +126,7 @@ impl HedgedReader {
         let (node, timed) = loop {
             let name = self.untried.pop()?;
             if let Some(node) = self.router.node(&name) {
+                name_destination(&name, self.router.group_at(self.caller.owner));
                 break (node, self.router.time(&name));
             }
         };

@@ -98,7 +98,15 @@ impl Job {
                     false => Ok(()),
                 }
             }
-            OffloadTask::Resume => self.step_everywhere(RecallStep::Cancel).await,
+            OffloadTask::Resume => {
+                let mut nodes = self.router.bucket_access(None, true).await.into_iter();
+                match nodes.find_map(|(node, access)| Some((node, access.ok()?.problem?))) {
+                    Some((node, problem)) => Err(StoreError::Unavailable(
+                        format!("{node} cannot use the bucket: {problem}").into(),
+                    )),
+                    None => self.step_everywhere(RecallStep::Cancel).await,
+                }
+            }
             OffloadTask::TakeOver => {
                 match self.in_groups(task, vec![GroupId(0)]).await?.failures.is_empty() {
                     true => self.step_everywhere(RecallStep::Cancel).await,

@@ -32,6 +32,7 @@ use crate::request_limiter::{RequestLimiter, RequestLimits};
 use crate::retry::RetryPolicy;
 use crate::spool::{Spool, SpoolOptions};
 use crate::topology_access::TopologyAccess;
+pub(crate) use calls::name_destination;
 
 /// Defaults for new accounts, and the retention of removed ones.
 #[derive(Clone, Debug)]

@@ -1305,6 +1305,9 @@ pub struct CheckAllRequest {
     /// A node may reuse a check of its services that is at most this old.
     #[prost(uint64, tag = "1")]
     pub age_max_seconds: u64,
+    /// Storage nodes include their metrics.
+    #[prost(bool, tag = "2")]
+    pub with_metrics: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckAllResponse {
@@ -1316,6 +1319,9 @@ pub struct CheckNodeRequest {
     /// As in `CheckAllRequest`.
     #[prost(uint64, tag = "1")]
     pub age_max_seconds: u64,
+    /// Storage nodes include their metrics.
+    #[prost(bool, tag = "2")]
+    pub with_metrics: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckNodeResponse {
@@ -1372,6 +1378,29 @@ pub struct ProcessReport {
     /// Absent unless it is a storage node with a bucket for old mail.
     #[prost(message, optional, tag = "13")]
     pub offload: ::core::option::Option<OffloadReport>,
+    #[prost(string, optional, tag = "14")]
+    pub settings_file: ::core::option::Option<::prost::alloc::string::String>,
+    /// The options that are set, as lines of TOML. Texts, paths and addresses are withheld.
+    #[prost(string, repeated, tag = "15")]
+    pub settings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// In Prometheus's text format, on request.
+    #[prost(string, optional, tag = "16")]
+    pub metrics: ::core::option::Option<::prost::alloc::string::String>,
+    /// What the node that collects the reports has found out about those that sent none.
+    #[prost(message, repeated, tag = "17")]
+    pub absences: ::prost::alloc::vec::Vec<Absence>,
+}
+/// Why a storage node takes no part although a process runs at its address.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Absence {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The process has an empty data directory.
+    #[prost(bool, tag = "2")]
+    pub is_blank: bool,
+    /// Why the TLS handshake fails.
+    #[prost(string, optional, tag = "3")]
+    pub handshake: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The offloading of the groups that a node leads.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

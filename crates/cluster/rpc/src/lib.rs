@@ -47,7 +47,7 @@ pub use control::{
 };
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{
-    LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport,
+    Absence, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport,
 };
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};

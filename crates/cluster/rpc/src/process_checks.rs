@@ -14,8 +14,8 @@ use crate::wire::{Required, Seconds, messages, wrappers};
 
 /// Timeout for a response. Includes the wait for unresponsive nodes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum size of a response. One report is about 200 bytes.
-const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Maximum size of a response. One report is about 1 KiB, and 100 KiB with metrics.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// What a process found when it checked itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -46,6 +46,25 @@ pub struct ProcessReport {
     pub services: Vec<ServiceReport>,
     /// `None` unless it is a storage node with a bucket for old mail.
     pub offload: Option<OffloadReport>,
+    /// The path of its settings file.
+    pub settings_file: Option<String>,
+    /// The options that are set, one line each. Texts, paths and addresses are withheld.
+    pub settings: Vec<String>,
+    /// A storage node's metrics in Prometheus's text format, on request.
+    pub metrics: Option<String>,
+    /// What the node that collects the reports has found out about those that sent none.
+    pub absences: Vec<Absence>,
+}
+
+/// Why a storage node takes no part although a process runs at its address.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Absence {
+    /// The node's name.
+    pub node: String,
+    /// Whether the process has an empty data directory.
+    pub is_blank: bool,
+    /// Why the TLS handshake fails.
+    pub handshake: Option<String>,
 }
 
 /// The offloading of the groups that a node leads.
@@ -96,14 +115,22 @@ pub trait ProcessChecks: Send + Sync + 'static {
     /// # Errors
     ///
     /// Fails if this node does not respond.
-    async fn check_all(&self, age_max: Duration) -> Result<Vec<ProcessReport>, StoreError>;
+    async fn check_all(
+        &self,
+        age_max: Duration,
+        with_metrics: bool,
+    ) -> Result<Vec<ProcessReport>, StoreError>;
 
     /// Returns this node's report, and those of the processes that send it heartbeats.
     ///
     /// # Errors
     ///
     /// Fails if this node does not respond.
-    async fn check_node(&self, age_max: Duration) -> Result<Vec<ProcessReport>, StoreError>;
+    async fn check_node(
+        &self,
+        age_max: Duration,
+        with_metrics: bool,
+    ) -> Result<Vec<ProcessReport>, StoreError>;
 
     /// Records the report of a process that is not a storage node, or forgets the process if it is leaving.
     ///
@@ -140,10 +167,10 @@ impl ProcessChecksClient {
 calls! {
     impl ProcessChecks for ProcessChecksClient, served by routes;
 
-    fn check_all(age_max: Duration) -> Vec<ProcessReport>
-        = process_checks::CHECK_ALL(CheckAllRequest { age_max => age_max_seconds as Seconds }) for Admin via channel;
-    fn check_node(age_max: Duration) -> Vec<ProcessReport>
-        = process_checks::CHECK_NODE(CheckNodeRequest { age_max => age_max_seconds as Seconds }) for Admin via channel;
+    fn check_all(age_max: Duration, with_metrics: bool) -> Vec<ProcessReport>
+        = process_checks::CHECK_ALL(CheckAllRequest { age_max => age_max_seconds as Seconds, with_metrics }) for Admin via channel;
+    fn check_node(age_max: Duration, with_metrics: bool) -> Vec<ProcessReport>
+        = process_checks::CHECK_NODE(CheckNodeRequest { age_max => age_max_seconds as Seconds, with_metrics }) for Admin via channel;
     fn heartbeat(report: ProcessReport, is_leaving: bool) -> ()
         = process_checks::HEARTBEAT(ProcessHeartbeatRequest { report as Required, is_leaving }) for Lookup via channel;
 }
@@ -151,9 +178,10 @@ calls! {
 messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
-        disk_free_bytes, last_backup, services, leftover_domains, offload,
+        disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
     };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };
+    Absence => Absence { node, is_blank, handshake };
     LastBackup => LastBackup { age => age_seconds as Seconds, is_overdue };
     ServiceReport => ServiceReport { check, problem };
     () [()] => ProcessHeartbeatResponse {};

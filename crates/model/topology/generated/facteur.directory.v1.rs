@@ -111,7 +111,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -179,6 +179,9 @@ pub mod command {
         /// Written from feature level 11 on.
         #[prost(message, tag = "26")]
         Recall(super::RecallStep),
+        /// Declares this node lost without blocking its name. Written from feature level 11 on.
+        #[prost(uint64, tag = "27")]
+        ReplaceDisk(u64),
     }
 }
 /// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.

@@ -104,6 +104,7 @@ impl Topology {
             Command::AddApiToken(token) => self.add_api_token(token)?,
             Command::RenewBucketClaim { found, new } => self.bucket_claim.renew(found, new),
             Command::Recall(step) => self.step_recall(step)?,
+            Command::ReplaceDisk(node) => self.replace_disk(node)?,
             Command::RevokeDomain(name) => self.revoke_domain(&name),
             Command::RevokeApiToken(name) => self.revoke_api_token(&name)?,
             Command::AdmitNode(name) => {
@@ -166,6 +167,16 @@ impl Topology {
             let name = node.name.clone();
             self.block_node(name);
         }
+        Ok(())
+    }
+
+    /// A node that an operator has drained, cordoned or is removing is left to them.
+    fn replace_disk(&mut self, id: NodeId) -> Result<(), Rejection> {
+        let node = self.nodes.get_mut(&id).ok_or(Rejection::NoSuchNode)?;
+        if !matches!(node.state, NodeState::Active | NodeState::Lost) {
+            return Err(Rejection::OtherDisk);
+        }
+        node.state = NodeState::Lost;
         Ok(())
     }
 

@@ -362,6 +362,7 @@ impl From<&Command> for proto::Command {
                 Kind::RenewBucketClaim(bucket_claim::tokens(*found, &[*new]))
             }
             Command::Recall(step) => Kind::Recall(bucket_claim::write_step(*step)),
+            Command::ReplaceDisk(node) => Kind::ReplaceDisk(node.0),
             Command::RevokeDomain(name) => Kind::RevokeDomain(name.to_string()),
             Command::RevokeApiToken(name) => Kind::RevokeApiToken(name.clone()),
             Command::AdmitNode(name) => Kind::LetIn(name.clone()),
@@ -412,6 +413,7 @@ impl TryFrom<proto::Command> for Command {
                 Self::RevokeDomain(DomainName::parse(&name).ok_or(DecodeError::Field("domain"))?)
             }
             Kind::Recall(step) => Self::Recall(bucket_claim::read_step(step)?),
+            Kind::ReplaceDisk(node) => Self::ReplaceDisk(NodeId(node)),
             Kind::RenewBucketClaim(renewal) => bucket_claim::read_renewal(renewal)?,
             Kind::RevokeApiToken(name) => Self::RevokeApiToken(name),
             Kind::LetIn(name) => Self::AdmitNode(name),

@@ -89,6 +89,8 @@ pub enum Command {
     },
     /// Begins, finishes or cancels the recall of offloaded mail.
     Recall(RecallStep),
+    /// Declares an active node lost, at the request of a process with its name and an empty disk, which may then join.
+    ReplaceDisk(NodeId),
 }
 
 impl Command {
@@ -99,7 +101,10 @@ impl Command {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
-            Self::RevokeDomain(_) | Self::RenewBucketClaim { .. } | Self::Recall(_) => FeatureLevel::BORDERS,
+            Self::RevokeDomain(_)
+            | Self::RenewBucketClaim { .. }
+            | Self::Recall(_)
+            | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

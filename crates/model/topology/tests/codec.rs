@@ -134,6 +134,7 @@ fn commands_round_trip() {
         Command::Recall(topology::RecallStep::Begin),
         Command::Recall(topology::RecallStep::Finish(Epoch(0))),
         Command::Recall(topology::RecallStep::Cancel),
+        Command::ReplaceDisk(NodeId(2)),
         Command::RenewBucketClaim {
             found: None,
             new: topology::ClaimToken([3; 24]),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use logins::{ChangeContext, StorageSession};
+use logins::{traced_stream, traced_upload};
 use mailstore::account::QuotaLimits;
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand};
@@ -266,6 +267,7 @@ impl AccountStore {
             mail.messages(&caller, mailbox, uids.clone(), parts).await
         })
         .await
+        .map(|items| traced_stream("messages", items))
     }
 
     pub(crate) async fn content(
@@ -278,6 +280,7 @@ impl AccountStore {
             mail.content(&caller, mailbox, ranges.to_vec()).await
         })
         .await
+        .map(|items| traced_stream("content", items))
     }
 
     /// Like [`content`](Self::content), using a ticket that was returned with the messages.
@@ -293,6 +296,7 @@ impl AccountStore {
                 .await
         })
         .await
+        .map(|items| traced_stream("content", items))
     }
 
     pub(crate) async fn sign_link(&self, link: &UrlAuth) -> Result<Bytes, StoreError> {
@@ -361,6 +365,7 @@ impl AccountStore {
         let mail = &self.services.mail;
         self.call("upload", |caller| async move { mail.upload(&caller, size).await })
             .await
+            .map(traced_upload)
     }
 
     /// Returns a stream of change hints. Not retried: the watcher resubscribes on its own schedule.

@@ -1,11 +1,12 @@
 //! Buffered I/O for one connection. The buffers are bounded and are released while it is idle.
 
 mod relay;
+mod waiting;
 
 use std::future::poll_fn;
 use std::io;
 use std::mem::MaybeUninit;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::ready;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use crate::metrics::Traffic;
 use crate::preface::PrefacedStream;
 use crate::security::Protection;
 use crate::stream::{ByteStream, take_stream};
+use waiting::awaiting_client;
 
 /// Bytes per read.
 const READ_BYTES: usize = 16 * 1024;
@@ -45,6 +47,7 @@ pub struct Transport {
     write_max: Duration,
     traffic: Option<Traffic>,
     held: Option<BufferUsage>,
+    waited: Duration,
 }
 
 impl Transport {
@@ -62,6 +65,7 @@ impl Transport {
             write_max,
             traffic: None,
             held: None,
+            waited: Duration::ZERO,
         }
     }
 
@@ -76,6 +80,12 @@ impl Transport {
         self.traffic = Some(traffic);
         self.held = Some(held);
         self
+    }
+
+    /// Returns how long reads and writes have waited for the client so far.
+    #[must_use]
+    pub fn waited(&self) -> Duration {
+        self.waited
     }
 
     fn count_held(&mut self) {
@@ -105,8 +115,8 @@ impl Transport {
                 traffic.received(buffer.filled().len());
             }
             std::task::Poll::Ready(Ok::<_, io::Error>(buffer.filled().len()))
-        })
-        .await?;
+        });
+        let read = awaiting_client(&mut self.waited, read).await?;
         self.count_held();
         Ok(read)
     }
@@ -173,7 +183,11 @@ impl Transport {
     pub async fn flush(&mut self) -> io::Result<()> {
         self.send().await?;
         if self.unflushed {
-            timed(self.write_max, self.stream.flush()).await?;
+            timed(
+                self.write_max,
+                awaiting_client(&mut self.waited, pin!(self.stream.flush())),
+            )
+            .await?;
             self.unflushed = false;
         }
         Ok(())
@@ -274,7 +288,11 @@ impl Transport {
             .get(self.sent..)
             .filter(|remaining| !remaining.is_empty())
         {
-            let written = timed(self.write_max, self.stream.write(remaining)).await?;
+            let written = timed(
+                self.write_max,
+                awaiting_client(&mut self.waited, pin!(self.stream.write(remaining))),
+            )
+            .await?;
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }

@@ -15,12 +15,13 @@ use mailstore::ports::{
 };
 use sasl::{ClaimedNames, Mechanism};
 use tokio::time::timeout;
-use tracing::{Instrument, Span};
+use trace_context::storage_span;
 
 use crate::metrics::LoginMetrics;
 use crate::options::LoginOptions;
 use crate::outcome::{self, LoginOutcome, is_guess};
 use crate::passthrough::BackendConnection;
+use crate::traced::in_span;
 
 /// The mechanism label, in metrics and the authentication log, of a password login without SASL.
 const COMMAND: &str = "login-command";
@@ -289,12 +290,11 @@ impl Exchange<'_> {
             self.record(LoginOutcome::Unavailable, Some(limit));
             return Err(StoreError::Overloaded);
         }
-        let begun = self
-            .logins
-            .authentication
-            .begin_login(request)
-            .instrument(login_call())
-            .await;
+        let begun = in_span(
+            storage_span!("login"),
+            self.logins.authentication.begin_login(request),
+        )
+        .await;
         begun.inspect_err(|_| self.record_unavailable())
     }
 
@@ -303,7 +303,7 @@ impl Exchange<'_> {
         mut relayed: Box<dyn SaslExchange>,
         message: Bytes,
     ) -> Result<Step, StoreError> {
-        let outcome = relayed.respond(message.clone()).instrument(login_call()).await;
+        let outcome = in_span(storage_span!("login"), relayed.respond(message.clone())).await;
         let outcome = outcome.inspect_err(|_| self.record_unavailable())?;
         Ok(match outcome {
             SaslOutcome::Challenge(challenge) => {
@@ -430,8 +430,4 @@ fn resolved_names(login: &Login, user: &str) -> ClaimedNames {
         user: user.to_owned(),
         acts_for: login.master.as_ref().map(|_| account.to_owned()),
     }
-}
-
-fn login_call() -> Span {
-    tracing::debug_span!("storage.call", call = "login")
 }

@@ -20,6 +20,7 @@ mod outcome;
 mod passthrough;
 mod registration;
 mod session;
+mod traced;
 
 pub use exchange::{Admitted, Exchange, Logins, SaslPrompter, Verdict};
 pub use mail_log::ChangeContext;
@@ -32,3 +33,4 @@ pub use passthrough::{
 };
 pub use registration::{SessionEnd, ended, session_end};
 pub use session::{StorageSession, error_type, log_error};
+pub use traced::{traced_stream, traced_upload};

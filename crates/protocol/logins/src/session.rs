@@ -11,6 +11,7 @@ use mailstore::address::Address;
 use mailstore::ports::{Caller, Login};
 use mailstore::time::Timestamp;
 use mailstore::{ErrorKind, RequestId, StoreError};
+use trace_context::{end_call, storage_span};
 use tracing::Instrument;
 
 /// A session's identity towards the storage: its periodically renewed token and its request id counter.
@@ -92,17 +93,14 @@ impl StorageSession {
         F: Fn(Arc<Caller>) -> Fut,
         Fut: Future<Output = Result<T, StoreError>>,
     {
-        let span = tracing::debug_span!("storage.call", call = name, "error.type" = tracing::field::Empty);
-        let caller = self.caller();
+        let (span, caller) = (storage_span!(name), self.caller());
         let result = match call(Arc::clone(&caller)).instrument(span.clone()).await {
             Err(StoreError::Unauthorized) if self.has_renewed(&caller) => {
                 call(self.caller()).instrument(span.clone()).await
             }
             result => result,
         };
-        if let Some(error_type) = result.as_ref().err().and_then(error_type) {
-            span.record("error.type", error_type);
-        }
+        end_call(&span, result.as_ref().err().and_then(error_type));
         result
     }
 

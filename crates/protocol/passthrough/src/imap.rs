@@ -28,20 +28,7 @@ pub(crate) async fn log_in(
     credentials: &BackendLogin,
     address: IpAddr,
 ) -> Result<BackendConnection, BackendError> {
-    let mut server = ImapBackend {
-        connection: tls_parameters.begin(stream).await?,
-        commands: 0,
-        capabilities: None,
-    };
-    let greeting = server.connection.read_line().await?;
-    if !greeting.starts_with("* OK") {
-        return Err(BackendError::Unavailable(greeting));
-    }
-    if tls_parameters.tls_mode == BackendTlsMode::StartTls {
-        server.prepare("STARTTLS").await?;
-        server.connection = tls_parameters.start_tls(server.connection).await?;
-    }
-    server.prepare("CAPABILITY").await?;
+    let mut server = greet(stream, tls_parameters).await?;
     if server.offers("ID") {
         // A backend that trusts us blocks the client's address, not ours, on password guessing. It may reject ID
         // (RFC 2971 §3.1).
@@ -58,6 +45,37 @@ pub(crate) async fn log_in(
         stream: server.connection.into_stream(),
         capabilities: server.capabilities.unwrap_or_default(),
     })
+}
+
+/// Checks that a backend greets and that its certificate is trusted, without a login.
+pub(crate) async fn probe(
+    stream: Box<dyn ByteStream>,
+    tls_parameters: &TlsParameters<'_>,
+) -> Result<(), BackendError> {
+    // Some servers close the connection without a response.
+    let _ = greet(stream, tls_parameters).await?.prepare("LOGOUT").await;
+    Ok(())
+}
+
+async fn greet(
+    stream: Box<dyn ByteStream>,
+    tls_parameters: &TlsParameters<'_>,
+) -> Result<ImapBackend, BackendError> {
+    let mut server = ImapBackend {
+        connection: tls_parameters.begin(stream).await?,
+        commands: 0,
+        capabilities: None,
+    };
+    let greeting = server.connection.read_line().await?;
+    if !greeting.starts_with("* OK") {
+        return Err(BackendError::Unavailable(greeting));
+    }
+    if tls_parameters.tls_mode == BackendTlsMode::StartTls {
+        server.prepare("STARTTLS").await?;
+        server.connection = tls_parameters.start_tls(server.connection).await?;
+    }
+    server.prepare("CAPABILITY").await?;
+    Ok(server)
 }
 
 impl ImapBackend {

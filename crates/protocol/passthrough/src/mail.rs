@@ -20,6 +20,7 @@ use crate::options::BackendMailOptions;
 
 /// Timeout for a recipient check; an MTA is waiting for the result.
 const CHECK_MAX: Duration = Duration::from_secs(60);
+const PROBE_MAX: Duration = Duration::from_secs(10);
 
 /// The error reported to callers when a backend defers or fails a delivery.
 const DEFERRED: StoreError = StoreError::unavailable("the account's backend is not accepting mail");
@@ -92,6 +93,28 @@ impl BackendMailRelay {
             },
             metrics: BackendMetrics::new(meter, &["lmtp"]),
         }
+    }
+
+    /// Opens a session with each backend and sends nothing. Returns one line for each.
+    ///
+    /// # Errors
+    ///
+    /// The line of the first that does not work.
+    pub async fn probe(&self) -> Result<Vec<String>, String> {
+        let clients = self.servers.iter().filter_map(|backend| self.client(backend));
+        let probes = clients.map(|client| async move {
+            let probed = timeout(PROBE_MAX, async {
+                client.connect().await?.quit().await;
+                Ok(())
+            })
+            .await;
+            let line = |text: &str| format!("backend {}:{}: {text}", client.host, client.port);
+            let probed = probed.unwrap_or(Err(SmarthostError::Timeout(PROBE_MAX)));
+            probed
+                .map(|()| line("reachable"))
+                .map_err(|error| line(&error.detail()))
+        });
+        futures::future::join_all(probes).await.into_iter().collect()
     }
 
     /// Returns a client for a backend, if the settings list it.

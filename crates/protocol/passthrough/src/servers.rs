@@ -54,6 +54,38 @@ impl TcpBackendConnector {
         }
     }
 
+    /// Connects to the IMAP port of each backend, and returns one line for each.
+    ///
+    /// # Errors
+    ///
+    /// The line of the first that does not work.
+    pub async fn probe(&self) -> Result<Vec<String>, String> {
+        let BackendOptions {
+            servers,
+            tls,
+            tls_mode,
+            ports,
+            ..
+        } = &self.options;
+        let probes = servers.iter().map(|backend| async move {
+            let parameters = TlsParameters {
+                host: backend.as_str(),
+                tls,
+                tls_mode: *tls_mode,
+            };
+            let probed = timeout(CONNECT_MAX, async {
+                imap::probe(self.dial(backend, "imap").await?, &parameters).await
+            })
+            .await;
+            let line = |text: &str| format!("backend {}:{}: {text}", backend.as_str(), ports.imap);
+            let probed = probed.unwrap_or(Err(BackendError::Timeout(CONNECT_MAX)));
+            probed
+                .map(|()| line("reachable"))
+                .map_err(|error| line(&error.detail()))
+        });
+        futures::future::join_all(probes).await.into_iter().collect()
+    }
+
     async fn dial(
         &self,
         backend: &BackendServer,

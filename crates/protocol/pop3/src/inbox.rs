@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use listener::Environment;
+use logins::traced_stream;
 use logins::{ChangeContext, StorageSession};
 use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
@@ -49,7 +50,7 @@ impl Inbox {
         let records = self.session.call("messages", |caller| async move {
             mail.messages(&caller, mailbox, uids.clone(), parts).await
         });
-        let mut records = records.await?;
+        let mut records = traced_stream("messages", records.await?);
         let mut messages = Vec::with_capacity(changes.changed.len());
         while let Some(batch) = records.next().await {
             messages.extend(batch?.into_iter().map(Message::from));
@@ -77,7 +78,11 @@ impl Inbox {
             mail.messages(&caller, mailbox, UidSet::range(uid, uid), parts)
                 .await
         });
-        let batch = result.await?.next().await.transpose()?.unwrap_or_default();
+        let batch = traced_stream("messages", result.await?)
+            .next()
+            .await
+            .transpose()?
+            .unwrap_or_default();
         let message = batch.first().ok_or(Rejection::NoSuchMessage)?;
         Ok(Content {
             inbox: self.clone(),
@@ -204,7 +209,7 @@ async fn open(
             None => mail.content(&caller, mailbox, vec![range]).await,
         }
     });
-    opened.await
+    Ok(traced_stream("content", opened.await?))
 }
 
 fn range_after(range: ContentRange, chunk: &ContentChunk) -> ContentRange {

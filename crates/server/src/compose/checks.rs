@@ -3,8 +3,10 @@
 //! A storage node asks the others for their reports. Other processes have no listener for that, so they send theirs as
 //! heartbeats to the nodes of the topology group. Nothing is stored on disk.
 
+mod absence;
 mod heartbeats;
 mod own_report;
+mod restart;
 mod status_page;
 
 use std::collections::BTreeMap;
@@ -22,6 +24,7 @@ use topology::{Node, NodeState};
 use super::topology_clients::TopologyClients;
 use heartbeats::Heartbeats;
 pub use own_report::OwnReport;
+pub use restart::{CheckSettings, Launch, RestartCheck};
 pub use status_page::StatusPage;
 
 /// Timeout for another node's report, which includes the timeout of its probes.
@@ -68,26 +71,52 @@ impl Checks {
 
 #[async_trait]
 impl ProcessChecks for Checks {
-    async fn check_all(&self, age_max: Duration) -> Result<Vec<ProcessReport>, StoreError> {
+    async fn check_all(
+        &self,
+        age_max: Duration,
+        with_metrics: bool,
+    ) -> Result<Vec<ProcessReport>, StoreError> {
         let known = self.known.get();
         let nodes = known.iter().flat_map(|known| known.nodes.values());
-        let peers = self.clients_of(nodes.filter(|node| node.name != self.own.name()));
+        let nodes = nodes.filter(|node| node.name != self.own.name() && node.state != NodeState::Lost);
+        let peers = self.clients_of(nodes.clone());
         let asked = peers.iter().map(|peer| async move {
-            let response = tokio::time::timeout(PEER_TIMEOUT, peer.check_node(age_max)).await;
+            let response = tokio::time::timeout(PEER_TIMEOUT, peer.check_node(age_max, with_metrics)).await;
             response.ok().and_then(Result::ok).unwrap_or_default()
         });
-        let (own, others) = tokio::join!(self.check_node(age_max), join_all(asked));
+        let (own, others) = tokio::join!(self.check_node(age_max, with_metrics), join_all(asked));
         let mut reports: Vec<ProcessReport> = own?.into_iter().chain(others.into_iter().flatten()).collect();
+        let silent = nodes.filter(|node| {
+            !reports
+                .iter()
+                .any(|report| report.name == node.name && report.has_role("storage"))
+        });
+        let asked = silent.filter_map(|node| {
+            let dialer = self.dialers.dialer(Some(&node.name), &node.address)?;
+            Some(absence::find(node.name.clone(), dialer))
+        });
+        let absences = join_all(asked.collect::<Vec<_>>())
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        if let Some(own) = reports.first_mut() {
+            own.absences = absences;
+        }
         // Several nodes hear from each proxy; keep its latest heartbeat.
         reports.sort_by_cached_key(|report| (heartbeats::key(report), report.silent));
         reports.dedup_by_key(|report| heartbeats::key(report));
         Ok(reports)
     }
 
-    async fn check_node(&self, age_max: Duration) -> Result<Vec<ProcessReport>, StoreError> {
-        let mut reports = vec![self.own.report(age_max).await];
-        reports.extend(self.heard.reports());
-        Ok(reports)
+    async fn check_node(
+        &self,
+        age_max: Duration,
+        with_metrics: bool,
+    ) -> Result<Vec<ProcessReport>, StoreError> {
+        let mut own = self.own.report(age_max).await;
+        own.metrics = with_metrics.then(|| self.own.metrics()).flatten();
+        Ok([own].into_iter().chain(self.heard.reports()).collect())
     }
 
     async fn heartbeat(&self, report: ProcessReport, is_leaving: bool) -> Result<(), StoreError> {

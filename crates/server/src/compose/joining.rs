@@ -57,7 +57,8 @@ pub async fn start(
             let only_seeds = context.topology.has_only_seeds();
             let report = |reason: &str| progress.set_blocker(Some(reason));
             let joining = JoiningNode::new(context.name.as_str(), listed, only_seeds, (access, nodes))
-                .reporting_to(&report);
+                .reporting_to(&report)
+                .replacing_lost_disk(context.settings.cluster.replace_lost_volume && host::pod().is_some());
             offers.iter().for_each(|offer| offer.replace(joining.services()));
             let beginning = joining.discover_cluster().await;
             let disk = make_disk(disk)?;

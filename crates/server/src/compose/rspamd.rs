@@ -15,7 +15,7 @@ use crate::options::read_secret;
 use crate::options::rspamd::training_endpoints;
 
 /// rspamd as the storage node's spam filter.
-pub struct RspamdFilter(Rspamd);
+pub struct RspamdFilter(pub Rspamd);
 
 /// Returns the rspamd client, if one is configured.
 ///

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::addresses::Addresses;
 use super::certificate_check::CertificateCheck;
-use super::checks::{Checks, OwnReport, StatusPage};
+use super::checks::{Checks, Launch, OwnReport, RestartCheck, StatusPage};
 use super::frontends::{Frontends, StorageAccess};
 use super::health::{ClusterView, Phase, ReplicasCell, SharedPhase, health};
 use super::listeners::Listeners;
@@ -55,7 +55,11 @@ impl Server {
     /// # Errors
     ///
     /// Returns the cause of a failed startup.
-    pub async fn start(context: ProcessContext, metrics: Option<Metrics>) -> Result<Self, Failure> {
+    pub async fn start(
+        context: ProcessContext,
+        metrics: Option<Metrics>,
+        launch: &Launch,
+    ) -> Result<Self, Failure> {
         let mut listeners = Listeners::open(&context)?;
         let addresses = listeners.addresses(&context);
         let (progress, opened) = (SharedPhase::default(), ReplicasCell::default());
@@ -77,23 +81,19 @@ impl Server {
         let access = TopologyAccess::new(Arc::clone(&topology_clients) as _, known);
         time::resume(&context.data);
         time::agree(&access).await;
+        let offers = [offer.clone(), admin.clone()];
         let started = match context.has_role(Role::Storage) {
-            true => {
-                let offers = [offer.clone(), admin.clone()];
-                Some(joining::start(&context, &access, &*topology_clients, &offers, &progress).await?)
-            }
+            true => Some(joining::start(&context, &access, &*topology_clients, &offers, &progress).await?),
             false => None,
         };
         let storage = match &started {
             Some(start) => Some(Storage::open(&context, start.placement.clone(), access.known()).await?),
             None => None,
         };
-        let own = OwnReport::new(&context, storage.as_ref(), listening)?;
-        let checks = Arc::new(Checks::new(
-            own,
-            access.known().clone(),
-            Arc::clone(&topology_clients),
-        ));
+        let restart = RestartCheck::new(launch.clone(), &context, access.known());
+        tasks.spawn_until_stopped(restart.clone().watch(metrics.clone()));
+        let own = OwnReport::new(&context, storage.as_ref(), listening, restart, metrics.clone())?;
+        let checks = Arc::new(Checks::new(own, access.known().clone(), topology_clients.clone()));
         if let Some(storage) = &storage {
             opened.get_or_init(|| storage.replicas.clone());
             let local = LocalTopology(storage.topology_handler());
@@ -287,7 +287,11 @@ mod tests {
             is_optimised: false,
         };
         let context = ProcessContext::open(settings, &build).expect("opened");
-        let mut server = Server::start(context, None).await.expect("started");
+        let launch = Launch {
+            settings_file: None,
+            check_settings: Arc::new(|| Ok(Settings::default())),
+        };
+        let mut server = Server::start(context, None, &launch).await.expect("started");
         server.started().cancelled().await;
         std::fs::rename(&data, directory.path().join("aside")).expect("moved");
         let failure = tokio::time::timeout(TIMEOUT, server.failed()).await;

@@ -39,7 +39,8 @@ impl Otlp {
                 .is_set("trace_queue_max")
                 .then_some(telemetry.trace_queue_max as usize),
             metrics_interval: resolver
-                .is_set("metrics_interval")
+                .variable("metrics_interval", "OTEL_METRIC_EXPORT_INTERVAL")
+                .is_none()
                 .then_some(telemetry.metrics_interval),
             resource: resolver.resource(),
         };

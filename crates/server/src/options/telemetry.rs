@@ -1,17 +1,20 @@
 //! Options for logs, traces and metrics.
 
+use std::path::Path;
+
+use mailstore::BlobId;
 use observability::{LevelControl, LogFormat, LogOptions, Options, OtlpOptions, SideLogOptions};
 use settings::{LogLevel, Settings};
 use tracing::Level;
 
+/// That of the packages and the image.
+const USUAL_DATA_DIR: &str = "/var/lib/facteur";
+
 /// Returns the telemetry options of the process with this name in the cluster.
 pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version: &str) -> Options {
-    let (log, host) = (&settings.log, crate::compose::host_name(settings));
-    // Every standalone server is `node-1`.
-    let instance = match name.eq_ignore_ascii_case(&host) {
-        true => name.to_owned(),
-        false => format!("{name}@{host}"),
-    };
+    // Not `server.host_name`, which all proxies may share.
+    let (log, host) = (&settings.log, host::name());
+    let instance = instance_id(name, &host, &settings.server.data_dir);
     let own = [
         ("service.instance.id", instance.as_str()),
         ("service.version", version),
@@ -43,6 +46,23 @@ pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version
         metrics: settings.telemetry.metrics,
         otlp,
     }
+}
+
+/// Returns an ID that no other process has, and that survives a restart. Every standalone server is `node-1`, and processes on one
+/// machine differ in their data directories.
+fn instance_id(name: &str, host: &str, data_dir: &Path) -> String {
+    let mut id = match name.eq_ignore_ascii_case(host) {
+        true => name.to_owned(),
+        false => format!("{name}@{host}"),
+    };
+    let data_dir = std::path::absolute(data_dir).unwrap_or_default();
+    if data_dir != Path::new(USUAL_DATA_DIR) {
+        id += &format!(
+            "-{:.8}",
+            BlobId::of(data_dir.as_os_str().as_encoded_bytes()).to_string()
+        );
+    }
+    id
 }
 
 /// Returns what is wrong with `log.filter`.
@@ -115,6 +135,23 @@ mod tests {
         let options = telemetry(&settings, OtlpOptions::default(), "node-3", "1.0.0");
         assert_eq!(options.log.level, Level::DEBUG);
         assert!(!options.auth_log.enabled);
-        assert_eq!(options.otlp.resource[0].1, "node-3@mail");
+        assert!(
+            options.otlp.resource[0]
+                .1
+                .starts_with(&format!("node-3@{}", host::name()))
+        );
+    }
+
+    #[test]
+    fn processes_with_one_name_have_distinct_ids() {
+        let id = |host, data_dir| instance_id("mail.example.org", host, Path::new(data_dir));
+        assert_eq!(id("a", "/var/lib/facteur/"), "mail.example.org@a");
+        let ids = [
+            id("a", USUAL_DATA_DIR),
+            id("b", USUAL_DATA_DIR),
+            id("a", "/srv/1"),
+            id("a", "/srv/2"),
+        ];
+        assert_eq!(std::collections::BTreeSet::from(ids).len(), 4);
     }
 }

@@ -107,8 +107,6 @@ pub(crate) struct Times {
     pub(crate) saved: Timestamp,
     /// When the last complete run ended, likewise.
     pub(crate) run: Timestamp,
-    /// Whether there is such a run.
-    pub(crate) has_run: bool,
     /// When the backup was last pruned.
     pub(crate) pruned: Timestamp,
     pub(crate) bytes: u64,
@@ -117,8 +115,7 @@ pub(crate) struct Times {
 impl GroupBackup {
     /// Records the end of a complete run.
     pub(crate) fn note_run(&self, ended: Timestamp) {
-        let mut times = self.times.lock();
-        (times.run, times.has_run) = (ended, true);
+        self.times.lock().run = ended;
     }
 
     fn new(now: Timestamp) -> Self {
@@ -129,7 +126,6 @@ impl GroupBackup {
             times: Mutex::new(Times {
                 saved: now,
                 run: now,
-                has_run: false,
                 pruned: Timestamp(0),
                 bytes: 0,
             }),

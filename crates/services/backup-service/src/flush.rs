@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backup::LogArchive;
 use futures::{StreamExt, stream};
 use mailstore::GroupId;
 use tokio::runtime::Handle;
 
 use crate::agent::{BackupAgent, GroupBackup};
 use crate::health::Failures;
+use crate::requests::lacking_bodies;
 use crate::scheduler::CONCURRENT_GROUPS_MAX;
 
 /// The outcome of a flush.
@@ -83,6 +85,35 @@ impl BackupAgent {
                 Ok(Flushed::NeedsRun) => {}
                 Err(error) => tracing::warn!(group = id.0, %error, "failed to flush the backup of a group"),
             }
+        }
+    }
+
+    /// Saves the entries of a group now. Fails with a clause unless the backup is complete then.
+    pub(crate) async fn catch_up(self: &Arc<Self>, id: GroupId) -> Result<(), String> {
+        let failed = |cause: &dyn std::fmt::Display| format!("the backup of group {} failed: {cause}", id.0);
+        let group = self.group(id, self.store.steady_now());
+        let (agent, runtime) = (Arc::clone(self), Handle::current());
+        // On a thread of its own, it also ends if the caller is cancelled.
+        let flushing = async move {
+            let flushed = agent.flush_entries(id, &group).await?;
+            let lacking = group
+                .archive
+                .lock()
+                .await
+                .as_mut()
+                .map(LogArchive::take_lacking_bodies);
+            if let Some(lacking) = lacking.and_then(lacking_bodies) {
+                group.failures.lock().bodies = Some(lacking);
+            }
+            backup::Result::Ok(flushed)
+        };
+        let flushed = tokio::task::spawn_blocking(move || runtime.block_on(flushing)).await;
+        match flushed
+            .map_err(|error| failed(&error))?
+            .map_err(|error| failed(&error))?
+        {
+            Flushed::Complete => self.problem().map_or(Ok(()), Err),
+            Flushed::NeedsRun => Err("the first backup is unfinished; run `facteur backup`".to_owned()),
         }
     }
 

@@ -85,19 +85,19 @@ impl NodeBackups {
         })
     }
 
-    /// Returns why a group that this node leads has no working backup, as a clause.
-    #[must_use]
-    pub fn problem(&self, group: GroupId) -> Option<String> {
-        let Some(agent) = self.agent.get() else {
-            return Some("there is no backup; set `backup.destination`".to_owned());
-        };
-        let has_run = agent
-            .groups
-            .lock()
-            .get(&group)
-            .is_some_and(|group| group.times.lock().has_run);
-        let missing = || "the first backup is unfinished; run `facteur backup`".to_owned();
-        agent.problem().or_else(|| (!has_run).then(missing))
+    /// Saves all that a group which this node leads has applied.
+    ///
+    /// # Errors
+    /// Why the group has no working backup, as a clause.
+    pub async fn catch_up(&self, group: GroupId) -> Result<(), String> {
+        let agent = self
+            .agent
+            .get()
+            .ok_or("there is no backup; set `backup.destination`")?;
+        if let Some(problem) = agent.problem() {
+            return Err(problem);
+        }
+        agent.catch_up(group).await
     }
 
     /// Returns bodies of an account from its newest backup, as they were stored; `None` for those that it lacks.

@@ -12,7 +12,9 @@ use crate::error::OffloadError;
 use crate::offloader::Offloader;
 
 /// Pause between checks whether the claim is due. Only the leader of group 0 can renew it.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How many of them an operator's command waits for the claim.
+const AWAITED_POLLS: u32 = 4;
 /// Pause after a failed renewal.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// A claim is current for this many intervals. Two clusters that have both stopped renewing it would not notice each other.
@@ -61,7 +63,7 @@ impl Offloader {
                     tokio::time::sleep((interval / 12).min(RETRY_PAUSE)).await;
                 }
             }
-            tokio::time::sleep(POLL_INTERVAL.min(interval / 4)).await;
+            self.pause().await;
         }
     }
 
@@ -137,16 +139,37 @@ impl Offloader {
                 Ok(())
             }
             _ if claim.found.is_none() => self.check_unused().await.and(Err(OffloadError::NotClaimedYet)),
-            Found::Token(_) | Found::Nothing | Found::Damage => Err(OffloadError::Unclaimed),
+            Found::Token(_) | Found::Damage => Err(OffloadError::NotCurrent),
+            Found::Nothing => Err(OffloadError::Unclaimed),
         }
     }
 
-    /// Fails unless more of a group's mail may leave the nodes: it has a backup, and each replica could read it. That also detects a
-    /// directory that is not shared.
-    pub(crate) async fn check_may_offload(&self, group: GroupId) -> Result<(), OffloadError> {
-        if let Some(problem) = self.backup.problem(group).filter(|_| self.options.needs_backup) {
-            return Err(OffloadError::Paused(problem));
+    /// As [`check_claim`](Self::check_claim), but waits for a renewal that is about to happen, as after a start.
+    pub(crate) async fn await_claim(&self) -> Result<(), OffloadError> {
+        for _ in 0..AWAITED_POLLS {
+            match self.check_claim().await {
+                Err(OffloadError::NotCurrent | OffloadError::NotClaimedYet) => self.pause().await,
+                checked => return checked,
+            }
         }
+        self.check_claim().await
+    }
+
+    async fn pause(&self) {
+        tokio::time::sleep(POLL_INTERVAL.min(self.options.times.claim_interval / 4)).await;
+    }
+
+    /// Saves the log of a group up to now, so that no body leaves the nodes before the backup has it.
+    pub(crate) async fn save_first(&self, group: GroupId) -> Result<(), OffloadError> {
+        match self.options.needs_backup {
+            true => self.backup.catch_up(group).await.map_err(OffloadError::Paused),
+            false => Ok(()),
+        }
+    }
+
+    /// Fails unless more of a group's mail may leave the nodes, because each replica could read it. That also detects a directory
+    /// that is not shared.
+    pub(crate) async fn check_replicas(&self, group: GroupId) -> Result<(), OffloadError> {
         let nodes = self.store.router()?.bucket_access(Some(group), true).await;
         let confirmed = &mut self.state.lock().confirmed;
         for (node, access) in nodes {

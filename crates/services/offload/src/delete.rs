@@ -52,7 +52,7 @@ impl Offloader {
     }
 
     /// Counts the objects without a row in these groups, and deletes them if asked. An upload that arrives after its pack was deleted
-    /// leaves one.
+    /// leaves one. A young object may belong to a copy of the cluster that has not been noticed yet, and is left out.
     pub(crate) async fn find_orphans(
         &self,
         groups: &[GroupId],
@@ -60,12 +60,14 @@ impl Offloader {
         tally: &Tally,
     ) -> Result<(), OffloadError> {
         self.check_claim().await?;
+        let settled = self.store.steady_now().before(self.options.times.settle_time);
         let mut objects = self.options.tier.bucket.packs();
         // A row is committed before its object is written, so it is read after the object is listed.
-        while let Some((account, id)) = self.request(objects.try_next()).await? {
+        while let Some(((account, id), written)) = self.request(objects.try_next()).await? {
             let group = self.store.group_of(account);
             let has_row = move |rows: &dyn ReadRows| Ok(read::pack(rows, id)?.is_some());
-            if !groups.contains(&group)
+            if written > settled
+                || !groups.contains(&group)
                 || self
                     .store
                     .query_group(group, Subject::Account(account), has_row)

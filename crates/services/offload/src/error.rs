@@ -12,10 +12,15 @@ pub enum OffloadError {
     Bucket(#[from] BucketError),
     /// The cluster has used a bucket, and this is not known to be it.
     #[error(
-        "the bucket holds no current claim of this cluster; correct `offload.destination`, or run \
+        "the bucket holds no claim of this cluster; correct `offload.destination`, or run \
          `facteur offload resume --force` if the bucket was lost or replaced"
     )]
     Unclaimed,
+    /// The bucket has been this cluster's, but its claim is overdue, or newer than this node knows.
+    #[error(
+        "the claim to the bucket has not been renewed yet; the leader of group 0 does so within a minute"
+    )]
+    NotCurrent,
     /// The cluster has never used a bucket.
     #[error(
         "the cluster has not claimed the bucket yet; it does so once every storage node runs with `offload.destination` \

@@ -88,11 +88,14 @@ impl Offloader {
                 .map(|()| tally.lock().finished.extend(groups));
             return note(claimed, tally, &mut outcome).and(outcome);
         }
-        for group in self
-            .led_groups()
-            .into_iter()
-            .filter(|group| self.is_finalized() && groups.contains(group))
-        {
+        let mut led = self.led_groups();
+        led.retain(|group| self.is_finalized() && groups.contains(group));
+        // A recall only reads, so it also serves a cluster that has lost the bucket to a copy.
+        let claimed = match task == OffloadTask::Recall || led.is_empty() {
+            true => Ok(()),
+            false => self.await_claim().await,
+        };
+        for group in led {
             match self.survey(task, group).await {
                 Ok(survey) => {
                     tally.lock().bytes_total += match task {
@@ -106,7 +109,10 @@ impl Offloader {
         }
         let mut finished = Vec::new();
         for (group, mut due) in surveys {
-            let worked = self.work_in_group(task, group, &mut due, tally).await;
+            let worked = match claimed.clone() {
+                Ok(()) => self.work_in_group(task, group, &mut due, tally).await,
+                failed => failed,
+            };
             if !worked.as_ref().is_err_and(is_deposed) {
                 finished.push(group);
             }
@@ -282,8 +288,13 @@ impl Offloader {
             self.check_claim().await?;
             let (bytes, replaced) = (source.local_bytes(), source.replaced());
             if matches!(source, Source::Local(..)) {
+                if !matches!(steps.offloads, Some(Err(_)))
+                    && let Err(error) = self.save_first(owner.0).await
+                {
+                    steps.offloads = Some(Err(error));
+                }
                 if steps.offloads.is_none() {
-                    steps.offloads = Some(self.check_may_offload(owner.0).await);
+                    steps.offloads = Some(self.check_replicas(owner.0).await);
                 }
                 if steps.offloads != Some(Ok(())) {
                     is_complete = false;

@@ -16,8 +16,8 @@ use crate::run::Tally;
 
 /// The backup, which holds every body whether or not it is offloaded.
 pub trait SavedBodies: Send + Sync + 'static {
-    /// Returns why a group that this node leads has no working backup, as a clause.
-    fn problem(&self, group: GroupId) -> Option<String>;
+    /// Saves all that a group which this node leads has applied. Fails with a clause that says why it has no working backup.
+    fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>>;
 
     /// Returns bodies of an account as they were stored; `None` for those that it lacks.
     fn bodies<'a>(

@@ -94,7 +94,7 @@ impl Offloader {
         self.store.content_pool().run(add).await
     }
 
-    /// Adds the referenced bodies of another pack. The backup supplies those that its object lacks.
+    /// Adds the referenced bodies of another pack. This node or the backup supplies those that its object lacks.
     async fn add_kept(&self, owner: Owner, mut pack: NewPack, old: OldPack) -> Result<NewPack, OffloadError> {
         if old.kept.is_empty() {
             return Ok(pack);
@@ -114,7 +114,16 @@ impl Offloader {
             }
             (pack, wanted)
         };
-        let (mut pack, lacking) = self.store.content_pool().run(add).await?;
+        let (mut pack, mut lacking) = self.store.content_pool().run(add).await?;
+        for blob in lacking.keys().copied().collect::<Vec<_>>() {
+            let count = pack.bodies.len();
+            if self.store.content_store().has(owner.0, blob) {
+                pack = self.add_local(owner, pack, blob).await?;
+            }
+            if pack.bodies.len() > count {
+                lacking.remove(&blob);
+            }
+        }
         if lacking.is_empty() {
             return Ok(pack);
         }

@@ -28,6 +28,8 @@ pub struct TrainingEndpoints {
     pub spam: Endpoint,
     /// Learns ham.
     pub ham: Endpoint,
+    /// Tests the password.
+    pub auth: Endpoint,
 }
 
 impl TrainingEndpoints {
@@ -41,6 +43,7 @@ impl TrainingEndpoints {
         Ok(Self {
             spam: endpoint("learnspam")?,
             ham: endpoint("learnham")?,
+            auth: endpoint("auth")?,
         })
     }
 }
@@ -86,18 +89,40 @@ impl Rspamd {
         Box::pin(self.learn(&self.endpoints.ham, message))
     }
 
-    async fn learn(&self, endpoint: &Endpoint, message: Bytes) -> bool {
-        let mut request = Request::new(message);
-        *request.method_mut() = Method::POST;
+    /// Checks that the controller accepts the password for training.
+    ///
+    /// # Errors
+    ///
+    /// Returns the cause.
+    pub async fn probe(&self) -> Result<(), String> {
+        let response = self
+            .send(&self.endpoints.auth, Request::new(Bytes::new()))
+            .await?;
+        let fields = String::from_utf8_lossy(&response).replace(char::is_whitespace, "");
+        match fields.contains("\"read_only\":true") {
+            true => Err("the password permits no training; use rspamd's `enable_password`".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    async fn send(&self, endpoint: &Endpoint, mut request: Request<Bytes>) -> Result<Bytes, String> {
         if let Some(password) = &self.password {
             request.headers_mut().insert("password", password.clone());
         }
-        let reason = match tokio::time::timeout(self.timeout, self.client.send(endpoint, request)).await {
-            Ok(Ok(response)) if response.status().is_success() => return true,
+        match tokio::time::timeout(self.timeout, self.client.send(endpoint, request)).await {
+            Ok(Ok(response)) if response.status().is_success() => Ok(response.into_body()),
             // The response body may identify the message, so it is not logged.
-            Ok(Ok(response)) => format!("HTTP status {}", response.status().as_u16()),
-            Ok(Err(error)) => chain(&error),
-            Err(_) => "request timed out".to_owned(),
+            Ok(Ok(response)) => Err(format!("HTTP status {}", response.status().as_u16())),
+            Ok(Err(error)) => Err(chain(&error)),
+            Err(_) => Err("request timed out".to_owned()),
+        }
+    }
+
+    async fn learn(&self, endpoint: &Endpoint, message: Bytes) -> bool {
+        let mut request = Request::new(message);
+        *request.method_mut() = Method::POST;
+        let Err(reason) = self.send(endpoint, request).await else {
+            return true;
         };
         if let Some(line) = self.failures.record((), FAILURE_LOG_RATE) {
             let suppressed = line.suppressed;

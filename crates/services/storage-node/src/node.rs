@@ -232,8 +232,8 @@ impl AsRef<NodeBackups> for Node {
 struct Saved(NodeBackups);
 
 impl SavedBodies for Saved {
-    fn problem(&self, group: GroupId) -> Option<String> {
-        self.0.problem(group)
+    fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.0.catch_up(group))
     }
 
     fn bodies<'a>(

@@ -83,7 +83,9 @@ impl Node {
         message: MessageRecord,
     ) -> Result<Vec<u8>, StoreError> {
         let (store, group) = (self.store.clone(), self.store.group_of(account));
-        store.fetch_offloaded((group, account), message.blob).await?;
+        if !store.content_store().has(group, message.blob) {
+            store.fetch_offloaded((group, account), message.blob).await?;
+        }
         let read = move || {
             let mut bytes = Vec::new();
             while let Some(offset) = u32::try_from(bytes.len()).ok().filter(|at| *at < message.size) {

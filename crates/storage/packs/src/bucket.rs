@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use mailstore::offload::PackId;
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, ClusterId};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -17,6 +18,9 @@ use tokio::sync::OnceCell;
 use crate::location::Location;
 
 const CLUSTERS: &str = "clusters";
+
+/// The object of a pack, and when it was written.
+pub type ListedPack = ((AccountId, PackId), Timestamp);
 
 /// The name of one of a cluster's objects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -64,7 +68,7 @@ pub trait Bucket: Debug + Send + Sync + 'static {
     async fn delete(&self, name: ObjectName) -> Result<(), BucketError>;
 
     /// Lists the objects of all packs.
-    fn packs(&self) -> BoxStream<'_, Result<(AccountId, PackId), BucketError>>;
+    fn packs(&self) -> BoxStream<'_, Result<ListedPack, BucketError>>;
 
     /// Returns another cluster that has claimed a part of the same location.
     ///
@@ -171,10 +175,15 @@ impl Bucket for ObjectBucket {
         }
     }
 
-    fn packs(&self) -> BoxStream<'_, Result<(AccountId, PackId), BucketError>> {
+    fn packs(&self) -> BoxStream<'_, Result<ListedPack, BucketError>> {
         let listing = self.open().map_ok(|(store, cluster)| {
             let objects = store.list(Some(&folder(cluster))).map_err(BucketError::from);
-            objects.try_filter_map(move |object| std::future::ready(Ok(pack_at(cluster, &object.location))))
+            objects.try_filter_map(move |object| {
+                let written = u64::try_from(object.last_modified.timestamp_millis())
+                    .ok()
+                    .map(Timestamp);
+                std::future::ready(Ok(pack_at(cluster, &object.location).zip(written)))
+            })
         });
         listing.try_flatten_stream().boxed()
     }

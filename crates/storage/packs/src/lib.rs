@@ -14,7 +14,7 @@ pub mod mail;
 mod s3;
 mod seal;
 
-pub use bucket::{Bucket, BucketError, ObjectBucket, ObjectName};
+pub use bucket::{Bucket, BucketError, ListedPack, ObjectBucket, ObjectName};
 pub use error::{Error, Result};
 pub use location::Location;
 pub use s3::{S3Credentials, S3Identity, S3Location, describe};

@@ -42,6 +42,11 @@ pub fn name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
+/// Returns the name of the pod, if the process runs on Kubernetes.
+pub fn pod() -> Option<String> {
+    std::env::var_os("KUBERNETES_SERVICE_HOST").map(|_| name())
+}
+
 /// Raises the open file limit to the hard limit. Each connection needs a descriptor, and the usual 1,024 exists only
 /// for programs that use select(2).
 pub fn raise_open_files() {

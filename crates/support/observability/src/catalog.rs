@@ -180,7 +180,7 @@ pub const METRICS: &[Metric] = &[
     seconds(
         "facteur_imap_command_duration",
         &[COMMAND],
-        "Time from receiving a complete IMAP command to its tagged response.",
+        "Time from receiving an IMAP command to its tagged response, without the waits for the client to send or read.",
     ),
     gauge(
         "facteur_imap_commands_waiting",
@@ -485,13 +485,18 @@ pub const METRICS: &[Metric] = &[
     seconds(
         "facteur_rpc_serve_duration",
         &[SERVICE],
-        "Time to serve an RPC from another process. Raft log entries and small blobs are not counted.",
+        "Time to serve an RPC from another process, without the waits for its upload. Raft log entries and small blobs are not counted.",
     ),
     in_seconds(gauge(
         "facteur_certificate_expiry",
         &[CERTIFICATE],
         "Unix time at which a certificate in use expires; the earliest for each use.",
     )),
+    gauge(
+        "facteur_restart_blocked",
+        &[],
+        "1 while the settings, certificates or other files have changed so that the process would not work after a restart.",
+    ),
     gauge(
         "facteur_certificate_authorities",
         &[],
@@ -527,6 +532,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Batches of traces, metrics or logs that were dropped because the OTLP collector did not accept them.",
     ),
+    in_seconds(gauge(
+        "facteur_telemetry_export_interval",
+        &[],
+        "Interval at which the process exports its metrics by OTLP; absent if it does not.",
+    )),
     in_seconds(counter(
         "facteur_process_cpu",
         &[],

@@ -20,7 +20,7 @@ use crate::log::sink::{self, Sink};
 use crate::log::{LogOptions, SideLogOptions};
 use crate::metrics::{Metrics, SpanDurations};
 use crate::otlp::{Failures, OtlpOptions};
-use crate::traces::TraceLayer;
+use crate::traces::{Budget, TraceLayer};
 
 /// The telemetry options, filled in by `server`.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +88,7 @@ impl Observability {
         if let Some(metrics) = &metrics {
             durations.record_into(&metrics.meter("spans"));
             failures.observe(&metrics.meter("process"));
+            options.otlp.observe_interval(&metrics.meter("process"));
             audit.observe_losses(&metrics.meter("process"), "facteur_audit_lost_lines");
         }
         let (auth_log, mail_addresses) = (options.auth_log.enabled, options.log.mail_addresses);
@@ -115,6 +116,7 @@ impl Observability {
                 processor: spans.clone(),
                 ratio: options.otlp.trace_ratio,
                 slow_command: options.log.slow_command,
+                budget: Budget::default(),
                 mail_addresses,
             });
         Ok(Self {

@@ -1,11 +1,12 @@
 //! Turns spans into traces, and logs the commands that fail or are slow.
 //!
-//! Every command has a trace ID and the times of its stages, even if nothing is exported. Only a sampled span reaches the
-//! SDK; `tracing-opentelemetry` would also do its work for the others, and whenever their tasks are polled.
+//! Every command has a trace ID and the times of its stages, even if nothing is exported. Only the spans of a sampled, slow
+//! or failed command reach the SDK; `tracing-opentelemetry` would also do its work for the others, and whenever their tasks are polled.
 
 mod attributes;
 mod conventions;
 mod stages;
+mod tail;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,31 +28,54 @@ use crate::otlp::wall_clock;
 use attributes::Attributes;
 pub use conventions::{TRACE_ONLY_FIELDS, kind_of};
 use stages::Stages;
+pub use tail::Budget;
+use tail::Tail;
 
 /// The target of the lines about slow and failed commands.
 const COMMAND_TARGET: &str = "facteur::commands";
 /// Further events of a span are only counted.
 const EVENTS_MAX: usize = 128;
+/// A command may wait thousands of times, so shorter waits are counted but not exported.
+const WAIT_MIN: Duration = Duration::from_millis(10);
 
 /// Follows the spans of commands.
 pub struct TraceLayer {
-    /// Receives the sampled spans.
+    /// Receives the exported spans.
     pub processor: Option<Arc<BatchSpanProcessor>>,
     pub ratio: f64,
     pub slow_command: Duration,
     /// Whether spans name users and clients.
     pub mail_addresses: bool,
+    /// Limits the traces that are exported without being sampled.
+    pub budget: Budget,
+}
+
+/// What a local root shares with its descendants.
+pub struct Command {
+    stages: Stages,
+    tail: Tail<(SpanRecord, Instant)>,
+}
+
+impl Command {
+    /// Returns the time that it has waited for its client.
+    pub fn client_time(&self) -> Duration {
+        self.stages.client_time(Instant::now())
+    }
 }
 
 /// A span that has not ended.
 struct OpenSpan {
+    command: Arc<Command>,
+    record: SpanRecord,
+}
+
+/// What is exported of a span.
+struct SpanRecord {
+    name: &'static str,
+    kind: SpanKind,
     context: TraceContext,
     parent: Option<TraceContext>,
-    /// Whether it has no parent in this process.
-    is_local_root: bool,
     started: Instant,
-    /// Shared by a local root and its descendants.
-    stages: Arc<Stages>,
     attributes: Attributes,
     events: SpanEvents,
 }
@@ -63,44 +87,61 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
         };
         let (started, is_local_root) = (Instant::now(), kind == SpanKind::Server);
         let mut attributes = Attributes::new(self.mail_addresses);
-        let (parent, stages) = if is_local_root {
+        let (parent, command) = if is_local_root {
             fields.record(&mut attributes);
-            (attributes.remote_parent, Arc::default())
+            let command = Command {
+                stages: Stages::default(),
+                tail: Tail::new(),
+            };
+            (attributes.remote_parent, Arc::new(command))
         } else {
             let enclosing = span.scope().find_map(|span| {
                 let extensions = span.extensions();
                 extensions
                     .get::<OpenSpan>()
-                    .map(|open| (open.context, Arc::clone(&open.stages)))
+                    .map(|open| (open.record.context, Arc::clone(&open.command)))
             });
             // Background work starts no trace.
-            let Some((parent, stages)) = enclosing else { return };
-            stages.enter(span.name(), started);
-            if parent.is_sampled {
+            let Some((parent, command)) = enclosing else {
+                return;
+            };
+            command.stages.enter(conventions::stage(span.name()), started);
+            if self.processor.is_some() {
                 fields.record(&mut attributes);
             }
-            (Some(parent), stages)
+            (Some(parent), command)
         };
-        let context = self.new_context(parent);
+        let (context, name, events) = (self.new_context(parent), span.name(), SpanEvents::default());
         let mut extensions = span.extensions_mut();
         extensions.insert(context);
-        extensions.insert(OpenSpan {
+        if name == conventions::RPC {
+            extensions.insert(Arc::clone(&command));
+        }
+        let record = SpanRecord {
+            name,
+            kind,
             context,
             parent,
-            is_local_root,
             started,
-            stages,
             attributes,
-            events: SpanEvents::default(),
-        });
+            events,
+        };
+        extensions.insert(OpenSpan { command, record });
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
         let Some(span) = context.span(id) else { return };
-        let has_outcome = span.extensions_mut().get_mut::<OpenSpan>().is_some_and(|open| {
-            values.record(&mut open.attributes);
-            open.attributes.get("outcome").is_some()
-        });
+        let has_outcome =
+            span.extensions_mut()
+                .get_mut::<OpenSpan>()
+                .is_some_and(|OpenSpan { record, .. }| {
+                    if record.kind == SpanKind::Server || self.processor.is_some() {
+                        values.record(&mut record.attributes);
+                    }
+                    span.fields()
+                        .field("outcome")
+                        .is_some_and(|outcome| values.contains(&outcome))
+                });
         if has_outcome {
             self.end(&span);
         }
@@ -111,9 +152,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             return;
         };
         let mut extensions = span.extensions_mut();
-        let Some(open) = extensions
+        let Some(OpenSpan { record: open, .. }) = extensions
             .get_mut::<OpenSpan>()
-            .filter(|open| open.context.is_sampled)
+            .filter(|_| self.processor.is_some())
         else {
             return;
         };
@@ -162,55 +203,91 @@ impl TraceLayer {
     fn end<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) {
         // Logging reads the extensions, so they must be unlocked by then.
         let open = span.extensions_mut().remove::<OpenSpan>();
-        let Some((open, kind)) = open.zip(kind_of(span.metadata())) else {
+        let Some(OpenSpan { command, mut record }) = open else {
             return;
         };
-        let now = Instant::now();
-        match open.is_local_root {
-            true => self.log_if_notable(&open, (span.id(), span.name()), now),
-            false => open.stages.leave(span.name(), now),
+        let (now, is_sampled) = (Instant::now(), record.context.is_sampled);
+        if record.kind != SpanKind::Server {
+            command.stages.leave(conventions::stage(record.name), now);
+            let is_trivial = conventions::is_wait(record.name)
+                && now - record.started < WAIT_MIN
+                && record.error().is_none();
+            if self.processor.is_some() && !is_trivial {
+                let ended = if is_sampled {
+                    Some((record, now))
+                } else {
+                    command.tail.add((record, now))
+                };
+                self.export(ended);
+            }
+            return;
         }
-        if let Some(processor) = self.processor.as_ref().filter(|_| open.context.is_sampled) {
-            processor.on_end(open.into_data(span.name(), kind, now));
+        let is_notable = self.log_if_notable(&record, &command.stages, span.id(), now);
+        let is_exported = is_sampled || is_notable && self.processor.is_some() && self.budget.take(now);
+        self.export(command.tail.decide(is_exported));
+        if is_exported {
+            let waited = i64::try_from(command.stages.client_time(now).as_millis()).unwrap_or(i64::MAX);
+            record
+                .attributes
+                .pairs
+                .push(KeyValue::new("facteur.client_wait_ms", waited));
+            self.export([(record, now)]);
         }
     }
 
-    fn log_if_notable(&self, open: &OpenSpan, (id, name): (Id, &str), now: Instant) {
-        let (attributes, elapsed) = (&open.attributes, now - open.started);
-        let (error, command) = (attributes.get("error.type"), attributes.get("command"));
-        let is_call = name == conventions::RPC;
+    fn export(&self, spans: impl IntoIterator<Item = (SpanRecord, Instant)>) {
+        if let Some(processor) = &self.processor {
+            spans
+                .into_iter()
+                .for_each(|(span, ended)| processor.on_end(span.into_data(ended)));
+        }
+    }
+
+    /// Returns whether a command, or a call on behalf of one, has failed or was slow.
+    fn log_if_notable(&self, root: &SpanRecord, stages: &Stages, id: Id, now: Instant) -> bool {
+        let (attributes, elapsed, of_client) =
+            (&root.attributes, now - root.started, stages.client_time(now));
+        let (is_call, command) = (root.name == conventions::RPC, attributes.get("command"));
         // IDLE and streams last as long as the client wants.
         let waited = match is_call || command == Some("idle") {
-            true => open.stages.longest_visit(now),
-            false => elapsed,
+            true => stages.longest_visit(now),
+            false => elapsed.saturating_sub(of_client),
         };
-        let message = match error {
-            Some(_) => "failed command",
-            None if waited < self.slow_command => return,
-            None if is_call => "slow call",
-            None => "slow command",
+        let message = match root.error() {
+            Some(_) if !is_call => "failed command",
+            // The caller logs a failed call, unless a retry succeeds.
+            error if waited < self.slow_command => return error.is_some() && root.parent.is_some(),
+            _ if is_call => "slow call",
+            _ => "slow command",
         };
+        let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         tracing::info!(
             target: COMMAND_TARGET,
             parent: id,
-            protocol = conventions::protocol(name),
+            protocol = conventions::protocol(root.name),
             command = command.or(attributes.get("method")),
             account = attributes.get("account"),
-            error,
-            elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
-            stages = open.stages.summary(now),
+            error = root.error(),
+            elapsed_ms = milliseconds(elapsed),
+            socket_wait_ms = Some(milliseconds(of_client)).filter(|waited| *waited > 0),
+            stages = stages.summary(now),
             "{message}"
         );
+        true
     }
 }
 
-impl OpenSpan {
-    fn into_data(self, name: &'static str, span_kind: SpanKind, now: Instant) -> SpanData {
+impl SpanRecord {
+    fn error(&self) -> Option<&str> {
+        self.attributes.get("error.type")
+    }
+
+    fn into_data(self, ended: Instant) -> SpanData {
         let (trace_id, span_id) = (
             TraceId::from(self.context.trace_id),
             SpanId::from(self.context.span_id),
         );
-        let (end_time, error) = (wall_clock(), self.attributes.get("error.type"));
+        let end_time = wall_clock() - ended.elapsed();
         SpanData {
             span_context: SpanContext::new(
                 trace_id,
@@ -222,13 +299,15 @@ impl OpenSpan {
             parent_span_id: self
                 .parent
                 .map_or(SpanId::INVALID, |parent| SpanId::from(parent.span_id)),
-            parent_span_is_remote: self.is_local_root && self.parent.is_some(),
-            name: name.into(),
-            start_time: end_time - (now - self.started),
+            parent_span_is_remote: self.kind == SpanKind::Server && self.parent.is_some(),
+            name: conventions::exported_name(self.name, &self.attributes),
+            start_time: end_time - (ended - self.started),
             end_time,
-            status: error.map_or(Status::Unset, |error| Status::error(error.to_owned())),
-            attributes: conventions::complete(name, &span_kind, self.attributes),
-            span_kind,
+            status: self
+                .error()
+                .map_or(Status::Unset, |error| Status::error(error.to_owned())),
+            attributes: conventions::complete(self.name, &self.kind, self.attributes),
+            span_kind: self.kind,
             dropped_attributes_count: 0,
             events: self.events,
             links: SpanLinks::default(),

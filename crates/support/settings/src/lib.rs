@@ -28,6 +28,7 @@ mod network;
 mod node;
 mod problem;
 mod reader;
+mod redacted;
 mod s3_login;
 mod section;
 mod sections;

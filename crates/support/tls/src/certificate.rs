@@ -103,6 +103,10 @@ impl ServedCertificate {
         self.names.iter().any(|name| matches_name(name, host))
     }
 
+    pub(crate) fn names(&self) -> &[String] {
+        &self.names
+    }
+
     /// Returns the tls-server-end-point binding of a certificate in DER.
     pub(crate) fn end_point_of(der: &[u8]) -> Option<Arc<[u8]>> {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;

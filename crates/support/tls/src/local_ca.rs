@@ -103,6 +103,14 @@ impl LocalCa {
         &self.authority
     }
 
+    /// Returns the DNS names of the stored certificate of the mail server, even if it has expired.
+    pub fn server_names(&self) -> Vec<String> {
+        let pem = read_pem(&paths(&self.directory, "server")).ok();
+        let stored =
+            pem.and_then(|pem| ServedCertificate::from_pem(pem.chain.as_bytes(), pem.key.as_bytes()).ok());
+        stored.map(|stored| stored.names().to_vec()).unwrap_or_default()
+    }
+
     /// Returns the mail server's certificate for `names`. It is reissued if it is missing, expires within 60 days,
     /// comes from another CA, or lacks one of the DNS names. `localhost`, `127.0.0.1` and `::1` are always included.
     /// Call this daily; a running server picks up the new files.

@@ -12,6 +12,9 @@ use tracing_subscriber::registry::{LookupSpan, Registry, SpanRef};
 /// The name of the header, and of the span field, that continues the trace of another process.
 pub const TRACEPARENT: &str = "traceparent";
 
+/// The name of the span in which a command waits for its client.
+pub const CLIENT_WAIT: &str = "client.wait";
+
 /// Starts the trace of a client's command. It ends when its `outcome` is recorded, even if a task still holds the span.
 #[macro_export]
 macro_rules! command_span {
@@ -85,6 +88,45 @@ impl fmt::Display for TraceContext {
             u8::from(self.is_sampled)
         )
     }
+}
+
+/// Returns a span whose time is the client's, not the server's. Outside a command, it costs no memory.
+#[must_use]
+pub fn client_wait() -> Span {
+    match TraceContext::of(&Span::current()) {
+        Some(_) => tracing::debug_span!(CLIENT_WAIT),
+        None => Span::none(),
+    }
+}
+
+/// Opens the span of a call to storage, or with `wait:`, of a wait for the stream that a call has opened. The router records the node
+/// and the group.
+#[macro_export]
+macro_rules! storage_span {
+    (wait: $call:expr) => {
+        $crate::storage_span!(@ "storage.wait", $call)
+    };
+    (@ $name:literal, $call:expr) => {
+        tracing::debug_span!(
+            $name,
+            call = $call,
+            node = tracing::field::Empty,
+            group = tracing::field::Empty,
+            outcome = tracing::field::Empty,
+            "error.type" = tracing::field::Empty
+        )
+    };
+    ($call:expr) => {
+        $crate::storage_span!(@ "storage.call", $call)
+    };
+}
+
+/// Ends such a span, although a stream or an upload may still hold it.
+pub fn end_call(span: &Span, error_type: Option<&str>) {
+    if let Some(error_type) = error_type {
+        span.record("error.type", error_type);
+    }
+    span.record("outcome", if error_type.is_some() { "failed" } else { "ok" });
 }
 
 /// Marks a command that the server failed to carry out, so that it is logged. Returns what to append to the text of the

@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
-use mailstore::offload::PackId;
-use mailstore::{AccountId, ClusterId};
+use mailstore::ClusterId;
+use mailstore::time::Timestamp;
 use packs::{Bucket, BucketError, ObjectName};
 use parking_lot::Mutex;
 use storage_node::{ColdTier, OffloadOptions, OffloadTimes};
@@ -272,9 +272,10 @@ impl Bucket for SimBucket {
         }
     }
 
-    fn packs(&self) -> BoxStream<'_, Result<(AccountId, PackId), BucketError>> {
+    fn packs(&self) -> BoxStream<'_, Result<packs::ListedPack, BucketError>> {
         let packs = self.objects().into_keys().filter_map(|name| match name {
-            ObjectName::Pack(account, id) => Some((account, id)),
+            // Every object looks old, so that only the rows protect it.
+            ObjectName::Pack(account, id) => Some(((account, id), Timestamp(0))),
             ObjectName::Claim | ObjectName::Conflict | ObjectName::Probe(_) => None,
         });
         // The names are outdated by the time that they arrive.

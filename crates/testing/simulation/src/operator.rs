@@ -59,7 +59,8 @@ impl ClusterRun {
             24..29 => set(NodeState::Drained),
             29..39 => set(NodeState::Active),
             39..47 => set(NodeState::Leaving),
-            47..53 => set(NodeState::Lost),
+            47..51 => set(NodeState::Lost),
+            51..53 => Some(Command::ReplaceDisk(node)),
             53..75 => replica_elsewhere(random, topology),
             75..82 => Some(Command::SetBalancing(true)),
             82..92 => slots_elsewhere(random, topology),
@@ -103,7 +104,9 @@ impl ClusterRun {
         let (access, history) = (self.fixture.world.administrator(), self.fixture.history.clone());
         let removes = matches!(
             command,
-            Command::SetNodeState(_, NodeState::Leaving | NodeState::Lost) | Command::CreateGroup { .. }
+            Command::SetNodeState(_, NodeState::Leaving | NodeState::Lost)
+                | Command::CreateGroup { .. }
+                | Command::ReplaceDisk(_)
         );
         let pending = Arc::clone(&self.operator.pending_removals);
         pending.fetch_add(u32::from(removes), Ordering::Relaxed);
@@ -153,8 +156,13 @@ impl ClusterRun {
             .last_removal
             .is_none_or(|last| last.elapsed() >= REMOVAL_INTERVAL)
         {
+            let may_replace = topology.feature_level >= FeatureLevel::BORDERS;
             for (id, node) in &topology.nodes {
                 let command = match node.state {
+                    // Some are pods, which ask by themselves.
+                    NodeState::Active if self.operator.dead.contains(id) && id.0 % 2 == 0 && may_replace => {
+                        Command::ReplaceDisk(*id)
+                    }
                     _ if self.operator.dead.contains(id) => Command::SetNodeState(*id, NodeState::Lost),
                     NodeState::Leaving if topology.replicas_on(*id).count() == 0 => Command::ForgetNode(*id),
                     _ => continue,

@@ -699,6 +699,18 @@ groups:
           description: >-
             Automatic renewal is overdue. Find the cause, or renew the certificate manually.
           runbook_url: docs/runbooks/CertificateExpires.md
+      # The wait lets an operator finish an edit.
+      - alert: RestartBlocked
+        expr: facteur_restart_blocked == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} would not work after a restart"
+          description: >-
+            The settings, certificates or other files of {{ $labels.instance }} {{ $labels.pod }} have changed and are
+            unusable. It works until it restarts. `facteur doctor` names the file.
+          runbook_url: docs/runbooks/RestartBlocked.md
       - alert: AuthorityNotRetired
         expr: max by (namespace, job) (facteur_certificate_authorities) > 1
         for: 7d

@@ -53,8 +53,12 @@ pub const TABLE: &[Row] = &[
         ],
     ),
     row(2, "cluster-state", &["rpc", "mailstore", "topology"]),
-    row(2, "listener", &["mailstore", "tls"]),
-    row(3, "logins", &["audit", "mailstore", "sasl", "listener"]),
+    row(2, "listener", &["mailstore", "tls", "trace-context"]),
+    row(
+        3,
+        "logins",
+        &["audit", "mailstore", "sasl", "listener", "trace-context"],
+    ),
     row(
         3,
         "line-protocol",

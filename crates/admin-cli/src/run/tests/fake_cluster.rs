@@ -270,7 +270,7 @@ impl ClusterService for FakeCluster {
         Ok(reports.collect())
     }
 
-    async fn processes(&self) -> Result<Vec<ProcessReport>, StoreError> {
+    async fn processes(&self, _: bool) -> Result<Vec<ProcessReport>, StoreError> {
         let node = |name: &str| ProcessReport {
             name: name.to_owned(),
             roles: vec!["storage".to_owned(), "proxy".to_owned()],

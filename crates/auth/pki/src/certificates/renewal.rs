@@ -72,6 +72,13 @@ impl Certificates {
         }
     }
 
+    /// Returns why the files that were last found could not be loaded. A restart would use them.
+    pub fn rejected_files(&self) -> Vec<String> {
+        let failures = self.inner.warnings.lock().failures.clone();
+        let line = |(used_for, reason)| format!("the files for {used_for} were not loaded: {reason}");
+        failures.into_iter().map(line).collect()
+    }
+
     /// Like `poll`, on the operator's request: every failure is logged again.
     pub fn reload(&self) -> Reload {
         *self.inner.warnings.lock() = LoggedWarnings::default();

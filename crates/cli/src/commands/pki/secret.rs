@@ -99,6 +99,7 @@ mod tests {
             storage_nodes,
             host_name: vec!["imap.example.org".to_owned()],
             proxy_name: "proxy".parse().expect("a name"),
+            renew: false,
             directory: None,
         };
         manifest(&authority, &arguments).expect("a manifest")

@@ -27,18 +27,53 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
 /// Returns how to renew the certificate of a process that is named `subject` in the cluster.
 fn renewal(subject: &str, process: &Process, end: &CertificateView) -> Fix {
     match end.used_for.as_str() {
-        "mail" => process.run(
-            "Renew `tls.cert_file` with your ACME client or CA; without that setting, use `facteur pki issue server`. \
-             The process loads the new file by itself. Then confirm the expiry date.",
+        "mail" if process.pod.is_some() => process.run(
+            "Renew the Secret of `tls.mailSecret`, or find out why cert-manager has not. If the chart has neither, run \
+             `facteur pki secret --renew --directory . | kubectl apply -f -` in the directory that has `ca.key`. Then confirm the \
+             expiry date.",
             "config check",
         ),
-        "authority" => Fix::new(
-            "Rotate the CA, starting on the machine that has `ca.key`.",
-            "facteur pki replace authority prepare",
+        "mail" => process.run(
+            "Renew `tls.cert_file` with your ACME client or CA. Without that setting, run `facteur pki issue server HOST --renew \
+             --directory .` in the directory that has `ca.key`, and copy `server.pem` and `server.key` to `tls.ca_dir`. The process \
+             loads the new files by itself. Then confirm the expiry date.",
+            "config check",
         ),
-        role => Fix::new(
-            "Reissue it on the machine that has `ca.key`, and copy the certificate and its key to `tls.ca_dir`.",
-            format!("facteur pki issue {} {}", word(role), word(subject)),
+        "authority" => at_ca("Rotate the CA; each step names the next.", "facteur pki replace authority prepare --directory .".to_owned()),
+        role => reissue(process, (role, subject), "The process loads it within a minute."),
+    }
+}
+
+/// Returns how to get a process a current certificate from the cluster's CA. Typed in the wrong place, the command fails.
+pub(super) fn reissue(process: &Process, (role, subject): (&str, &str), then: &str) -> Fix {
+    match process.pod {
+        Some(_) => at_ca(
+            &format!(
+                "If cert-manager issues it, check its Certificate instead. Otherwise renew the Secret; add `--name` unless that is \
+                 `facteur-tls`. {then}"
+            ),
+            "facteur pki secret --renew --directory . | kubectl apply -f -".to_owned(),
         ),
+        None => at_ca(
+            &format!(
+                "Issue the certificate, and copy the two files that the command names to `tls.ca_dir` of {}. {then}",
+                word(&process.name)
+            ),
+            format!(
+                "facteur pki issue {} {} --renew --directory .",
+                word(role),
+                word(subject)
+            ),
+        ),
+    }
+}
+
+fn at_ca(advice: &str, command: String) -> Fix {
+    Fix {
+        on: Some("the CA's machine".to_owned()),
+        ..Fix::new(
+            format!("Change to the directory that has `ca.key`. {advice}"),
+            command,
+        )
     }
 }

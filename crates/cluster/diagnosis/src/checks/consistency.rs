@@ -57,7 +57,7 @@ pub(super) fn diverged_replicas(cluster: &Diagnosis) -> Vec<Problem> {
             word(&name)
         );
         // Its pod would be gone while it is stopped.
-        let fix = Process { name, pod: None }.run(advice, "salvage --to salvaged");
+        let fix = Process { pod: None, ..cluster.node_process(report.node) }.run(advice, "salvage --to salvaged");
         Some(Problem::new(Check::Nodes, &text, fix))
     });
     problems.collect()

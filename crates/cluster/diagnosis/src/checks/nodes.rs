@@ -1,6 +1,7 @@
 //! Groups without a leader, and storage nodes that are absent or configured differently.
 
 use mailstore::GroupId;
+use rpc::Absence;
 use topology::NodeState;
 
 use crate::fix::{Fix, word};
@@ -18,7 +19,7 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     };
     let mut voters = without.iter().flat_map(|id| groups[id].voters().into_values());
     let fix = match voters.find(|node| !state.is_reachable(*node)) {
-        Some(node) => cluster.node_process(node).restart(
+        Some(node) => cluster.node_process(node).start(
             "Start the unreachable nodes with their existing data directories, or repair the network between them. \
              Do not replace a node now.",
         ),
@@ -54,6 +55,22 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         if !is_lost && state.reports.get(&node).is_some_and(|report| report.is_outdated) {
             return outdated(&name, has_leaders);
         }
+        let mut absences = cluster.processes.iter().flat_map(|process| &process.absences);
+        match absences.find(|absence| absence.node == name && !is_lost) {
+            Some(Absence {
+                handshake: Some(reason),
+                ..
+            }) => {
+                let advice = "Its `ca.pem` must be the cluster's too. Then restart it.";
+                let text = format!("the TLS handshake with {name} fails: {reason}");
+                return (
+                    text,
+                    super::certificates::reissue(&cluster.node_process(node), ("storage", &name), advice),
+                );
+            }
+            Some(_) => return blank(&name, has_leaders),
+            None => {}
+        }
         let mut advice = "Start it, or repair the network to it.".to_owned();
         if has_leaders
             && state
@@ -68,7 +85,7 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         }
         let fix = match is_lost {
             true => replace_disk(node),
-            false => cluster.node_process(node).restart(advice),
+            false => cluster.node_process(node).start(advice),
         };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
@@ -83,6 +100,26 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
     found
         .map(|(text, fix)| Problem::new(Check::Nodes, &text, fix))
         .collect()
+}
+
+/// Describes a node that runs, but has lost its data.
+fn blank(name: &str, has_leaders: bool) -> (String, Fix) {
+    let fix = match has_leaders {
+        true => Fix::new(
+            "If its disk is only unmounted, mount it and restart the node. If the disk or volume is lost, replace the node; it then \
+             joins by itself.",
+            format!("facteur node replace {}", word(name)),
+        ),
+        false => Fix::new(
+            "Mount its disk and restart it, or start the other nodes. Do not replace a node now. If a majority has lost its data, see \
+             `facteur recover --help`.",
+            "facteur cluster members",
+        ),
+    };
+    (
+        format!("{name} cannot rejoin: it has started with an empty data directory"),
+        fix,
+    )
 }
 
 /// Describes a node that was refused because its data directory is an older copy.

@@ -43,7 +43,7 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
             let advice =
                 "Start it, or repair its network. If it is gone on purpose, this clears within five minutes.";
             let text = format!("{} has sent no heartbeat for {silent}", process.name);
-            problems.push(Problem::new(check, &text, process.restart(advice)));
+            problems.push(Problem::new(check, &text, process.start(advice)));
         } else if let Some(problem) = &report.listener_problem {
             let advice = "Assign the address to its machine, or correct `[listen]` and restart it.";
             let text = format!("{} is {problem}", process.name);
@@ -98,6 +98,14 @@ pub(crate) fn unchecked(cluster: &Diagnosis) -> Vec<String> {
         unchecked.push(format!(
             "the external services of {nodes}, until all storage nodes are upgraded"
         ));
+    }
+    let nodes = cluster.state.topology.nodes.values();
+    let earlier = nodes.filter(|node| {
+        node.state != NodeState::Lost && (REPORTS..FeatureLevel::BORDERS).contains(&node.feature_level_max)
+    });
+    let earlier = Vec::from_iter(earlier.map(|node| node.name.as_str())).join(", ");
+    if !earlier.is_empty() {
+        unchecked.push(format!("the token issuer, rspamd, the backends and the next restart of {earlier}, until they are upgraded"));
     }
     if !cluster.has_running_proxy() && cluster.state.topology.feature_level < REPORTS {
         unchecked.push("the proxies: none reports, so they run an earlier version or are down".to_owned());

@@ -26,12 +26,19 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     }
     let problems = affected.into_iter().filter_map(|((check, cause), processes)| {
         let names: Vec<&str> = processes.iter().map(|process| process.name.as_str()).collect();
-        let (names, fix) = (
-            names.join(", "),
-            processes.first()?.run(advice(check), "config check --connect"),
-        );
-        let problem = Problem::new(check, &format!("{names} cannot use {}", subject(check)), fix);
-        Some(problem.in_detail(&format!("{names}: {cause}")))
+        let (names, first) = (names.join(", "), processes.first()?);
+        let (text, detail, fix) = match check {
+            Check::Restart => {
+                let text = format!("{names} would not work after a restart");
+                (text.clone(), text, first.run(advice(check), "config check"))
+            }
+            _ => (
+                format!("{names} cannot use {}", subject(check)),
+                names,
+                first.run(advice(check), "config check --connect"),
+            ),
+        };
+        Some(Problem::new(check, &text, fix).in_detail(&format!("{detail}: {cause}")))
     });
     problems.collect()
 }
@@ -49,8 +56,16 @@ fn subject(check: Check) -> &'static str {
         Check::Offload => "the bucket of old mail",
         Check::UserSources => "a user source",
         Check::Smarthost => "the smarthost",
+        Check::TokenIssuer => "a token issuer",
+        Check::Rspamd => "rspamd",
+        Check::Backends => "a backend",
         Check::Collector => "the collector",
-        Check::Nodes | Check::Proxies | Check::Zones | Check::Certificates | Check::Disks => "a service",
+        Check::Nodes
+        | Check::Proxies
+        | Check::Zones
+        | Check::Certificates
+        | Check::Disks
+        | Check::Restart => "a service",
     }
 }
 
@@ -69,6 +84,17 @@ pub(super) fn advice(check: Check) -> &'static str {
         Check::Smarthost => {
             "Repair the smarthost, or correct `[submission]` and restart the node. Then test it; outgoing mail stays \
              queued meanwhile."
+        }
+        Check::Restart => {
+            "Correct the settings or put the right files back, and do not restart it before. Then check them."
+        }
+        Check::TokenIssuer => "Repair the issuer, or correct `[oauth]` and restart the node. Then test it.",
+        Check::Rspamd => {
+            "Repair rspamd, or correct `[rspamd]` and restart the node. Then test it. Mail is not affected."
+        }
+        Check::Backends => {
+            "Repair the backend, or correct `[passthrough]` and restart the process. Remove a backend that has no accounts left. \
+             Then test it."
         }
         Check::Collector => {
             "Repair the collector, or correct `[telemetry]` and restart the process. Then test it."

@@ -29,6 +29,7 @@ impl Replicas {
     ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         match command {
             Command::SetNodeState(_, NodeState::Drained | NodeState::Leaving | NodeState::Lost)
+            | Command::ReplaceDisk(_)
             | Command::ForgetNode(_)
             | Command::CreateGroup { .. }
             | Command::BeginChange { .. }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use mailstore::StoreError;
 use mailstore::ports::{Caller, StorageNode};
+use mailstore::{GroupId, StoreError};
 
 use super::{Router, Routes};
 use crate::destination::Destination;
@@ -123,6 +123,7 @@ impl Router {
                 let Some(node) = self.node(&name) else {
                     continue;
                 };
+                name_destination(&name, group);
                 let permit = self.acquire(&name, attempts).await;
                 let permit = permit.map_err(|error| final_error(error, uncertain))?;
                 let result = tokio::time::timeout_at(attempts.response_deadline(), call(node)).await;
@@ -204,4 +205,11 @@ fn final_error(error: StoreError, uncertain: bool) -> StoreError {
         _ if uncertain => StoreError::OutcomeUnknown,
         _ => error,
     }
+}
+
+/// Records in the caller's span of a storage call which node it is waiting for.
+pub(crate) fn name_destination(node: &str, group: GroupId) {
+    tracing::Span::current()
+        .record("node", node)
+        .record("group", group.0);
 }

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{Frame, FrameCodec, MALFORMED, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
 use crate::status::{reads_details, status, without_details};
-use crate::transport::{Access, Peer, Services, ShutdownSignal};
+use crate::transport::{Access, Peer, Services, ShutdownSignal, awaiting_caller, record_refusal};
 
 /// What a handler knows about a call besides its request.
 #[derive(Clone)]
@@ -145,7 +145,10 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
             let state = state(&context.peer);
             Box::pin(async move {
                 let request = Q::receive(frames).await.map_err(as_bad_request)?;
-                Ok(Response::new(handler(state, context, request).await?.send()))
+                let response = handler(state, context, request).await;
+                Ok(Response::new(
+                    response.inspect_err(|error| record_refusal(&error.0))?.send(),
+                ))
             })
         };
         self.insert(method.path, access, Arc::new(handler))
@@ -240,7 +243,7 @@ impl StreamingService<Bytes> for Route {
         let shutdown = extensions.remove();
         let is_audited = matches!(self.access, Access::AuditedAdmin) && peer.storage_node().is_none();
         let entry = is_audited.then(|| Entry::new(&peer.actor(), "grpc_call").with_detail(self.path));
-        let mut handled = (self.handler)(Context { peer, shutdown }, Streamed::new(frames));
+        let mut handled = (self.handler)(Context { peer, shutdown }, Streamed::new(awaiting_caller(frames)));
         if let Some(entry) = entry {
             let log =
                 |result: &Result<_, Status>| entry.finish_with(&result.as_ref().map_err(Status::message));

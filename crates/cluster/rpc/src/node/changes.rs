@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use mailstore::command::Command;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{Caller, Mail};
@@ -16,7 +17,7 @@ use crate::generated::node as proto;
 use crate::generated::node::change_answer::Outcome;
 use crate::multiplexer::{NumberedResponse, serve_multiplexed};
 use crate::status::{decoded, store_error};
-use crate::transport::{Access, Services, current_trace_context, multiplexed_span};
+use crate::transport::{Access, Services, current_trace_context, multiplexed_span, record_refusal};
 use crate::wire::{Wire, decode, messages};
 
 impl NodeClient {
@@ -84,7 +85,11 @@ async fn exchange(
         );
         // Spawn a task per change so that none blocks another. It is aborted when the stream ends.
         let mut task = JoinSet::new();
-        task.spawn(result.instrument(span));
+        task.spawn(
+            result
+                .inspect_err(|error| record_refusal(&error.0))
+                .instrument(span),
+        );
         async move {
             let result = match task.join_next().await {
                 Some(Ok(result)) => result.map_err(|error| store_error(&error.into())),

@@ -2,12 +2,16 @@
 
 use std::collections::HashMap;
 
+use futures::{Stream, StreamExt};
+use mailstore::{ErrorKind, StoreError};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 use trace_context::{TRACEPARENT, TraceContext};
 use tracing::Span;
+use tracing::field::Empty;
 
 use crate::generated::{node, raft};
+use crate::status::store_error;
 
 /// Long-lived streams that multiplex many calls.
 const LONG_LIVED: [&str; 5] = [
@@ -51,9 +55,41 @@ pub(crate) fn multiplexed_span(method: &'static str, sent: &HashMap<String, Stri
     serving_span(method, sent.get(TRACEPARENT).map(String::as_str))
 }
 
+/// Records a refusal in the span of the incoming call. Neither a redirect nor the client's mistake is an error.
+pub(crate) fn record_refusal(status: &Status) {
+    let span = Span::current();
+    span.record("rpc.response.status_code", tracing::field::debug(status.code()));
+    let error = store_error(status);
+    let error_type = match error.kind() {
+        _ if matches!(
+            error,
+            StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }
+        ) =>
+        {
+            return;
+        }
+        ErrorKind::Client => return,
+        ErrorKind::Transient => "unavailable",
+        ErrorKind::Internal => "internal",
+    };
+    span.record("error.type", error_type);
+}
+
+/// Counts the waits for the messages of a request as the caller's time: a proxy forwards an upload as its client sends it.
+pub(crate) fn awaiting_caller<S: Stream + Unpin>(mut frames: S) -> impl Stream<Item = S::Item> {
+    let mut wait = None;
+    futures::stream::poll_fn(move |context| {
+        let polled = frames.poll_next_unpin(context);
+        wait = polled
+            .is_pending()
+            .then(|| wait.take().unwrap_or_else(trace_context::client_wait));
+        polled
+    })
+}
+
 fn serving_span(method: &str, traceparent: Option<&str>) -> Span {
     // The path is one of our methods, so its cardinality is bounded.
-    tracing::debug_span!(parent: None, "rpc.serve", method, traceparent)
+    tracing::debug_span!(parent: None, "rpc.serve", method, traceparent, rpc.response.status_code = Empty, "error.type" = Empty)
 }
 
 fn traceparent() -> Option<String> {

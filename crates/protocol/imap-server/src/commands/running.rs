@@ -1,5 +1,7 @@
 //! The trace and the metrics of a command.
 
+use std::time::Duration;
+
 use imap_wire::command::{Addressing, CommandKind};
 use imap_wire::response::{Condition, ResponseCode, Status};
 use imap_wire::types::Tag;
@@ -17,6 +19,8 @@ pub(super) struct RunningCommand {
     name: String,
     pub(super) span: Span,
     begun: Instant,
+    /// How long the connection had waited for its client by then.
+    waited: Duration,
 }
 
 impl RunningCommand {
@@ -28,6 +32,7 @@ impl RunningCommand {
             name,
             span,
             begun: Instant::now(),
+            waited: connection.client.transport.waited(),
         }
     }
 
@@ -55,10 +60,12 @@ impl RunningCommand {
             }
         };
         self.span.record("outcome", outcome(condition));
-        connection
-            .services
-            .metrics
-            .command(&self.name, condition, self.begun.elapsed());
+        let of_client = connection.client.transport.waited().saturating_sub(self.waited);
+        connection.services.metrics.command(
+            &self.name,
+            condition,
+            self.begun.elapsed().saturating_sub(of_client),
+        );
         concluded.map(drop)
     }
 }

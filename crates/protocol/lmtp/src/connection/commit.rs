@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use lmtp_wire::{Reply, ReplyCode};
+use mailstore::ErrorKind;
 use mailstore::StoreError;
 use mailstore::ports::{DeliveryEnvelope, DeliveryOutcome, DeliveryUpload};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use trace_context::{end_call, storage_span};
 use tracing::{Instrument, Span};
 
 use super::incoming::{Incoming, Upload};
@@ -81,7 +83,7 @@ async fn deliver(
         transaction: commit.name.commit_id(shared.environment.steady_now()),
         ..DeliveryEnvelope::default()
     };
-    let call = tracing::debug_span!("storage.call", call = "deliver");
+    let call = storage_span!("deliver");
     let delivered = match commit.upload {
         Ok(upload) => upload
             .deliver(envelope)
@@ -90,9 +92,12 @@ async fn deliver(
             .map_err(Failure::Store),
         Err(failure) => Err(failure),
     };
+    let mut has_failed =
+        matches!(&delivered, Err(Failure::Store(error)) if error.kind() != ErrorKind::Client);
     match delivered {
         Ok(mut results) => {
             while let Some((result_index, delivered)) = results.next().instrument(call.clone()).await {
+                has_failed |= matches!(&delivered, DeliveryOutcome::Deferred(error) if error.kind() != ErrorKind::Client);
                 report.report_result(result_index, &shared.rules.status.delivered(&delivered));
             }
             let none = DeliveryOutcome::Deferred(StoreError::OutcomeUnknown);
@@ -100,7 +105,7 @@ async fn deliver(
         }
         Err(failure) => report.report_remaining(&shared.rules.status.failure(&failure)),
     }
-    drop(call);
+    end_call(&call, has_failed.then_some("unavailable"));
     commit
         .span
         .record("outcome", if report.is_delivered { "ok" } else { "no" });

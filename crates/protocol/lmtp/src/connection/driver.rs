@@ -12,7 +12,7 @@ use mailstore::ports::RecipientRefusal;
 use mailstore::ports::content::UPLOAD_CHUNK_BYTES_MAX;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use trace_context::command_span;
+use trace_context::{command_span, end_call, storage_span};
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span};
 
@@ -136,8 +136,13 @@ impl Driver {
                 false => shared.connections.drain.begun().await,
             }
         };
+        let transaction = self
+            .incoming
+            .as_ref()
+            .map_or_else(Span::none, |incoming| incoming.span.clone());
         tokio::select! {
-            read = self.channel.read_more() => Ok(read?),
+            // Between the chunks of a message, the wait is part of its transaction.
+            read = self.channel.read_more().instrument(transaction) => Ok(read?),
             () = stopped => Err(stopping()),
             () = sleep(shared.options.timeouts.command_pause_max) => Err(timed_out()),
         }
@@ -169,8 +174,15 @@ impl Driver {
             self.shared.delivery.resolve(address, announced.unwrap_or(0)),
         );
         let span = command_span!("lmtp.command", command = "rcpt");
-        let found = found.instrument(tracing::debug_span!(parent: &span, "storage.call", call = "resolve"));
-        let outcome = found.await.unwrap_or(Err(RecipientRefusal::Temporary));
+        let call = span.in_scope(|| storage_span!("resolve"));
+        let outcome = found
+            .instrument(call.clone())
+            .await
+            .unwrap_or(Err(RecipientRefusal::Temporary));
+        end_call(
+            &call,
+            matches!(outcome, Err(RecipientRefusal::Temporary)).then_some("unavailable"),
+        );
         span.record(
             "account",
             outcome.as_ref().ok().map(|recipient| display(recipient.account)),

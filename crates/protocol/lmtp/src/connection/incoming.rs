@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use mailstore::ErrorKind;
 use mailstore::StoreError;
 use mailstore::ports::content::{UPLOAD_BUFFER_BYTES_MAX, UPLOAD_CHUNK_BYTES_MAX};
 use mailstore::ports::{Delivery, DeliveryUpload, Recipient};
 use tokio::time::timeout;
-use tracing::Span;
+use trace_context::{end_call, storage_span};
+use tracing::{Instrument, Span};
 
 use crate::hops::Hops;
 use crate::status::Failure;
@@ -37,7 +39,15 @@ impl Destination {
     /// Starts the upload of a message of at most `size` bytes.
     pub(super) async fn begin(&self, size: u64) -> Result<Upload, Failure> {
         let begun = self.delivery.upload(&self.recipients, size);
-        match timeout(self.storage_max, begun).await {
+        let span = storage_span!("upload");
+        let begun = timeout(self.storage_max, begun).instrument(span.clone()).await;
+        let is_answered = begun.as_ref().is_ok_and(|begun| {
+            !begun
+                .as_ref()
+                .is_err_and(|error| error.kind() != ErrorKind::Client)
+        });
+        end_call(&span, (!is_answered).then_some("unavailable"));
+        match begun {
             Ok(upload) => upload.map(Upload::Begun).map_err(Failure::Store),
             Err(_) => Err(Failure::Store(StoreError::unavailable(
                 "timed out starting the upload",
@@ -141,7 +151,9 @@ impl Incoming {
         let mut data = Bytes::from(std::mem::take(&mut self.pending));
         while !data.is_empty() {
             let piece = data.split_to(data.len().min(UPLOAD_CHUNK_BYTES_MAX));
-            let pushed = timeout(self.limits.storage_max, upload.push(piece)).await;
+            let pushed = timeout(self.limits.storage_max, upload.push(piece))
+                .instrument(storage_span!(wait: "upload"))
+                .await;
             let failure = match pushed {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => Failure::Store(error),

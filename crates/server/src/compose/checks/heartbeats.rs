@@ -19,7 +19,7 @@ const MEMORY: Duration = Duration::from_mins(5);
 const PROCESSES_MAX: usize = 10_000;
 /// Timeout of one heartbeat. The last one delays the shutdown.
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Interval at which a process that sends heartbeats tests its collector.
+/// Interval at which a process that sends heartbeats tests its services.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Identifies a process.

@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use diagnosis::Check;
-use futures::future::join_all;
-use host::exit::Failure;
+use futures::future::{FutureExt, join_all};
+use host::exit::{Exit, Failure};
 use host::listener_status::ListenerStatus;
-use observability::State;
+use observability::{Metrics, State};
 use pki::Certificates;
 use rpc::{LastBackup, OffloadReport, ProcessReport, ServiceReport};
 use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::RestartCheck;
 use crate::compose::ProcessContext;
 use crate::compose::storage::Storage;
 use crate::probes::{Probed, Probes};
@@ -32,6 +33,8 @@ pub struct OwnReport {
     node: Option<Node>,
     free_bytes: Arc<dyn Fn() -> Option<u64> + Send + Sync>,
     probes: Probes,
+    restart: RestartCheck,
+    metrics: Option<Metrics>,
     /// When the last probes ended, and what they found. The lock is held while they run, so that requests share them.
     probed: Mutex<Option<(Instant, Vec<ServiceReport>)>>,
 }
@@ -46,12 +49,20 @@ impl OwnReport {
         context: &ProcessContext,
         storage: Option<&Storage>,
         listeners: ListenerStatus,
+        restart: RestartCheck,
+        metrics: Option<Metrics>,
     ) -> Result<Self, Failure> {
         let (settings, disk) = (&context.settings, context.data.disk());
         let fixed = ProcessReport {
             name: context.name.as_str().to_owned(),
             instance: format!("{}:{}", host::name(), context.data.path().display()),
-            pod: std::env::var_os("KUBERNETES_SERVICE_HOST").map(|_| host::name()),
+            pod: host::pod(),
+            settings_file: restart
+                .launch
+                .settings_file
+                .as_ref()
+                .map(|file| file.display().to_string()),
+            settings: settings.redacted(),
             version: context.version.to_owned(),
             roles: settings
                 .server
@@ -74,6 +85,8 @@ impl OwnReport {
                 known.unwrap_or_default(),
             )?,
             probed: Mutex::default(),
+            restart,
+            metrics,
         })
     }
 
@@ -106,6 +119,10 @@ impl OwnReport {
         }
     }
 
+    pub(super) fn metrics(&self) -> Option<String> {
+        self.metrics.as_ref()?.text().ok()
+    }
+
     fn backup_stats(&self) -> Option<BackupStats> {
         self.node.as_ref()?.backup_stats()
     }
@@ -125,7 +142,16 @@ impl OwnReport {
             Check::UserSources => self.node.is_some(),
             _ => true,
         };
-        let probes = self.probes.all().into_iter().filter(|(check, _)| is_due(*check));
+        let restart = self.restart.problem().map(|problem| match problem {
+            Some(problem) => Err(Failure::new(Exit::Config, problem)),
+            None => Ok(vec!["it would start".to_owned()]),
+        });
+        let probes = self
+            .probes
+            .all()
+            .into_iter()
+            .chain([(Check::Restart, restart.boxed())]);
+        let probes = probes.filter(|(check, _)| is_due(*check));
         let running = probes.map(|(check, probe)| async move {
             service_report(check, tokio::time::timeout(PROBE_TIMEOUT, probe).await.ok())
         });

@@ -45,7 +45,7 @@ impl StatusPage {
             return Ok(html.clone());
         }
         let topology = checks.known.get().ok_or_else(starting)?;
-        let (nodes, processes) = tokio::join!(reporter.report(), checks.check_all(PROBE_AGE_MAX));
+        let (nodes, processes) = tokio::join!(reporter.report(), checks.check_all(PROBE_AGE_MAX, false));
         let state = ClusterState::new((*topology).clone(), nodes.map_err(|_| starting())?);
         let diagnosis = Diagnosis::of(state, processes.unwrap_or_default());
         let now = jiff::Timestamp::try_from(host::now()).unwrap_or_default();

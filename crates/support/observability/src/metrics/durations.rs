@@ -11,6 +11,8 @@ use tracing::{Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::registry::LookupSpan;
 
+use crate::traces::Command;
+
 /// The spans that are measured.
 const MEASURED: &[&str] = &["consensus.propose", "wal.sync", "rpc.serve"];
 
@@ -84,7 +86,13 @@ where
         let Some(start) = extensions.get::<SpanStart>() else {
             return;
         };
-        let elapsed = start.at.elapsed().as_secs_f64();
+        // An upload lasts as long as the mail client takes to send it.
+        let waited = extensions.get::<Arc<Command>>().map(|call| call.client_time());
+        let elapsed = start
+            .at
+            .elapsed()
+            .saturating_sub(waited.unwrap_or_default())
+            .as_secs_f64();
         match (span.name(), start.service) {
             ("consensus.propose", _) => instruments.commit.record(elapsed, &[]),
             ("wal.sync", _) => instruments.sync.record(elapsed, &[]),

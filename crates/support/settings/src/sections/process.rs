@@ -99,7 +99,7 @@ section! {
         /// Whether to collect metrics, which are served at `/metrics` on `listen.metrics`.
         metrics: bool = "true";
         /// Interval between exports of the metrics to the collector.
-        metrics_interval: Duration = "1m" in "100ms" to "1h";
+        metrics_interval: Duration = "15s" in "100ms" to "1h";
         /// Service name in exported telemetry.
         service_name: String = "facteur";
         /// Further attributes that describe this process, such as "deployment.environment.name=production".

@@ -103,6 +103,9 @@ section! {
         /// Whether replicas are rebalanced automatically onto storage nodes that join. Otherwise run
         /// `facteur layout apply`. Must match on all storage nodes.
         rebalance: bool = "false";
+        /// Whether a pod that starts with an empty volume replaces the node of its name by itself, once every group has a healthy
+        /// quorum without that node. No effect outside Kubernetes, where an empty directory may be an unmounted disk.
+        replace_lost_volume: bool = "false";
         /// Time after which the replicas of an unreachable storage node are rebuilt on other nodes.
         node_gone_after: Duration = "10m" in "5s" to "30d";
         /// Interval between a Raft leader's heartbeats.

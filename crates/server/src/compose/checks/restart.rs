@@ -1,0 +1,93 @@
+//! Finds out whether this process would start again with the files that are there now.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use host::exit::Failure;
+use observability::Metrics;
+use pki::Certificates;
+use router::TopologyCache;
+use settings::{Role, Settings};
+
+use crate::compose::ProcessContext;
+use crate::options;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Loads the settings again, and checks them and the files that they name. Blocks.
+pub type CheckSettings = Arc<dyn Fn() -> Result<Settings, Failure> + Send + Sync>;
+
+/// How a process was started.
+#[derive(Clone)]
+pub struct Launch {
+    /// Its settings file.
+    pub settings_file: Option<PathBuf>,
+    /// What `facteur config check` does.
+    pub check_settings: CheckSettings,
+}
+
+/// The check, and its last result. Cheap to clone.
+#[derive(Clone)]
+pub struct RestartCheck {
+    pub(super) launch: Launch,
+    certificates: Certificates,
+    known: TopologyCache,
+    /// Held by the thread that checks, so that a hung disk blocks only one.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    is_blocked: Arc<AtomicBool>,
+}
+
+impl RestartCheck {
+    pub fn new(launch: Launch, context: &ProcessContext, known: &TopologyCache) -> Self {
+        Self {
+            launch,
+            certificates: context.certificates.clone(),
+            known: known.clone(),
+            turn: Arc::default(),
+            is_blocked: Arc::default(),
+        }
+    }
+
+    /// Returns what would break the next start.
+    pub async fn problem(&self) -> Option<String> {
+        let (this, turn) = (self.clone(), Arc::clone(&self.turn).lock_owned().await);
+        let checked = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            let settings = (this.launch.check_settings)()?;
+            let known = this
+                .known
+                .get()
+                .filter(|_| settings.server.roles.contains(&Role::Storage));
+            options::offload::check_configured(&settings, known.as_deref())
+        });
+        let lines = match checked.await.ok()? {
+            Ok(()) => self.certificates.rejected_files(),
+            Err(failure) => failure.lines().to_vec(),
+        };
+        let problem = (!lines.is_empty()).then(|| lines.join("; "));
+        if !self.is_blocked.swap(problem.is_some(), Ordering::Relaxed) && problem.is_some() {
+            tracing::warn!(problem, "this process would not work after a restart");
+        }
+        problem
+    }
+
+    /// Keeps a metric current. Never returns, and is cancel-safe.
+    pub async fn watch(self, metrics: Option<Metrics>) {
+        if let Some(metrics) = metrics {
+            let is_blocked = Arc::clone(&self.is_blocked);
+            metrics
+                .meter("server")
+                .u64_observable_gauge("facteur_restart_blocked")
+                .with_callback(move |observer| {
+                    observer.observe(is_blocked.load(Ordering::Relaxed).into(), &[])
+                })
+                .build();
+        }
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            self.problem().await;
+        }
+    }
+}
