@@ -33,7 +33,7 @@ const SWEEP_TIME_MAX: Duration = Duration::from_secs(400);
     about = "Measure disk use, cold reads and the cost of offloading"
 )]
 pub struct Options {
-    /// Address of an S3 server without TLS or authentication that has an empty bucket `mail`.
+    /// Address of an S3 server without TLS that has an empty bucket `mail`, and accepts the key `tests` with the secret `any`.
     #[arg(long)]
     pub s3: SocketAddr,
     /// Added to each request, in milliseconds.
@@ -62,6 +62,8 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
     );
     let mut cluster = Cluster::start_with(1, |server| {
         S3::configure_offload(lift_limits(server), &delay.url(), &scratch)
+            // Groups are swept in turns over the retention.
+            .set("storage", "groups", "1")
             .set("storage", "blob_retention", "\"1h\"")
             .set("offload", "after", "\"36500d\"")
     });
