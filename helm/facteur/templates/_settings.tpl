@@ -134,15 +134,20 @@ cluster:
 {{ include "facteur.defaults.single" . }}
 {{- end -}}
 
-{{/* Unless `settings` say otherwise, a new installation has it, and an existing one keeps what it has. */}}
+{{/*
+Unless `settings` say otherwise, a new installation has it, and an existing one keeps what it has. While its volumes are expanded, it
+has pods but no StatefulSet.
+*/}}
 {{- define "facteur.replacesLostVolume" -}}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "facteur.storageName" .) -}}
-{{- if not $installed -}}
-true
-{{- else -}}
-{{- range (first $installed.spec.template.spec.containers).env -}}
+{{- $name := include "facteur.storageName" . -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $pod := dig "spec" "template" (lookup "v1" "Pod" .Release.Namespace (print $name "-1")) $set -}}
+{{- if $pod -}}
+{{- range (first $pod.spec.containers).env -}}
 {{- if and (eq .name "FACTEUR_CLUSTER__REPLACE_LOST_VOLUME") (eq (toString .value) "true") }}true{{ end -}}
 {{- end -}}
+{{- else -}}
+true
 {{- end -}}
 {{- end -}}
 

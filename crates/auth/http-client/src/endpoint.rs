@@ -24,7 +24,7 @@ impl Endpoint {
     /// Fails if the URL is invalid or contains a user name.
     pub fn within_site(text: &str) -> Result<Self, HttpError> {
         Self::read(text, |_| true)
-            .ok_or_else(|| HttpError::Endpoint(text.to_owned(), "on the internal network"))
+            .ok_or_else(|| HttpError::Endpoint(without_secrets(text), "on the internal network"))
     }
 
     fn read(text: &str, allows_plain: impl FnOnce(&str) -> bool) -> Option<Self> {
@@ -74,8 +74,21 @@ impl FromStr for Endpoint {
     /// Parses a URL that uses either TLS or a loopback host.
     fn from_str(text: &str) -> Result<Self, HttpError> {
         Self::read(text, is_loopback_host)
-            .ok_or_else(|| HttpError::Endpoint(text.to_owned(), "on this machine"))
+            .ok_or_else(|| HttpError::Endpoint(without_secrets(text), "on this machine"))
     }
+}
+
+/// Replaces the parts of a URL, valid or not, that may hold a password or a token.
+#[must_use]
+pub fn without_secrets(url: &str) -> String {
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
+    let (user, rest) = rest
+        .rsplit_once('@')
+        .map_or(("", rest), |(_, rest)| ("...@", rest));
+    let (rest, query) = rest
+        .split_once('?')
+        .map_or((rest, ""), |(rest, _)| (rest, "?..."));
+    [scheme, user, rest, query].concat()
 }
 
 /// Returns whether the host is a loopback name or address.
@@ -88,13 +101,30 @@ fn is_loopback_host(host: &str) -> bool {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.uri, f)
+        f.write_str(&without_secrets(&self.uri.to_string()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn passwords_and_queries_are_not_shown() {
+        for url in [
+            "https://u:SECRET@id.example/keys?t=SECRET",
+            "u:SECRET@id.example",
+            "https://id.example/?t=SECRET",
+        ] {
+            let shown = url
+                .parse::<Endpoint>()
+                .map_or_else(|error| error.to_string(), |endpoint| endpoint.to_string());
+            assert!(
+                shown.contains("id.example") && !shown.contains("SECRET"),
+                "{shown}"
+            );
+        }
+    }
 
     #[test]
     fn endpoint_requires_tls_or_loopback() {

@@ -13,5 +13,5 @@ mod endpoint;
 mod error;
 
 pub use client::HttpClient;
-pub use endpoint::Endpoint;
+pub use endpoint::{Endpoint, without_secrets};
 pub use error::{ErrorKind, HttpError};

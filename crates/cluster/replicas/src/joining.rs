@@ -44,6 +44,8 @@ pub struct JoiningNode<'a> {
     report: &'a (dyn Fn(&str) + Sync),
     /// Whether it asks to replace a node of its name that had another disk.
     replaces_lost_disk: bool,
+    /// Whether it has begun to join a cluster before this start.
+    has_seen_cluster: bool,
 }
 
 /// What a node without replicas should do.
@@ -73,6 +75,7 @@ impl<'a> JoiningNode<'a> {
             bootstrap_requested: Arc::default(),
             report: &|_| {},
             replaces_lost_disk: false,
+            has_seen_cluster: false,
         }
     }
 
@@ -87,6 +90,15 @@ impl<'a> JoiningNode<'a> {
     pub fn replacing_lost_disk(self, replaces_lost_disk: bool) -> Self {
         Self {
             replaces_lost_disk,
+            ..self
+        }
+    }
+
+    /// States whether the node has begun to join a cluster before this start.
+    #[must_use]
+    pub fn having_seen_cluster(self, has_seen_cluster: bool) -> Self {
+        Self {
+            has_seen_cluster,
             ..self
         }
     }
@@ -166,7 +178,14 @@ impl<'a> JoiningNode<'a> {
         let others = descriptions
             .iter()
             .filter(|other| bootstraps_with(other, &self.name));
-        2 * (others.count() + 1) > listed.nodes.len()
+        match self.replaces_lost_disk || self.has_seen_cluster {
+            // An empty majority may have lost its volumes, while a node that does not respond holds the mail.
+            true => {
+                let names: Vec<_> = others.map(|other| &other.name).chain([&self.name]).collect();
+                listed.nodes.values().all(|node| names.contains(&&node.name))
+            }
+            false => 2 * (others.count() + 1) > listed.nodes.len(),
+        }
     }
 
     /// Returns one response per reachable node.
@@ -195,7 +214,7 @@ impl<'a> JoiningNode<'a> {
     ) -> BoxFuture<'b, Result<Placement, StartError>> {
         Box::pin(async move {
             let command = Command::Announce(announcement.clone());
-            let mut last_rejection = None;
+            let (mut last_rejection, mut has_failed) = (None, false);
             loop {
                 match self.access.submit(&command).await {
                     Ok(Ok(done)) => {
@@ -220,7 +239,9 @@ impl<'a> JoiningNode<'a> {
                     }
                     Err(error) => {
                         (self.report)(&format!("cannot join: {error}"));
-                        tracing::debug!(%error, "failed to reach the topology group; retrying");
+                        if !std::mem::replace(&mut has_failed, true) {
+                            tracing::warn!(%error, "cannot join until group 0 has a quorum; retrying");
+                        }
                     }
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -427,6 +448,21 @@ mod tests {
         assert_eq!(decided(Some(three()), true, false, &others).await, None);
         assert_eq!(decided(Some(three()), true, true, &[]).await, begins);
         assert_eq!(decided(None, false, false, &others).await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_that_may_have_lost_its_volume_bootstraps_only_with_all_others() {
+        for (replaces, has_seen) in [(true, false), (false, true)] {
+            for (other, bootstraps) in [("node-4", false), ("node-3", true)] {
+                let nodes = Arc::new(Others(vec![blank("node-2"), blank(other)]));
+                let access = TopologyAccess::new(Arc::<Others>::clone(&nodes), TopologyCache::default());
+                let joining = JoiningNode::new("node-1", Some(three()), false, (&access, &*nodes))
+                    .replacing_lost_disk(replaces)
+                    .having_seen_cluster(has_seen);
+                let decided = tokio::time::timeout(Duration::from_secs(60), joining.discover_cluster()).await;
+                assert_eq!(decided.is_ok(), bootstraps);
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::retry::{Attempts, should_retry};
-use crate::router::Router;
+use crate::router::{Router, name_destination};
 use crate::spool_budget::{SpoolBudget, SpoolOwner, SpoolReservation};
 use crate::spool_file::SpoolFile;
 
@@ -270,6 +270,7 @@ impl SpooledUpload {
             let Some(node) = self.router.node(&name) else {
                 continue;
             };
+            name_destination(&name, self.group());
             let begun = within(CALL_TIMEOUT, self.target.upload(&*node, self.size)).await;
             self.node = name;
             match begun {
@@ -302,6 +303,7 @@ impl SpooledUpload {
 
     /// Spools a piece unpacked, and sends it.
     async fn send(&mut self, piece: Piece) -> Result<(), StoreError> {
+        name_destination(&self.node, self.group());
         let spooled = self.spooled.push(piece.raw()).await;
         self.router.log_refusal(self.target.account(), spooled)?;
         match within(CALL_TIMEOUT, self.upload.push_piece(piece)).await {
@@ -380,6 +382,7 @@ impl BlobUpload for SpooledUpload {
         }
         loop {
             let upload = std::mem::replace(&mut self.upload, Box::new(NoUpload));
+            name_destination(&self.node, self.group());
             let timed = self.router.time(&self.node);
             let finished = within(FINISH_TIMEOUT, upload.finish()).await;
             drop(timed);

@@ -58,6 +58,7 @@ pub async fn start(
             let report = |reason: &str| progress.set_blocker(Some(reason));
             let joining = JoiningNode::new(context.name.as_str(), listed, only_seeds, (access, nodes))
                 .reporting_to(&report)
+                .having_seen_cluster(disk.is_some())
                 .replacing_lost_disk(context.settings.cluster.replace_lost_volume && host::pod().is_some());
             offers.iter().for_each(|offer| offer.replace(joining.services()));
             let beginning = joining.discover_cluster().await;

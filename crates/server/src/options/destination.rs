@@ -138,8 +138,9 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
         ] {
             if let Some(url) = url.filter(|url| !url.starts_with("https://") && !url.starts_with("http://")) {
                 problems.push(format!(
-                    "settings: `{}.{name}`: `{url}` is not a URL, such as \"https://minio.example.org:9000\"",
-                    of.section
+                    "settings: `{}.{name}`: `{}` is not a URL, such as \"https://minio.example.org:9000\"",
+                    of.section,
+                    http_client::without_secrets(url)
                 ));
             }
         }

@@ -153,7 +153,8 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     let wrong = ldap.urls.iter().filter(|url| !is_known(url));
     problems.extend(wrong.map(|url| {
         format!(
-            "settings: `ldap.urls`: `{url}` must start with one of {}",
+            "settings: `ldap.urls`: `{}` must start with one of {}",
+            http_client::without_secrets(url),
             schemes.join(", ")
         )
     }));

@@ -86,7 +86,8 @@ pub(super) fn advice(check: Check) -> &'static str {
              queued meanwhile."
         }
         Check::Restart => {
-            "Correct the settings or put the right files back, and do not restart it before. Then check them."
+            "Correct the settings or put the right files back, and do not restart it before. Then check them, and ask the doctor \
+             again: only it compares the CA with the one in use. If the process itself runs with the wrong CA, restart it."
         }
         Check::TokenIssuer => "Repair the issuer, or correct `[oauth]` and restart the node. Then test it.",
         Check::Rspamd => {

@@ -3,27 +3,26 @@
 use std::time::Duration;
 
 use host::exit::chain;
-use rpc::{Absence, Dialer, DirectoryClient, RpcError};
+use rpc::{Absence, AddressBook, Dialer, DirectoryClient, RpcError};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the cause, if something runs at the node's address.
 pub(super) async fn find(node: String, dialer: Dialer) -> Option<Absence> {
+    // A former address may not respond, which would hide the failure at this one.
+    let dialer = dialer.with_address_book(&AddressBook::default());
+    let absence = |is_blank, handshake| Absence {
+        node: node.clone(),
+        is_blank,
+        handshake,
+    };
+    let (client, probe) = (DirectoryClient::new(&dialer), dialer.probe());
     let asked = async {
-        let (is_blank, handshake) = match DirectoryClient::new(&dialer).describe().await {
-            Ok(description) => (description.blank, None),
-            Err(_) => match dialer.probe().await {
-                Err(error @ (RpcError::Tls(_) | RpcError::CertificateRejected(_))) => {
-                    (false, Some(chain(&error)))
-                }
-                _ => (false, None),
-            },
-        };
-        (is_blank || handshake.is_some()).then_some(Absence {
-            node,
-            is_blank,
-            handshake,
-        })
+        tokio::select! {
+            Ok(description) = client.describe() => description.blank.then(|| absence(true, None)),
+            Err(error @ (RpcError::Tls(_) | RpcError::CertificateRejected(_))) = probe => Some(absence(false, Some(chain(&error)))),
+            else => None,
+        }
     };
     tokio::time::timeout(TIMEOUT, asked).await.ok()?
 }
