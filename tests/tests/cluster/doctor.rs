@@ -65,6 +65,11 @@ fn stopped_nodes_and_proxies_are_found() {
         panic!("three nodes and two proxies");
     };
     await_health(one);
+    // A proxy that was never heard is not missed.
+    wait::until("both proxies to be heard", || {
+        let page = cluster_tests::watch::get(one, "/status").body;
+        (page.contains("proxy-1") && page.contains("proxy-2")).then_some(())
+    });
 
     first.kill();
     three.kill();

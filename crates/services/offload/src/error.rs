@@ -58,6 +58,14 @@ impl OffloadError {
         matches!(self, Self::Store(_) | Self::Damaged(..))
     }
 
+    /// Returns whether a current claim proves that it is over.
+    pub(crate) fn concerns_claim(&self) -> bool {
+        matches!(
+            self,
+            Self::Unclaimed | Self::NotCurrent | Self::NotClaimedYet | Self::Foreign(_) | Self::Conflict
+        )
+    }
+
     /// Turns a rejected command, which a daily run may skip, into a failure.
     pub(crate) fn insisting(self, account: AccountId) -> Self {
         match self {

@@ -93,7 +93,10 @@ impl Offloader {
         // A recall only reads, so it also serves a cluster that has lost the bucket to a copy.
         let claimed = match task == OffloadTask::Recall || led.is_empty() {
             true => Ok(()),
-            false => self.await_claim().await,
+            false => self
+                .await_claim()
+                .await
+                .inspect(|()| self.forget_claim_failures()),
         };
         for group in led {
             match self.survey(task, group).await {
@@ -200,7 +203,15 @@ impl Offloader {
         } else {
             now
         };
+        // Without an account to repeat, only another scan ends the failure.
+        group.scanned = group.scanned.filter(|_| failure.is_none() || !due.is_empty());
         (group.due, group.failure) = (due, failure);
+    }
+
+    fn forget_claim_failures(&self) {
+        for group in self.state.lock().groups.values_mut() {
+            group.failure.take_if(|error| error.concerns_claim());
+        }
     }
 
     /// Works on these accounts, and leaves those that are unfinished. A failure of the bucket ends that, so that it does not leave a
