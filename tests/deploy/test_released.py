@@ -54,7 +54,9 @@ class Server:
             "lmtp": f"127.0.0.1:{self.lmtp_port}",
             "metrics": "",
         }
-        settings = {"storage.reserve_percent": 0} | settings | {f"listen.{name}": value for name, value in listeners.items()}
+        settings = (
+            {"storage.reserve_percent": 0} | settings | {f"listen.{name}": value for name, value in listeners.items()}
+        )
         self.facteur = facteur
         self.options = [
             "--data-dir",
