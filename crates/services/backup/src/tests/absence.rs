@@ -1,6 +1,7 @@
 //! What is absent for a while, from the backup or from the replicas, is neither pruned nor taken as saved.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -86,16 +87,18 @@ impl Site {
         self.files.verify(&Progress::default()).await.expect("read")
     }
 
-    /// Returns the files and directories of the group, in an order that is the same for every site.
+    /// Returns the files and directories of the group; every site has equally many. The subdirectories of `packs`
+    /// are left out, because random pack IDs decide how many there are.
     async fn entries(&self) -> Vec<String> {
         let mut entries = BTreeSet::new();
         for name in names(&self.store).await {
             let name = format!("{name}/");
             entries.extend(name.match_indices('/').map(|(end, _)| name[..end].to_owned()));
         }
+        let is_below_packs = |entry: &str| Path::new(entry).parent().is_some_and(|up| up.ends_with("packs"));
         entries
             .into_iter()
-            .filter(|entry| entry.contains("groups/"))
+            .filter(|entry| entry.contains("groups/") && !is_below_packs(entry))
             .collect()
     }
 }
