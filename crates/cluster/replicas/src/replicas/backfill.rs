@@ -33,8 +33,11 @@ const FILL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum delay before the accounts with unfetchable blobs are checked again, since they may no longer reference
 /// them. The delay starts at [`FILL_INTERVAL`] and doubles each time.
 const RESCAN_PAUSE_MAX: Duration = Duration::from_secs(600);
-/// Minimum interval between the full scans that find the accounts of blobs that were reported missing.
-const OWNER_SEARCH_INTERVAL: Duration = Duration::from_secs(600);
+/// The pause after a full scan for the accounts of blobs that were reported missing: a multiple of its duration, within
+/// bounds. Until the next scan a reported blob counts as missing, although it may have been expunged or offloaded.
+const OWNER_SEARCH_PAUSE_FACTOR: u32 = 100;
+const OWNER_SEARCH_PAUSE_MIN: Duration = Duration::from_secs(10);
+const OWNER_SEARCH_PAUSE_MAX: Duration = Duration::from_secs(600);
 /// After this many passes that fetched nothing, readiness stops waiting for the missing blobs.
 const FAILED_PASSES_MAX: u32 = 3;
 
@@ -184,11 +187,7 @@ impl Backfill {
         if self.missing.is_empty() && self.lost.is_empty() {
             self.owners.clear();
         }
-        let is_due = !self.unowned.is_empty() && self.owner_search.is_none_or(|due| due <= now);
-        if is_due {
-            self.owner_search = Some(now + OWNER_SEARCH_INTERVAL);
-        }
-        is_due
+        !self.unowned.is_empty() && self.owner_search.is_none_or(|due| due <= now)
     }
 
     fn filled(&self) -> BackfillProgress {
@@ -247,7 +246,11 @@ impl Replicas {
         if fill.accept_reports(self.inner.content.take_reported_missing(id), Instant::now()) {
             fill.checked = None;
             positions.forget(id);
+            let began = Instant::now();
             self.scan(group, fill).await?;
+            let pause = began.elapsed() * OWNER_SEARCH_PAUSE_FACTOR;
+            fill.owner_search =
+                Some(Instant::now() + pause.clamp(OWNER_SEARCH_PAUSE_MIN, OWNER_SEARCH_PAUSE_MAX));
         }
         positions.update(id, fill);
         self.inner.fills.publish(group.id(), fill);

@@ -223,3 +223,15 @@ async fn lost_body_causes_one_full_scan() {
     assert!(lookups < MESSAGES, "{lookups}");
     assert_eq!(missing, 1, "it is still counted");
 }
+
+/// A reader reports a body whose message was expunged or offloaded, and then swept, after it read the rows.
+#[tokio::test(start_paused = true)]
+async fn reports_of_unneeded_bodies_are_soon_dismissed() {
+    let fixture = Fixture::new().await;
+    fixture.check(MINUTE).await;
+    for number in 0..3 {
+        let content = &fixture.world.first_running().content;
+        content.report_missing(fixture.group, BlobId::of(&[number]));
+        assert_eq!(fixture.check(MINUTE).await.1, 0, "report {number}");
+    }
+}
