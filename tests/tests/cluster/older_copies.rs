@@ -1,9 +1,9 @@
-//! Storage nodes that start from older copies of their data directories (fault 17).
+//! Storage nodes that start from older copies of their data directories (fault 17), or from empty ones.
 
 use std::collections::BTreeSet;
 
 use cluster_tests::cluster::Cluster;
-use cluster_tests::{Imap, Program, Scratch, Server, mail, wait};
+use cluster_tests::{Imap, Program, Scratch, Server, lmtp, mail, wait};
 
 use super::disaster::small;
 
@@ -147,4 +147,49 @@ fn snapshots_of_all_volumes_are_recovered_from_the_newest() {
     cluster.await_health();
     assert_eq!(stored(&cluster), messages);
     assert!(validity(&cluster) > before);
+}
+
+/// Two nodes lose their disks while the third is down, and bootstrap a second cluster at the same addresses.
+#[test]
+fn second_cluster_bounces_no_mail_and_leaves_the_first_intact() {
+    let mut cluster = Cluster::start_with(3, small);
+    let messages = append(&cluster, "first", 3);
+    cluster.settle();
+    cluster.nodes.iter_mut().for_each(Server::kill);
+    let mut survivor = cluster.nodes.remove(2);
+    for node in &cluster.nodes {
+        std::fs::remove_dir_all(node.data()).expect("removed");
+    }
+    cluster.revive_nodes();
+    let refusal = "refused a process of another cluster";
+    let has_refused = |node: &Server| node.output().contains(refusal).then_some(());
+    wait::until("the proxy to be refused", || {
+        cluster.nodes.iter().find_map(has_refused)
+    });
+    let assert_deferred = |cluster: &Cluster| {
+        let (access, message) = (cluster.access(), mail::message("deferred", "text"));
+        let replies = lmtp::deliver(access.lmtp, std::slice::from_ref(&access.user), &message);
+        let replies = replies.expect("a dialogue");
+        assert!(replies.len() == 1 && replies[0].starts_with('4'), "{replies:?}");
+    };
+    assert_deferred(&cluster);
+
+    // A restarted proxy knows no better than to follow the second cluster.
+    survivor.restart_without_waiting();
+    wait::until("the survivor to refuse the others", || has_refused(&survivor));
+    cluster.proxies[0].stop();
+    survivor.stop();
+    cluster.proxies[0].restart();
+    assert_deferred(&cluster);
+
+    // The steps of the manual.
+    cluster.proxies[0].stop();
+    cluster.nodes.iter_mut().for_each(Server::kill);
+    survivor.admin_ok(&["recover", "--yes"]);
+    survivor.restart();
+    cluster.nodes.iter_mut().for_each(start_empty);
+    cluster.nodes.push(survivor);
+    cluster.proxies[0].restart();
+    cluster.await_health();
+    assert_eq!(stored(&cluster), messages);
 }

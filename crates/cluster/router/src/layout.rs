@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mailstore::ports::content::{Packer, Packing};
 use mailstore::{GroupId, Slot};
-use topology::{FeatureLevel, SlotMap, Topology};
+use topology::{FeatureLevel, Node, NodeState, SlotMap, Topology};
 
 /// The layout of a cluster: its slot map, and the nodes that hold a replica of each group.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -17,6 +17,8 @@ pub struct Layout {
     replicas: BTreeMap<GroupId, Vec<String>>,
     /// Whether the feature level lets nodes accept packed chunks.
     accepts_packed: bool,
+    /// Whether one of the nodes that the cluster was bootstrapped with has never joined it.
+    awaits_initial_node: bool,
 }
 
 /// Why a layout is invalid.
@@ -61,6 +63,7 @@ impl Layout {
             slots,
             redirects: BTreeMap::new(),
             accepts_packed: false,
+            awaits_initial_node: false,
         })
     }
 
@@ -73,6 +76,7 @@ impl Layout {
             redirects: BTreeMap::new(),
             replicas: BTreeMap::new(),
             accepts_packed: false,
+            awaits_initial_node: false,
         }
     }
 
@@ -85,6 +89,7 @@ impl Layout {
     #[must_use]
     pub fn of(topology: &Topology) -> Self {
         let preferred = topology.preferred_leaders();
+        let has_never_joined = |node: &Node| node.disk.is_none() && node.state != NodeState::Lost;
         let groups = topology.groups.iter().filter(|(id, _)| id.0 != 0);
         let replicas = groups.map(|(id, group)| {
             let first = preferred.get(id).and_then(|replica| group.replicas.get(replica));
@@ -98,6 +103,9 @@ impl Layout {
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
             accepts_packed: topology.feature_level >= FeatureLevel::BORDERS,
+            awaits_initial_node: topology.founding_level >= FeatureLevel::BORDERS
+                && topology.nodes.len() > 1
+                && topology.nodes.values().any(has_never_joined),
             redirects: BTreeMap::new(),
         }
     }
@@ -123,6 +131,12 @@ impl Layout {
     /// Returns what prepares an upload's content for the nodes.
     pub(crate) fn packer(&self) -> Packer {
         Packer::new(self.accepts_packed.then_some(Packing::DecodedBase64))
+    }
+
+    /// Returns whether an initial node has never joined. It may hold the mail of an earlier cluster, whose other nodes
+    /// have lost their disks and bootstrapped this one.
+    pub(crate) fn awaits_initial_node(&self) -> bool {
+        self.awaits_initial_node
     }
 
     /// Returns the slot map.

@@ -210,7 +210,21 @@ impl Router {
                 return Ok(record.account);
             }
         }
-        Err(RecipientRefusal::Unknown)
+        Err(self.refuse_unknown(addresses[0]).await)
+    }
+
+    /// Rejects an address that nobody has, unless its whole domain may be on a node that has not joined.
+    async fn refuse_unknown(&self, address: &EnvelopeAddress) -> RecipientRefusal {
+        let Some(any) = address.catch_all().filter(|_| self.awaits_initial_node()) else {
+            return RecipientRefusal::Unknown;
+        };
+        match self.domain_of(&any).await {
+            Ok(Some(_)) => RecipientRefusal::Unknown,
+            Ok(None) => temporary(StoreError::unavailable(
+                "the domain is unknown, and a node of `cluster.nodes` has never joined this cluster",
+            )),
+            Err(error) => temporary(error),
+        }
     }
 
     async fn accept_recipient(

@@ -322,6 +322,10 @@ impl Router {
         self.routes().layout.packer()
     }
 
+    pub(crate) fn awaits_initial_node(&self) -> bool {
+        self.routes().layout.awaits_initial_node()
+    }
+
     pub(crate) fn groups(&self) -> Vec<GroupId> {
         self.routes().layout.slots().groups()
     }

@@ -36,10 +36,13 @@ impl TopologyCache {
         let _ = self.newest.subscribe().wait_for(is_reached).await;
     }
 
-    /// Stores a topology if it is newer than the cached one.
+    /// Stores a topology if it is newer than the cached one. That of another cluster, which only a node of an older
+    /// version sends, is ignored.
     pub fn learn(&self, topology: Topology) {
         self.newest.send_if_modified(|known| {
-            let newer = known.as_ref().is_none_or(|known| known.epoch < topology.epoch);
+            let is_older =
+                |known: &Arc<Topology>| known.cluster == topology.cluster && known.epoch < topology.epoch;
+            let newer = known.as_ref().is_none_or(is_older);
             if newer {
                 *known = Some(Arc::new(topology));
             }

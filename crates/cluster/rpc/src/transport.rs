@@ -3,6 +3,7 @@
 mod address_book;
 mod attempts;
 mod backoff;
+mod cluster_check;
 mod coalesce;
 mod dial;
 mod handshakes;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use address_book::AddressBook;
+pub use cluster_check::OwnCluster;
 pub(crate) use dial::Connection;
 pub use dial::Dialer;
 pub(crate) use listen::ShutdownSignal;

@@ -84,7 +84,7 @@ impl ClusterView {
     /// Returns the view of a process that has not reached its cluster yet.
     pub fn new(context: &ProcessContext, replicas: ReplicasCell) -> Self {
         Self {
-            known: TopologyCache::default(),
+            known: context.known.clone(),
             replicas,
             serves_clients: context.has_role(Role::Proxy) || context.has_role(Role::Lmtp),
         }

@@ -48,6 +48,7 @@ pub fn context(layout: &DemoLayout, of_proxy: Settings) -> Result<ProcessContext
         host: NAME.to_owned(),
         formats: Formats::default(),
         address_book: AddressBook::default(),
+        known: router::TopologyCache::default(),
         settings,
     })
 }

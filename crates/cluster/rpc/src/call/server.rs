@@ -236,7 +236,8 @@ impl StreamingService<Bytes> for Route {
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Handled {
         let (headers, mut extensions, frames) = request.into_parts();
-        let peer = match self.access.admit(&extensions) {
+        let admitted = self.access.admit(&extensions);
+        let peer = match admitted.and_then(|peer| peer.check_cluster(&headers).map(|()| peer)) {
             Ok(peer) => peer,
             Err(status) => return Box::pin(future::err(status)),
         };

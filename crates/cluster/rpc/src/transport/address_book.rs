@@ -6,6 +6,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::OwnCluster;
+
 /// Maximum number of addresses kept per node; the most recently learned are kept.
 const ADDRESSES_MAX: usize = 4;
 /// Maximum number of nodes tracked.
@@ -24,6 +26,7 @@ pub struct AddressBook {
 
 #[derive(Default)]
 struct Inner {
+    cluster: OwnCluster,
     /// Name and advertised address of the local storage node.
     own: OnceLock<(String, String)>,
     learned: Mutex<BTreeMap<String, Vec<String>>>,
@@ -32,6 +35,22 @@ struct Inner {
 }
 
 impl AddressBook {
+    /// Returns an empty book for the nodes of this cluster.
+    #[must_use]
+    pub fn of(cluster: OwnCluster) -> Self {
+        let inner = Arc::new(Inner {
+            cluster,
+            ..Inner::default()
+        });
+        Self { inner }
+    }
+
+    /// Returns the cluster whose nodes are listed.
+    #[must_use]
+    pub fn cluster(&self) -> &OwnCluster {
+        &self.inner.cluster
+    }
+
     /// Sets the local storage node's advertised address. Later calls are ignored.
     pub fn set_own_address(&self, name: &str, address: &str) {
         let _ = self.inner.own.set((name.to_owned(), address.to_owned()));

@@ -9,18 +9,19 @@ use hyper_util::rt::TokioIo;
 use tls::{Clock, ClusterFiles, ExpectedPeer, NodeName, Role};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::UnixStream;
-use tonic::service::interceptor::InterceptedService;
+use tonic::service::interceptor::{InterceptedService, Interceptor};
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Request, Status};
 use tower::service_fn;
 
 use super::address_book::AddressBook;
 use super::attempts::Attempts;
 use super::remote::Remote;
-use super::trace::InjectTrace;
-use super::{HANDSHAKE_TIMEOUT, RpcError};
+use super::trace::add_trace_context;
+use super::{HANDSHAKE_TIMEOUT, OwnCluster, RpcError};
 
-/// A connection whose calls propagate the trace context.
-pub(crate) type Connection = InterceptedService<Channel, InjectTrace>;
+/// A connection whose calls carry the trace context and the caller's cluster.
+pub(crate) type Connection = InterceptedService<Channel, AddHeaders>;
 
 /// Keepalive interval and timeout. A call to a partitioned node waits for both, so they bound how long mail stalls in
 /// that case (docs/internals/invariants.md, 36).
@@ -76,8 +77,8 @@ impl Dialer {
         }
     }
 
-    /// Also tries the node's addresses in `book`, and records there where nodes were reached and which were
-    /// unreachable.
+    /// Calls the node as a process of the cluster of `book`. Also tries the node's addresses in it, and records there
+    /// where nodes were reached and which were unreachable.
     #[must_use]
     pub fn with_address_book(mut self, book: &AddressBook) -> Self {
         if let Target::Tcp(remote) = &mut self.target {
@@ -127,7 +128,11 @@ impl Dialer {
     }
 
     fn connection(&self, keepalive: Duration, while_idle: bool) -> Connection {
-        InterceptedService::new(self.plain_channel(keepalive, while_idle), InjectTrace)
+        let cluster = match &self.target {
+            Target::Tcp(remote) => remote.book.cluster().clone(),
+            Target::Unix { .. } => OwnCluster::default(),
+        };
+        InterceptedService::new(self.plain_channel(keepalive, while_idle), AddHeaders(cluster))
     }
 
     fn plain_channel(&self, keepalive: Duration, while_idle: bool) -> Channel {
@@ -151,6 +156,18 @@ impl Dialer {
                 async move { connect_unix(&path).await.map(TokioIo::new) }
             })),
         }
+    }
+}
+
+/// Adds the headers that every call has.
+#[derive(Clone)]
+pub(crate) struct AddHeaders(OwnCluster);
+
+impl Interceptor for AddHeaders {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        add_trace_context(request.metadata_mut());
+        self.0.add_to(request.metadata_mut());
+        Ok(request)
     }
 }
 

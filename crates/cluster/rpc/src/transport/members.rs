@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use mailstore::StoreError;
 use parking_lot::{Mutex, RwLock};
 use tls::Role;
+use tonic::metadata::MetadataMap;
+
+use super::OwnCluster;
 
 /// The storage nodes in the topology. A certificate alone does not prove membership: a removed node's certificate stays
 /// valid until it expires. Cheap to clone; clones share state.
@@ -18,14 +22,18 @@ pub struct Members {
     logged: Arc<Mutex<BTreeSet<String>>>,
     /// The process's cluster connections; `None` if it has no peers.
     cluster: Option<Arc<tls::ClusterTls>>,
+    own_cluster: OwnCluster,
+    /// Processes of other clusters that have already been logged.
+    foreign: Arc<Mutex<BTreeSet<Arc<str>>>>,
 }
 
 impl Members {
     /// Creates the member set of a process with the given cluster connections.
     #[must_use]
-    pub fn of(cluster: Option<Arc<tls::ClusterTls>>) -> Self {
+    pub fn of(own_cluster: OwnCluster, cluster: Option<Arc<tls::ClusterTls>>) -> Self {
         Self {
             cluster,
+            own_cluster,
             ..Self::default()
         }
     }
@@ -66,6 +74,23 @@ impl Members {
             .is_none_or(|names| names.contains(name))
     }
 
+    /// Fails if a call with these headers comes from another cluster, and logs that once for each caller.
+    pub(crate) fn check_cluster(
+        &self,
+        headers: &MetadataMap,
+        caller: impl FnOnce() -> Arc<str>,
+    ) -> Result<(), StoreError> {
+        self.own_cluster.check(headers).inspect_err(|error| {
+            let caller = caller();
+            if self.foreign.lock().insert(Arc::clone(&caller)) {
+                tracing::error!(
+                    %caller, %error,
+                    "refused a process of another cluster; see \"Two clusters\" in the manual before you replace any node"
+                );
+            }
+        })
+    }
+
     /// Logs, once per node, that a non-member attempted something other than joining.
     pub(crate) fn log_rejection(&self, name: &str) {
         if self.logged.lock().insert(name.to_owned()) {
@@ -100,7 +125,7 @@ mod tests {
         let names = ["node-1", "node-2", "node-3"];
         let [this, leaving, staying] =
             names.map(|name| process(directory.path(), &format!("facteur://storage/{name}")));
-        let members = Members::of(Some(Arc::clone(&this)));
+        let members = Members::of(OwnCluster::default(), Some(Arc::clone(&this)));
         members.replace(names.map(str::to_owned).into());
         let connect = async |caller: &tls::ClusterTls| {
             let (near, far) = tokio::io::duplex(64 * 1024);

@@ -7,8 +7,10 @@ use audit::{Actor, Via};
 use http::Extensions;
 use tls::{PeerIdentity, Role};
 use tonic::Status;
+use tonic::metadata::MetadataMap;
 
 use super::Members;
+use crate::status::status;
 
 /// Who may call a method. Every method is registered with one of these rules.
 #[derive(Clone, Copy, Debug)]
@@ -157,6 +159,15 @@ impl Peer {
     /// Returns the epoch of the topology that excludes this storage node, if any.
     pub(crate) fn excluded_at(&self) -> Option<u64> {
         self.members.as_ref()?.excluded_at(self.storage_node()?)
+    }
+
+    /// Fails if a call with these headers comes from another cluster.
+    pub(crate) fn check_cluster(&self, headers: &MetadataMap) -> Result<(), Status> {
+        let checked = self
+            .members
+            .as_ref()
+            .map(|members| members.check_cluster(headers, || self.name()));
+        checked.unwrap_or(Ok(())).map_err(|error| status(&error))
     }
 
     fn require_membership(&self) -> Result<(), Status> {

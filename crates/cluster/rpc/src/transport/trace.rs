@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use futures::{Stream, StreamExt};
 use mailstore::{ErrorKind, StoreError};
-use tonic::service::Interceptor;
-use tonic::{Request, Status};
+use tonic::Status;
+use tonic::metadata::MetadataMap;
 use trace_context::{TRACEPARENT, TraceContext};
 use tracing::Span;
 use tracing::field::Empty;
@@ -22,16 +22,10 @@ const LONG_LIVED: [&str; 5] = [
     node::mail::SUBSCRIBE.path,
 ];
 
-/// Adds the current span to every call.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct InjectTrace;
-
-impl Interceptor for InjectTrace {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(value) = traceparent().and_then(|text| text.try_into().ok()) {
-            request.metadata_mut().insert(TRACEPARENT, value);
-        }
-        Ok(request)
+/// Adds the current span to an outgoing call.
+pub(super) fn add_trace_context(headers: &mut MetadataMap) {
+    if let Some(value) = traceparent().and_then(|text| text.try_into().ok()) {
+        headers.insert(TRACEPARENT, value);
     }
 }
 
