@@ -1,9 +1,10 @@
 //! The ports: the traits that protocol roles call. A storage node implements them in process, and the gRPC client of
 //! the `cluster` crate implements them over the network. Callers cannot tell the two apart.
 
-mod admin;
+pub mod admin;
 pub mod backup;
 pub mod content;
+mod declare;
 mod delivery;
 pub mod export;
 mod external_credential;
@@ -11,10 +12,10 @@ pub mod import;
 mod mail;
 mod node;
 pub mod offload;
-mod script_admin;
+pub mod script_admin;
 mod scripts;
 mod session;
-mod tenants;
+pub mod tenants;
 
 pub use admin::{
     AccountAdd, AccountSelector, Administration, GroupStatus, LeaderStatus, NodeStatus, SecretChange,

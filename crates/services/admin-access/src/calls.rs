@@ -2,211 +2,135 @@
 //! a method that is missing here.
 
 use std::fmt::Display;
-use std::time::Duration;
 
-use bytes::Bytes;
-use mailstore::account::QuotaLimits;
-use mailstore::address::Address;
-use mailstore::backend::BackendChange;
-use mailstore::domain::{Domain, DomainChange, DomainField, DomainName, DomainSettings};
-use mailstore::flags::NamedFlags;
-use mailstore::import::tracked::{ImportStatus, TrackedImport};
-use mailstore::import::{ImportReply, ImportedMailbox};
-use mailstore::login::{AppPasswordName, LoginRules, Protocols};
-use mailstore::mailbox::SpecialUse;
-use mailstore::name::MailboxName;
-use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
-use mailstore::ports::backup::{
-    BackedUpAccount, BackupList, BackupProgress, BackupQuery, Backups, RestoreProgress, RestoreRequest,
-    RestoreSelection, VerifyStep,
-};
-use mailstore::ports::offload::{OffloadProgress, OffloadTask};
-use mailstore::ports::{
-    AccountAdd, AccountExtras, AccountPage, AccountSelector, AclChange, AclEntry, Administration, BoxStream,
-    Export, ExportQuery, ExportedMessage, Import, MessageWithContent, NodeStatus, ScriptAdministration,
-    ScriptDiagnostic, SecretChange, SessionInfo, StartedTransfer, TenantAdministration, TextIndexStatus,
-    TransferRequest,
-};
-use mailstore::query::{AccountInfo, MailboxTree};
-use mailstore::reply::Restored;
-use mailstore::script::{Script, ScriptList, ScriptName};
-use mailstore::time::Timestamp;
-use mailstore::transfer::TransferNumber;
-use mailstore::undelete::{DeletedMail, DeletedQuery};
-use mailstore::{AccountId, ClusterId, GroupId, MailboxId, SessionId, StoreError, Uid, UidSet};
-use zeroize::Zeroizing;
+use mailstore::domain::DomainField;
 
 use crate::guard::{Guard, Progress, name_of};
 use crate::policy::Call;
 use crate::policy::Need::{self, Provision, Site, Support, View};
 use crate::policy::Target::{self, Account, Held, New};
 
-type Items<T> = BoxStream<Result<T, StoreError>>;
-
-/// Implements the ports for [`Guard`]. A row is a method's signature, its [`Call`], and optionally the method of
-/// `Permit` that handles the result.
+/// Implements a port for [`Guard`], on the unguarded one in the field that `by` names. The rows are in the port's order. Each
+/// has a method's parameters, its [`Call`], and optionally the method of `Permit` that handles the result.
 macro_rules! guarded {
-    ($(impl $port:ident by $field:tt {
-        $(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty = $call:expr $(, then $finish:ident)?;)+
-    })+) => {
-        $(#[async_trait::async_trait]
+    ($port:ident [$(($($_parameter:ident: $type:ty),*) -> $result:ty;)+] {
+        by $field:ident;
+        $($name:ident($($argument:ident),*) = $call:expr $(, then $finish:ident)?;)+
+    }) => {
+        #[async_trait::async_trait]
         impl $port for Guard {
             $(async fn $name(&self, $($argument: $type),*) -> Result<$result, StoreError> {
                 let permit = self.admit(stringify!($name), $call).await?;
-                let result = guarded!(@port self, $field).$name($($argument),*).await;
+                let result = self.$field.$name($($argument),*).await;
                 guarded!(@finish permit, result $(, $finish)?)
             })+
-        })+
-
-        $(#[cfg(test)]
-        #[async_trait::async_trait]
-        impl $port for crate::tests::Storage {
-            $(async fn $name(&self, $(_: $type),*) -> Result<$result, StoreError> {
-                Err(crate::tests::REACHED)
-            })+
-        })+
-
-        /// Makes every call with arguments in this domain, and returns the names with the errors.
-        #[cfg(test)]
-        pub(crate) async fn call_each(guard: &Guard, domain: &str) -> Vec<(&'static str, Option<StoreError>)> {
-            vec![$($((
-                stringify!($name),
-                guard.$name($(<$type as crate::tests::Sample>::sample(domain)),*).await.err(),
-            ),)+)+]
         }
+
+        #[cfg(test)]
+        crate::tests::exercise! { $port $($name($($type),*) -> $result;)+ }
     };
-    (@port $guard:ident, administration) => { $guard.administration };
-    (@port $guard:ident, $field:ident) => { $guard.ports.$field };
     (@finish $permit:ident, $result:ident) => { $permit.finish($result) };
     (@finish $permit:ident, $result:ident, $finish:ident) => { $permit.$finish($result) };
 }
 
-guarded! {
-    impl Administration by administration {
-        fn account_add(add: AccountAdd) -> AccountId
-            = logged(Provision, New(&add.address)).with_any(add.limits.map(describe_limits));
-        fn account_list() -> Items<AccountInfo> = quiet(View, Target::Site);
-        fn account_show(account: &AccountSelector) -> AccountInfo = quiet(View, Account(account)).or_owner();
-        fn account_set_secret(account: &AccountSelector, secret: SecretChange) -> ()
-            = logged(Support, Account(account)).or_owner();
-        fn account_suspend(account: &AccountSelector, suspended: bool) -> ()
-            = logged(Provision, Account(account)).with(if suspended { "suspend" } else { "resume" });
-        fn account_rename(account: &AccountSelector, address: Address, keeps_links: bool) -> ()
-            = renaming(account, &address, keeps_links);
-        // A shorter retention would destroy mail at once.
-        fn account_remove(account: &AccountSelector, retention: Option<Duration>) -> Timestamp
-            = logged(if retention.is_some() { Site } else { Provision }, Account(account))
-                .with_any(retention.map(|retention| format!("retention {retention:?}")));
-        fn account_restore(account: &AccountSelector) -> () = logged(Provision, Account(account));
-        fn account_change_backend(account: &AccountSelector, change: BackendChange) -> ()
-            = logged(Site, Account(account)).with(format!("{change:?}"));
-        fn account_set_limits(account: &AccountSelector, limits: QuotaLimits) -> ()
-            = logged(Provision, Account(account)).with(describe_limits(limits));
-        fn account_allow(account: &AccountSelector, rules: LoginRules) -> ()
-            = logged(Provision, Account(account)).with(describe_rules(&rules));
+mailstore::administration_calls!(guarded {
+    by administration;
 
-        fn alias_add(account: &AccountSelector, alias: Address) -> ()
-            = logged(Provision, Account(account)).and(New(&alias)).with(&alias);
-        fn alias_remove(alias: &Address) -> () = logged(Provision, Held(alias));
-        fn address_owner(address: &Address) -> AccountInfo = quiet(View, Held(address));
+    account_add(add) = logged(Provision, New(&add.address)).with_any(add.limits.map(describe_limits));
+    account_list() = quiet(View, Target::Site);
+    account_show(account) = quiet(View, Account(account)).or_owner();
+    account_set_secret(account, secret) = logged(Support, Account(account)).or_owner();
+    account_suspend(account, suspended)
+        = logged(Provision, Account(account)).with(if suspended { "suspend" } else { "resume" });
+    account_rename(account, address, keeps_links) = renaming(account, &address, keeps_links);
+    alias_add(account, alias) = logged(Provision, Account(account)).and(New(&alias)).with(&alias);
+    address_owner(address) = quiet(View, Held(address));
+    alias_remove(alias) = logged(Provision, Held(alias));
+    // A shorter retention would destroy mail at once.
+    account_remove(account, retention)
+        = logged(if retention.is_some() { Site } else { Provision }, Account(account)).with_any(retention.map(|retention| format!("retention {retention:?}")));
+    account_restore(account) = logged(Provision, Account(account));
+    account_change_backend(account, change) = logged(Site, Account(account)).with(format!("{change:?}"));
+    account_set_limits(account, limits) = logged(Provision, Account(account)).with(describe_limits(limits));
+    account_allow(account, rules) = logged(Provision, Account(account)).with(describe_rules(&rules));
+    // Unlike a new password, an app password would let the help desk read mail without the owner noticing.
+    app_password_add(account, name, protocols) = logged(Provision, Account(account)).or_owner().with(name.as_str());
+    app_password_remove(account, name) = logged(Support, Account(account)).or_owner().with(name.as_str());
+    mailbox_list(account) = quiet(Site, Account(account));
+    mailbox_create(account, name, special_use) = logged(Site, Account(account)).with(&name);
+    mailbox_delete(account, name) = logged(Site, Account(account)).with(&name);
+    deleted_list(account, query)
+        = logged(for_query(View, query), Account(account)).with_any(query.mailbox.as_ref()), then hide_headers;
+    deleted_restore(account, query) = logged(for_query(Support, query), Account(account)).with_any(query.mailbox.as_ref());
+    deleted_purge(account) = logged(Site, Account(account));
+    transfer_begin(from, request)
+        = logged(Site, Account(from))
+            .with(format!("{:?} {} to {} of {}", request.kind, request.mailbox, request.target, name_of(&request.to)));
+    transfer_arrived(from, number) = quiet(Site, Account(from));
+    session_list(account) = quiet(View, one_or_all(account));
+    session_kick(account, session) = logged(Support, Account(account)).with_any(session);
+    text_index_list(group) = quiet(Site, Target::Site);
+    text_index_rebuild(group, node)
+        = logged(Site, Target::Site).with(format!("group {} on {}", group.0, node.unwrap_or("all nodes")));
+    offload(task) = logged(Site, Target::Site).with(format!("{task:?}")), then follow;
+    status() = quiet(Site, Target::Site);
+});
 
-        // Unlike a new password, an app password would let the help desk read mail without the owner noticing.
-        fn app_password_add(account: &AccountSelector, name: AppPasswordName, protocols: Protocols) -> Zeroizing<String>
-            = logged(Provision, Account(account)).or_owner().with(name.as_str());
-        fn app_password_remove(account: &AccountSelector, name: &AppPasswordName) -> ()
-            = logged(Support, Account(account)).or_owner().with(name.as_str());
+mailstore::tenant_calls!(guarded {
+    by administration;
 
-        fn mailbox_list(account: &AccountSelector) -> MailboxTree = quiet(Site, Account(account));
-        fn mailbox_create(account: &AccountSelector, name: MailboxName, special_use: SpecialUse) -> MailboxId
-            = logged(Site, Account(account)).with(&name);
-        fn mailbox_delete(account: &AccountSelector, name: MailboxName) -> ()
-            = logged(Site, Account(account)).with(&name);
+    domain_add(name, settings) = logged(Site, Target::Domain(name)).with(describe_domain(&DomainField::ALL, &settings));
+    domain_list() = quiet(View, Target::OwnDomains), then keep_own_domains;
+    domain_show(name) = quiet(View, Target::Domain(name));
+    domain_set(change)
+        = logged(for_fields(&change.fields), Target::Domain(&change.name))
+            .with(describe_domain(&change.fields, &change.settings)), then follow;
+    domain_remove(name) = logged(Site, Target::Domain(name));
+    domain_accounts(name, page) = quiet(View, Target::Domain(name));
+    acl_list(account) = quiet(Site, Account(account));
+    acl_set(account, change) = logged(Site, Account(account)).with(describe_grant(&change));
+});
 
-        fn deleted_list(account: &AccountSelector, query: &DeletedQuery) -> DeletedMail
-            = logged(for_query(View, query), Account(account)).with_any(query.mailbox.as_ref()), then hide_headers;
-        fn deleted_restore(account: &AccountSelector, query: &DeletedQuery) -> Restored
-            = logged(for_query(Support, query), Account(account)).with_any(query.mailbox.as_ref());
-        fn deleted_purge(account: &AccountSelector) -> u64 = logged(Site, Account(account));
+mailstore::script_calls!(guarded {
+    by administration;
 
-        fn transfer_begin(from: &AccountSelector, request: TransferRequest) -> StartedTransfer
-            = logged(Site, Account(from))
-                .with(format!("{:?} {} to {} of {}", request.kind, request.mailbox, request.target, name_of(&request.to)));
-        fn transfer_arrived(from: &AccountSelector, number: TransferNumber) -> bool = quiet(Site, Account(from));
+    script_list(account) = quiet(Site, Account(account));
+    script_get(account, name) = logged(Site, Account(account)).with(name);
+    script_put(account, script) = logged(Site, Account(account)).with(&script.name), then finish_script;
+    script_activate(account, name) = logged(Site, Account(account)).with_any(name.as_ref());
+    script_delete(account, name) = logged(Site, Account(account)).with(&name);
+    queue_list(account, filter) = quiet(Site, one_or_all(account));
+    queue_retry(account, number) = logged(Site, Account(account)).with(number.0);
+    queue_remove(account, number, removal) = logged(Site, Account(account)).with(number.0);
+});
 
-        fn session_list(account: Option<&AccountSelector>) -> Vec<SessionInfo> = quiet(View, one_or_all(account));
-        fn session_kick(account: &AccountSelector, session: Option<SessionId>) -> u64
-            = logged(Support, Account(account)).with_any(session);
+mailstore::import_calls!(guarded {
+    by import;
 
-        fn text_index_list(group: Option<GroupId>) -> Vec<TextIndexStatus> = quiet(Site, Target::Site);
-        fn text_index_rebuild(group: GroupId, node: Option<&str>) -> Vec<String>
-            = logged(Site, Target::Site).with(format!("group {} on {}", group.0, node.unwrap_or("all nodes")));
-        fn offload(task: OffloadTask) -> Items<OffloadProgress>
-            = logged(Site, Target::Site).with(format!("{task:?}")), then follow;
-        fn status() -> Vec<NodeStatus> = quiet(Site, Target::Site);
-    }
+    import_mailbox(account, mailbox) = logged(Site, Account(account)).with(&mailbox.name);
+    import_messages(account, mailbox, messages)
+        = logged(Site, Account(account)).with(format!("mailbox {}, messages {}", mailbox.0, messages.len()));
+    import_changes(account, mailbox, flags, gone) = logged(Site, Account(account)).with(format!("mailbox {}", mailbox.0));
+    import_extras(account, extras) = logged(Site, Account(account));
+    import_status(account, mailbox) = quiet(Site, Account(account));
+    import_step(account, import) = logged(Site, Account(account)).with(&import.origin.mailbox);
+});
 
-    impl TenantAdministration by administration {
-        fn domain_add(name: &DomainName, settings: DomainSettings) -> ()
-            = logged(Site, Target::Domain(name)).with(describe_domain(&DomainField::ALL, &settings));
-        fn domain_list() -> Vec<Domain> = quiet(View, Target::OwnDomains), then keep_own_domains;
-        fn domain_show(name: &DomainName) -> Domain = quiet(View, Target::Domain(name));
-        fn domain_set(change: DomainChange) -> Items<u64>
-            = logged(for_fields(&change.fields), Target::Domain(&change.name))
-                .with(describe_domain(&change.fields, &change.settings)), then follow;
-        fn domain_remove(name: &DomainName) -> () = logged(Site, Target::Domain(name));
-        fn domain_accounts(name: &DomainName, page: AccountPage) -> Items<AccountInfo>
-            = quiet(View, Target::Domain(name));
-        fn acl_list(account: &AccountSelector) -> Vec<AclEntry> = quiet(Site, Account(account));
-        fn acl_set(account: &AccountSelector, change: AclChange) -> ()
-            = logged(Site, Account(account)).with(describe_grant(&change));
-    }
+mailstore::export_calls!(guarded {
+    by export;
 
-    impl ScriptAdministration by administration {
-        fn script_list(account: &AccountSelector) -> ScriptList = quiet(Site, Account(account));
-        fn script_get(account: &AccountSelector, name: &ScriptName) -> Bytes = logged(Site, Account(account)).with(name);
-        fn script_put(account: &AccountSelector, script: Script) -> Vec<ScriptDiagnostic>
-            = logged(Site, Account(account)).with(&script.name), then finish_script;
-        fn script_activate(account: &AccountSelector, name: Option<ScriptName>) -> ()
-            = logged(Site, Account(account)).with_any(name.as_ref());
-        fn script_delete(account: &AccountSelector, name: ScriptName) -> () = logged(Site, Account(account)).with(&name);
-        fn queue_list(account: Option<&AccountSelector>, filter: QueueFilter) -> Items<QueuedMail>
-            = quiet(Site, one_or_all(account));
-        fn queue_retry(account: &AccountSelector, number: OutgoingNumber) -> ()
-            = logged(Site, Account(account)).with(number.0);
-        fn queue_remove(account: &AccountSelector, number: OutgoingNumber, removal: QueueRemoval) -> ()
-            = logged(Site, Account(account)).with(number.0);
-    }
+    export_messages(account, query) = logged(Site, Account(account)).with(format!("mailbox {}", query.mailbox.0));
+});
 
-    impl Import by import {
-        fn import_mailbox(account: &AccountSelector, mailbox: ImportedMailbox) -> ImportReply
-            = logged(Site, Account(account)).with(&mailbox.name);
-        fn import_messages(account: &AccountSelector, mailbox: MailboxId, messages: Vec<MessageWithContent>) -> ImportReply
-            = logged(Site, Account(account)).with(format!("mailbox {}, messages {}", mailbox.0, messages.len()));
-        fn import_changes(account: &AccountSelector, mailbox: MailboxId, flags: Vec<(Uid, NamedFlags)>, gone: UidSet) -> ()
-            = logged(Site, Account(account)).with(format!("mailbox {}", mailbox.0));
-        fn import_extras(account: &AccountSelector, extras: AccountExtras) -> () = logged(Site, Account(account));
-        fn import_status(account: &AccountSelector, mailbox: Option<MailboxId>) -> ImportStatus
-            = quiet(Site, Account(account));
-        fn import_step(account: &AccountSelector, import: TrackedImport<MessageWithContent>) -> ImportReply
-            = logged(Site, Account(account)).with(&import.origin.mailbox);
-    }
+mailstore::backup_calls!(guarded {
+    by backups;
 
-    impl Export by export {
-        fn export_messages(account: &AccountSelector, query: ExportQuery) -> Vec<ExportedMessage>
-            = logged(Site, Account(account)).with(format!("mailbox {}", query.mailbox.0));
-    }
-
-    impl Backups by backups {
-        fn back_up(account: Option<&AccountSelector>) -> Items<BackupProgress>
-            = logged(Site, one_or_all(account)), then follow;
-        fn backup_list(from: Option<ClusterId>, account: Option<&AccountSelector>) -> BackupList
-            = quiet(Site, one_or_all(account));
-        fn backup_show(query: &BackupQuery) -> BackedUpAccount
-            = logged(Site, Account(&query.account)).with_any(query.mailbox.as_ref());
-        fn backup_verify(from: Option<ClusterId>, groups: Option<u32>) -> Items<VerifyStep> = quiet(Site, Target::Site);
-        fn restore(request: RestoreRequest) -> Items<RestoreProgress> = restoring(&request), then follow;
-    }
-}
+    back_up(account) = logged(Site, one_or_all(account)), then follow;
+    backup_list(from, account) = quiet(Site, one_or_all(account));
+    backup_show(query) = logged(Site, Account(&query.account)).with_any(query.mailbox.as_ref());
+    backup_verify(from, groups) = quiet(Site, Target::Site);
+    restore(request) = restoring(&request), then follow;
+});
 
 /// A call that is logged only if it is denied.
 fn quiet(need: Need, target: Target<'_>) -> Call<'_> {

@@ -22,9 +22,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The unguarded ports of a storage node, with the site's policy.
 pub struct Ports {
     administration: Box<dyn Fn(Agent) -> Arc<dyn Administration> + Send + Sync>,
-    pub(crate) import: Arc<dyn Import>,
-    pub(crate) export: Arc<dyn Export>,
-    pub(crate) backups: Arc<dyn Backups>,
+    import: Arc<dyn Import>,
+    export: Arc<dyn Export>,
+    backups: Arc<dyn Backups>,
     pub(crate) policy: Policy,
 }
 
@@ -55,6 +55,9 @@ impl Ports {
         Guard {
             ports: Arc::clone(self),
             administration: (self.administration)(authority.agent()),
+            import: Arc::clone(&self.import),
+            export: Arc::clone(&self.export),
+            backups: Arc::clone(&self.backups),
             actor,
             authority,
         }
@@ -65,8 +68,11 @@ impl Ports {
 /// [`StoreError::Unauthorized`].
 #[derive(Clone)]
 pub struct Guard {
-    pub(crate) ports: Arc<Ports>,
+    ports: Arc<Ports>,
     pub(crate) administration: Arc<dyn Administration>,
+    pub(crate) import: Arc<dyn Import>,
+    pub(crate) export: Arc<dyn Export>,
+    pub(crate) backups: Arc<dyn Backups>,
     actor: Actor,
     authority: Authority,
 }

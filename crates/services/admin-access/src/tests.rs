@@ -9,12 +9,14 @@ use async_trait::async_trait;
 use audit::{Actor, Via};
 use mailstore::address::Address;
 use mailstore::domain::{DomainChange, DomainField, DomainName};
-use mailstore::ports::{AccountSelector, Administration, TenantAdministration};
+use mailstore::ports::backup::Backups;
+use mailstore::ports::{
+    AccountSelector, Administration, Export, Import, ScriptAdministration, TenantAdministration,
+};
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, Rejection, StoreError};
 use topology::AdminRole::{self, DomainAdmin, HelpDesk, ReadOnly};
 
-use crate::calls::call_each;
 use crate::policy::Directory;
 use crate::{Authority, Guard, Ports};
 pub(crate) use samples::Sample;
@@ -37,6 +39,45 @@ const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_r
                             account_set_limits account_allow alias_add alias_remove app_password_add domain_set";
 
 pub(crate) struct Storage;
+
+/// The names of calls, with their errors.
+pub(crate) type Outcomes = Vec<(&'static str, Option<StoreError>)>;
+
+/// Makes every call of the port `P`, with arguments in a domain.
+pub(crate) trait CallEach<P: ?Sized> {
+    async fn call_each(&self, domain: &str) -> Outcomes;
+}
+
+/// Implements a port for [`Storage`], and [`CallEach`] for it.
+macro_rules! exercise {
+    ($port:ident $($name:ident($($type:ty),*) -> $result:ty;)+) => {
+        #[async_trait::async_trait]
+        impl $port for crate::tests::Storage {
+            $(async fn $name(&self, $(_: $type),*) -> Result<$result, StoreError> {
+                Err(crate::tests::REACHED)
+            })+
+        }
+
+        impl crate::tests::CallEach<dyn $port> for Guard {
+            async fn call_each(&self, domain: &str) -> crate::tests::Outcomes {
+                vec![$((stringify!($name), self.$name($(<$type as crate::tests::Sample>::sample(domain)),*).await.err())),+]
+            }
+        }
+    };
+}
+pub(crate) use exercise;
+
+async fn call_each(guard: &Guard, domain: &str) -> Outcomes {
+    [
+        CallEach::<dyn Administration>::call_each(guard, domain).await,
+        CallEach::<dyn TenantAdministration>::call_each(guard, domain).await,
+        CallEach::<dyn ScriptAdministration>::call_each(guard, domain).await,
+        CallEach::<dyn Import>::call_each(guard, domain).await,
+        CallEach::<dyn Export>::call_each(guard, domain).await,
+        CallEach::<dyn Backups>::call_each(guard, domain).await,
+    ]
+    .concat()
+}
 
 /// An id belongs to the domain `OTHER`. The alias `foreign@OWN` does too.
 #[async_trait]

@@ -1,18 +1,14 @@
 //! The export service, by which administrators read mail. Storage nodes use the same messages among themselves.
 
-use mailstore::ports::{AccountSelector, Export, ExportQuery, ExportedMessage};
-
-use super::AdminClient;
-use crate::call::calls;
+use crate::call::admin_service;
 use crate::generated::admin as proto;
 use crate::wire::{Required, messages, wrappers};
 
-calls! {
-    impl Export for AdminClient, served by routes from PerActor;
+mailstore::export_calls!(admin_service {
+    via messages;
 
-    fn export_messages(account: &AccountSelector, query: ExportQuery) -> Vec<ExportedMessage>
-        = export::EXPORT_MESSAGES((account, query)) for Admin via messages;
-}
+    export_messages(account, query) = export::EXPORT_MESSAGES((account, query));
+});
 
 messages! {
     (AccountSelector, ExportQuery) [(account, ExportQuery { mailbox, uids, content_offset })]

@@ -1,39 +1,24 @@
 //! The calls for Sieve scripts and the outgoing mail queue.
 
-use bytes::Bytes;
-use mailstore::StoreError;
 use mailstore::error::DecodeError;
-use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
-use mailstore::ports::{AccountSelector, BoxStream, ScriptAdministration, ScriptDiagnostic};
-use mailstore::script::{Script, ScriptFailure, ScriptList, ScriptName};
+use mailstore::script::ScriptFailure;
 
-use super::AdminClient;
-use crate::call::{Items, calls};
+use crate::call::{Items, admin_service};
 use crate::generated::admin as proto;
 use crate::wire::{Wire, messages, wrappers};
 
-calls! {
-    impl ScriptAdministration for AdminClient, served by routes from PerActor;
+mailstore::script_calls!(admin_service {
+    via calls;
 
-    fn script_list(account: &AccountSelector) -> ScriptList
-        = admin::SCRIPT_LIST(account) for Admin via calls;
-    fn script_get(account: &AccountSelector, name: &ScriptName) -> Bytes
-        = admin::SCRIPT_GET(ScriptGetRequest { account, name }) for Admin via calls;
-    fn script_put(account: &AccountSelector, script: Script) -> Vec<ScriptDiagnostic>
-        = admin::SCRIPT_PUT((account, script)) for Admin via calls;
-    fn script_activate(account: &AccountSelector, name: Option<ScriptName>) -> ()
-        = admin::SCRIPT_ACTIVATE(ScriptActivateRequest { account, name }) for Admin via calls;
-    fn script_delete(account: &AccountSelector, name: ScriptName) -> ()
-        = admin::SCRIPT_DELETE(ScriptDeleteRequest { account, name }) for Admin via calls;
-
-    fn queue_list(account: Option<&AccountSelector>, filter: QueueFilter)
-        -> BoxStream<Result<QueuedMail, StoreError>> as Items
-        = admin::QUEUE_LIST((account, filter)) for Admin via calls;
-    fn queue_retry(account: &AccountSelector, number: OutgoingNumber) -> ()
-        = admin::QUEUE_RETRY(QueueRetryRequest { account, number }) for Admin via calls;
-    fn queue_remove(account: &AccountSelector, number: OutgoingNumber, removal: QueueRemoval) -> ()
-        = admin::QUEUE_REMOVE((account, number, removal)) for Admin via calls;
-}
+    script_list(account) = admin::SCRIPT_LIST(account);
+    script_get(account, name) = admin::SCRIPT_GET(ScriptGetRequest { account, name });
+    script_put(account, script) = admin::SCRIPT_PUT((account, script));
+    script_activate(account, name) = admin::SCRIPT_ACTIVATE(ScriptActivateRequest { account, name });
+    script_delete(account, name) = admin::SCRIPT_DELETE(ScriptDeleteRequest { account, name });
+    queue_list(account, filter) as Items = admin::QUEUE_LIST((account, filter));
+    queue_retry(account, number) = admin::QUEUE_RETRY(QueueRetryRequest { account, number });
+    queue_remove(account, number, removal) = admin::QUEUE_REMOVE((account, number, removal));
+});
 
 messages! {
     (AccountSelector, Script) [(account, Script { name, content })] => ScriptPutRequest { account, name, content };

@@ -1,36 +1,23 @@
 //! The calls for domains and mailbox rights.
 
-use mailstore::domain::{Domain, DomainChange, DomainName, DomainSettings};
-use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
-use mailstore::query::AccountInfo;
-use mailstore::{DecodeError, StoreError};
+use mailstore::DecodeError;
 
-use super::AdminClient;
-use crate::call::{Collected, Items, calls};
+use crate::call::{Collected, Items, admin_service};
 use crate::generated::admin as proto;
 use crate::wire::{Format, OrDefault, Wire, messages, wrappers};
 
-calls! {
-    impl TenantAdministration for AdminClient, served by routes from PerActor;
+mailstore::tenant_calls!(admin_service {
+    via calls;
 
-    fn domain_add(name: &DomainName, settings: DomainSettings) -> ()
-        = admin::DOMAIN_ADD(DomainAddRequest { name as NewDomain, settings as OrDefault }) for Admin via calls;
-    fn domain_list() -> Vec<Domain> as Collected
-        = admin::DOMAIN_LIST(DomainListRequest {}) for Admin via calls;
-    fn domain_show(name: &DomainName) -> Domain
-        = admin::DOMAIN_SHOW(DomainRequest { name }) for Admin via calls;
-    fn domain_set(change: DomainChange) -> BoxStream<Result<u64, StoreError>> as Items
-        = admin::DOMAIN_SET(change) for Admin via calls;
-    fn domain_remove(name: &DomainName) -> ()
-        = admin::DOMAIN_REMOVE(DomainRequest { name }) for Admin via calls;
-    fn domain_accounts(name: &DomainName, page: AccountPage) -> BoxStream<Result<AccountInfo, StoreError>> as Items
-        = admin::DOMAIN_ACCOUNTS((name, page)) for Admin via calls;
-
-    fn acl_list(account: &AccountSelector) -> Vec<AclEntry> as Collected
-        = admin::ACL_LIST(account) for Admin via calls;
-    fn acl_set(account: &AccountSelector, change: AclChange) -> ()
-        = admin::ACL_SET((account, change)) for Admin via calls;
-}
+    domain_add(name, settings) = admin::DOMAIN_ADD(DomainAddRequest { name as NewDomain, settings as OrDefault });
+    domain_list() as Collected = admin::DOMAIN_LIST(DomainListRequest {});
+    domain_show(name) = admin::DOMAIN_SHOW(DomainRequest { name });
+    domain_set(change) as Items = admin::DOMAIN_SET(change);
+    domain_remove(name) = admin::DOMAIN_REMOVE(DomainRequest { name });
+    domain_accounts(name, page) as Items = admin::DOMAIN_ACCOUNTS((name, page));
+    acl_list(account) as Collected = admin::ACL_LIST(account);
+    acl_set(account, change) = admin::ACL_SET((account, change));
+});
 
 messages! {
     DomainSettings => DomainSettings {

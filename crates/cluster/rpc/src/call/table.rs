@@ -13,20 +13,21 @@ use crate::wire::{Plain, Wire};
 ///
 /// ```text
 /// calls! {
-///     impl Administration for AdminClient, served by routes;
+///     impl NodeTenants for NodeClient, served by routes;
 ///
-///     fn account_suspend(account: &AccountSelector, suspended: bool) -> ()
-///         = admin::ACCOUNT_SUSPEND(AccountSuspendRequest { account, suspended }) for Admin via calls;
+///     fn domain(name: &DomainName) -> DomainLookup
+///         = node_admin::DOMAIN(DomainRequest { name }) for Lookup via domain_lookups;
 /// }
 /// ```
 ///
 /// | Part of a row | Meaning |
 /// |---|---|
 /// | signature | The port's method, without `&self` and `Result` |
+/// | `[names]` | Optional, after the parameters: the names by which the request refers to them |
 /// | `-> T as Format` | Optional: the [`ResponseFormat`] of a streamed result |
 /// | `service::METHOD(..)` | The method, and its request: [fields](crate::wire), or one value for the whole message |
-/// | `for Admin` | The [`Access`](crate::transport::Access) rule that the server enforces |
-/// | `via calls` | The client's [`Channel`](super::Channel) field, which determines the connection and the limits |
+/// | `for Lookup` | The [`Access`](crate::transport::Access) rule that the server enforces |
+/// | `via domain_lookups` | The client's [`Channel`](super::Channel) field, which determines the connection and the limits |
 ///
 /// With `served by routes from PerActor`, the server makes a port for each caller.
 ///
@@ -36,7 +37,7 @@ macro_rules! calls {
     (
         impl $port:ident for $client:ident, served by $routes:ident $(from $source:ident)?;
         $(
-            fn $name:ident($($parameters:tt)*) -> $result:ty $(as $format:ty)?
+            fn $name:ident($($parameters:tt)*) $([$($alias:ident)*])? -> $result:ty $(as $format:ty)?
                 = $service:ident::$method:ident($($request:tt)+) for $access:ident via $channel:ident;
         )+
         $(client { $($methods:tt)+ })?
@@ -46,6 +47,7 @@ macro_rules! calls {
             $(async fn $name(&self, $($parameters)*) -> Result<$result, mailstore::StoreError> {
                 use $crate::{call::ResponseFormat, wire::OrPlain};
                 $crate::call::own!($($parameters)*);
+                $crate::call::rebind!([$($($alias)*)?] from $($parameters)*);
                 let request = $crate::wire::encode!($($request)+);
                 let response = self.$channel.call(proto::$service::$method, request).await?;
                 <OrPlain<$($format)?> as ResponseFormat<$result, _>>::receive(response).await
@@ -60,12 +62,43 @@ macro_rules! calls {
                 $crate::transport::Access::$access,
                 |port, _context, request| async move {
                     $crate::wire::decode!(request => $($request)+);
+                    $crate::call::rebind!([$($($alias)*)?] into $($parameters)*);
                     let result = $crate::call::invoke!(port.$name(), _context; $($parameters)*).await?;
                     Ok(<OrPlain<$($format)?> as ResponseFormat<$result, _>>::respond(result))
                 },
             ))+;
         }
     };
+}
+
+/// Like [`calls!`] for an administration port, which supplies the signatures. The rows are in the port's order.
+///
+/// ```text
+/// mailstore::tenant_calls!(admin_service {
+///     via calls;
+///
+///     domain_list() as Collected = admin::DOMAIN_LIST(DomainListRequest {});
+///     domain_show(name) = admin::DOMAIN_SHOW(DomainRequest { name });
+/// });
+/// ```
+macro_rules! admin_service {
+    ($port:ident [$($parameters:tt -> $result:ty;)+] {
+        via $channel:ident;
+        $($name:ident($($alias:ident),*) $(as $format:ty)? = $service:ident::$method:ident $request:tt;)+
+    }) => {
+        use $crate::AdminClient;
+        $crate::call::calls! {
+            impl $port for AdminClient, served by routes from PerActor;
+            $(fn $name $parameters [$($alias)*] -> $result $(as $format)? = $service::$method $request for Admin via $channel;)+
+        }
+    };
+}
+
+/// Moves values between the parameters and their other names, if a row has any.
+macro_rules! rebind {
+    ([] $($unused:tt)*) => {};
+    ([$($alias:ident)+] from $($name:ident: $type:ty),+) => { $(let $alias = $name;)+ };
+    ([$($alias:ident)+] into $($name:ident: $type:ty),+) => { $(let $name = $alias;)+ };
 }
 
 /// The type that supplies the server with a port.
@@ -116,7 +149,7 @@ macro_rules! invoke {
     };
 }
 
-pub(crate) use {calls, invoke, own, source};
+pub(crate) use {admin_service, calls, invoke, own, rebind, source};
 
 /// How a port's result `T` travels as the response `A`. [`Plain`] is a single message.
 pub(crate) trait ResponseFormat<T, A> {

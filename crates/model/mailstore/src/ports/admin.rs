@@ -1,25 +1,29 @@
 //! The administration port. Called by the gRPC admin service, and by nothing that faces mail clients.
 
-use std::time::Duration;
+pub use std::time::Duration;
 
-use async_trait::async_trait;
-use zeroize::Zeroizing;
+pub use zeroize::Zeroizing;
 
-use super::offload::{OffloadProgress, OffloadTask};
-use super::{BoxStream, ScriptAdministration, TenantAdministration};
-use crate::account::QuotaLimits;
-use crate::address::Address;
-use crate::backend::{BackendChange, BackendServer};
-use crate::error::StoreError;
-use crate::ids::{AccountId, GroupId, MailboxId, SessionId, Uid};
-use crate::login::{AppPasswordName, LoginRules, Protocols};
-use crate::mailbox::SpecialUse;
-use crate::name::MailboxName;
-use crate::query::{AccountInfo, MailboxTree};
-use crate::reply::Restored;
-use crate::time::Timestamp;
-use crate::transfer::{TransferKind, TransferNumber};
-use crate::undelete::{DeletedMail, DeletedQuery};
+pub use super::BoxStream;
+use super::declare::port;
+pub use super::offload::{OffloadProgress, OffloadTask};
+use super::{ScriptAdministration, TenantAdministration};
+pub use crate::account::QuotaLimits;
+pub use crate::address::Address;
+pub use crate::backend::BackendChange;
+use crate::backend::BackendServer;
+pub use crate::error::StoreError;
+use crate::ids::Uid;
+pub use crate::ids::{AccountId, GroupId, MailboxId, SessionId};
+pub use crate::login::{AppPasswordName, LoginRules, Protocols};
+pub use crate::mailbox::SpecialUse;
+pub use crate::name::MailboxName;
+pub use crate::query::{AccountInfo, MailboxTree};
+pub use crate::reply::Restored;
+pub use crate::time::Timestamp;
+use crate::transfer::TransferKind;
+pub use crate::transfer::TransferNumber;
+pub use crate::undelete::{DeletedMail, DeletedQuery};
 
 /// How an administrator identifies an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -191,258 +195,204 @@ pub struct StartedTransfer {
     pub next: Option<Uid>,
 }
 
-/// Administrative operations.
-#[async_trait]
-pub trait Administration: ScriptAdministration + TenantAdministration {
-    /// Creates an account with its special-use mailboxes: reserves the address, creates the account, activates the
-    /// address. A retry after a failure completes the remaining steps.
-    ///
-    /// # Errors
-    /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), or a storage error.
-    async fn account_add(&self, account: AccountAdd) -> Result<AccountId, StoreError>;
+port! {
+    pub macro administration_calls in admin;
 
-    /// Lists the accounts of all groups, in no particular order.
-    ///
-    /// # Errors
-    /// The stream yields an error for each unavailable group, whose accounts are then missing.
-    async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
+    /// Administrative operations.
+    pub trait Administration: ScriptAdministration + TenantAdministration {
+        /// Creates an account with its special-use mailboxes: reserves the address, creates the account, activates the
+        /// address. A retry after a failure completes the remaining steps.
+        ///
+        /// # Errors
+        /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), or a storage error.
+        async fn account_add(&self, account: AccountAdd) -> Result<AccountId, StoreError>;
 
-    /// Returns one account.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or a storage error.
-    async fn account_show(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError>;
+        /// Lists the accounts of all groups, in no particular order.
+        ///
+        /// # Errors
+        /// The stream yields an error for each unavailable group, whose accounts are then missing.
+        async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
 
-    /// Replaces the password and ends the account's sessions.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn account_set_secret(
-        &self,
-        account: &AccountSelector,
-        secret: SecretChange,
-    ) -> Result<(), StoreError>;
+        /// Returns one account.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or a storage error.
+        async fn account_show(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError>;
 
-    /// Suspends the account and ends its sessions, or resumes it.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn account_suspend(&self, account: &AccountSelector, suspended: bool) -> Result<(), StoreError>;
+        /// Replaces the password and ends the account's sessions.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn account_set_secret(&self, account: &AccountSelector, secret: SecretChange) -> Result<(), StoreError>;
 
-    /// Changes the account's login address and releases the old one. Aliases are unchanged. Aliases in other domains and
-    /// domain-wide grants prevent a rename into another domain, unless `keeps_links`.
-    ///
-    /// # Errors
-    /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), a [`BorderError`](crate::border::BorderError), or as
-    /// [`account_show`](Self::account_show).
-    async fn account_rename(
-        &self,
-        account: &AccountSelector,
-        address: Address,
-        keeps_links: bool,
-    ) -> Result<(), StoreError>;
+        /// Suspends the account and ends its sessions, or resumes it.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn account_suspend(&self, account: &AccountSelector, suspended: bool) -> Result<(), StoreError>;
 
-    /// Adds an alias, which receives mail but cannot be used to log in. `*@domain` is the domain's catch-all.
-    ///
-    /// # Errors
-    /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), or as [`account_show`](Self::account_show).
-    async fn alias_add(&self, account: &AccountSelector, alias: Address) -> Result<(), StoreError>;
+        /// Changes the account's login address and releases the old one. Aliases are unchanged. Aliases in other domains and
+        /// domain-wide grants prevent a rename into another domain, unless `keeps_links`.
+        ///
+        /// # Errors
+        /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), a [`BorderError`](crate::border::BorderError), or as
+        /// [`account_show`](Self::account_show).
+        async fn account_rename(&self, account: &AccountSelector, address: Address, keeps_links: bool) -> Result<(), StoreError>;
 
-    /// Returns the account that has an address, as its own or as an alias.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress), or a storage error.
-    async fn address_owner(&self, address: &Address) -> Result<AccountInfo, StoreError>;
+        /// Adds an alias, which receives mail but cannot be used to log in. `*@domain` is the domain's catch-all.
+        ///
+        /// # Errors
+        /// [`Rejection::AddressTaken`](crate::Rejection::AddressTaken), or as [`account_show`](Self::account_show).
+        async fn alias_add(&self, account: &AccountSelector, alias: Address) -> Result<(), StoreError>;
 
-    /// Removes an alias.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) if the address is not an alias, or a storage
-    /// error.
-    async fn alias_remove(&self, alias: &Address) -> Result<(), StoreError>;
+        /// Returns the account that has an address, as its own or as an alias.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress), or a storage error.
+        async fn address_owner(&self, address: &Address) -> Result<AccountInfo, StoreError>;
 
-    /// Removes the account. It can be restored during `retention`, or the configured period if `None`. Returns when its
-    /// data may be purged.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn account_remove(
-        &self,
-        account: &AccountSelector,
-        retention: Option<Duration>,
-    ) -> Result<Timestamp, StoreError>;
+        /// Removes an alias.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) if the address is not an alias, or a storage
+        /// error.
+        async fn alias_remove(&self, alias: &Address) -> Result<(), StoreError>;
 
-    /// Restores a removed account.
-    ///
-    /// # Errors
-    /// [`Rejection::AccountState`](crate::Rejection::AccountState), or as [`account_show`](Self::account_show).
-    async fn account_restore(&self, account: &AccountSelector) -> Result<(), StoreError>;
+        /// Removes the account. It can be restored during `retention`, or the configured period if `None`. Returns when its
+        /// data may be purged.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn account_remove(&self, account: &AccountSelector, retention: Option<Duration>) -> Result<Timestamp, StoreError>;
 
-    /// Switches the account between this cluster and a backend, and ends its sessions. Enabling passthrough for a user
-    /// without an account creates one without a password.
-    ///
-    /// # Errors
-    /// [`Rejection::AccountState`](crate::Rejection::AccountState) if the current state does not allow the step, or as
-    /// [`account_show`](Self::account_show).
-    async fn account_change_backend(
-        &self,
-        account: &AccountSelector,
-        change: BackendChange,
-    ) -> Result<(), StoreError>;
+        /// Restores a removed account.
+        ///
+        /// # Errors
+        /// [`Rejection::AccountState`](crate::Rejection::AccountState), or as [`account_show`](Self::account_show).
+        async fn account_restore(&self, account: &AccountSelector) -> Result<(), StoreError>;
 
-    /// Replaces the quota limits.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn account_set_limits(
-        &self,
-        account: &AccountSelector,
-        limits: QuotaLimits,
-    ) -> Result<(), StoreError>;
+        /// Switches the account between this cluster and a backend, and ends its sessions. Enabling passthrough for a user
+        /// without an account creates one without a password.
+        ///
+        /// # Errors
+        /// [`Rejection::AccountState`](crate::Rejection::AccountState) if the current state does not allow the step, or as
+        /// [`account_show`](Self::account_show).
+        async fn account_change_backend(&self, account: &AccountSelector, change: BackendChange) -> Result<(), StoreError>;
 
-    /// Sets the account's login rules and ends its sessions. Clients that are still allowed log in again.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn account_allow(&self, account: &AccountSelector, rules: LoginRules) -> Result<(), StoreError>;
+        /// Replaces the quota limits.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn account_set_limits(&self, account: &AccountSelector, limits: QuotaLimits) -> Result<(), StoreError>;
 
-    /// Adds an app password for these protocols and returns it. It cannot be retrieved later.
-    ///
-    /// # Errors
-    /// [`Rejection::AppPassword`](crate::Rejection::AppPassword), or as [`account_show`](Self::account_show).
-    async fn app_password_add(
-        &self,
-        account: &AccountSelector,
-        name: AppPasswordName,
-        protocols: Protocols,
-    ) -> Result<Zeroizing<String>, StoreError>;
+        /// Sets the account's login rules and ends its sessions. Clients that are still allowed log in again.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn account_allow(&self, account: &AccountSelector, rules: LoginRules) -> Result<(), StoreError>;
 
-    /// Removes an app password and ends the sessions that used it.
-    ///
-    /// # Errors
-    /// [`Rejection::AppPassword`](crate::Rejection::AppPassword), or as [`account_show`](Self::account_show).
-    async fn app_password_remove(
-        &self,
-        account: &AccountSelector,
-        name: &AppPasswordName,
-    ) -> Result<(), StoreError>;
+        /// Adds an app password for these protocols and returns it. It cannot be retrieved later.
+        ///
+        /// # Errors
+        /// [`Rejection::AppPassword`](crate::Rejection::AppPassword), or as [`account_show`](Self::account_show).
+        async fn app_password_add(&self, account: &AccountSelector, name: AppPasswordName, protocols: Protocols)
+            -> Result<Zeroizing<String>, StoreError>;
 
-    /// Lists an account's mailboxes.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn mailbox_list(&self, account: &AccountSelector) -> Result<MailboxTree, StoreError>;
+        /// Removes an app password and ends the sessions that used it.
+        ///
+        /// # Errors
+        /// [`Rejection::AppPassword`](crate::Rejection::AppPassword), or as [`account_show`](Self::account_show).
+        async fn app_password_remove(&self, account: &AccountSelector, name: &AppPasswordName) -> Result<(), StoreError>;
 
-    /// Creates a mailbox and subscribes to it.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error.
-    async fn mailbox_create(
-        &self,
-        account: &AccountSelector,
-        name: MailboxName,
-        special_use: SpecialUse,
-    ) -> Result<MailboxId, StoreError>;
+        /// Lists an account's mailboxes.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn mailbox_list(&self, account: &AccountSelector) -> Result<MailboxTree, StoreError>;
 
-    /// Deletes a mailbox and its messages.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error.
-    async fn mailbox_delete(&self, account: &AccountSelector, name: MailboxName) -> Result<(), StoreError>;
+        /// Creates a mailbox and subscribes to it.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error.
+        async fn mailbox_create(&self, account: &AccountSelector, name: MailboxName, special_use: SpecialUse)
+            -> Result<MailboxId, StoreError>;
 
-    /// Searches an account's deleted mail.
-    ///
-    /// # Errors
-    /// [`StoreError::Limit`] if there is too much to scan, or a storage error.
-    async fn deleted_list(
-        &self,
-        account: &AccountSelector,
-        query: &DeletedQuery,
-    ) -> Result<DeletedMail, StoreError>;
+        /// Deletes a mailbox and its messages.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error.
+        async fn mailbox_delete(&self, account: &AccountSelector, name: MailboxName) -> Result<(), StoreError>;
 
-    /// Atomically restores all deleted mail that matches.
-    ///
-    /// # Errors
-    /// [`Rejection::OverQuota`](crate::Rejection::OverQuota) if it exceeds the quota, or as
-    /// [`deleted_list`](Self::deleted_list).
-    async fn deleted_restore(
-        &self,
-        account: &AccountSelector,
-        query: &DeletedQuery,
-    ) -> Result<Restored, StoreError>;
+        /// Searches an account's deleted mail.
+        ///
+        /// # Errors
+        /// [`StoreError::Limit`] if there is too much to scan, or a storage error.
+        async fn deleted_list(&self, account: &AccountSelector, query: &DeletedQuery) -> Result<DeletedMail, StoreError>;
 
-    /// Permanently removes all deleted mail of an account. Returns the number of messages removed.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show).
-    async fn deleted_purge(&self, account: &AccountSelector) -> Result<u64, StoreError>;
+        /// Atomically restores all deleted mail that matches.
+        ///
+        /// # Errors
+        /// [`Rejection::OverQuota`](crate::Rejection::OverQuota) if it exceeds the quota, or as
+        /// [`deleted_list`](Self::deleted_list).
+        async fn deleted_restore(&self, account: &AccountSelector, query: &DeletedQuery) -> Result<Restored, StoreError>;
 
-    /// Starts a transfer to another account of as many messages as one transfer holds. It is atomic and completes even
-    /// if the caller does not wait.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error.
-    async fn transfer_begin(
-        &self,
-        from: &AccountSelector,
-        request: TransferRequest,
-    ) -> Result<StartedTransfer, StoreError>;
+        /// Permanently removes all deleted mail of an account. Returns the number of messages removed.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show).
+        async fn deleted_purge(&self, account: &AccountSelector) -> Result<u64, StoreError>;
 
-    /// Returns whether a transfer has completed.
-    ///
-    /// # Errors
-    /// The target account's rejection, in which case all messages stay at the source; [`StoreError::OutcomeUnknown`] if
-    /// the outcome is no longer retained; or a storage error.
-    async fn transfer_arrived(
-        &self,
-        from: &AccountSelector,
-        number: TransferNumber,
-    ) -> Result<bool, StoreError>;
+        /// Starts a transfer to another account of as many messages as one transfer holds. It is atomic and completes even
+        /// if the caller does not wait.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error.
+        async fn transfer_begin(&self, from: &AccountSelector, request: TransferRequest) -> Result<StartedTransfer, StoreError>;
 
-    /// Lists the sessions of one or all accounts on every node that responds. [`status`](Self::status) shows which
-    /// nodes do.
-    ///
-    /// # Errors
-    /// If no node responds.
-    async fn session_list(&self, account: Option<&AccountSelector>) -> Result<Vec<SessionInfo>, StoreError>;
+        /// Returns whether a transfer has completed.
+        ///
+        /// # Errors
+        /// The target account's rejection, in which case all messages stay at the source; [`StoreError::OutcomeUnknown`] if
+        /// the outcome is no longer retained; or a storage error.
+        async fn transfer_arrived(&self, from: &AccountSelector, number: TransferNumber) -> Result<bool, StoreError>;
 
-    /// Ends one or all sessions of an account, on every node. Returns the number ended.
-    ///
-    /// # Errors
-    /// As [`account_show`](Self::account_show), and if no session was found while a node did not respond.
-    async fn session_kick(
-        &self,
-        account: &AccountSelector,
-        session: Option<SessionId>,
-    ) -> Result<u64, StoreError>;
+        /// Lists the sessions of one or all accounts on every node that responds. [`status`](Self::status) shows which
+        /// nodes do.
+        ///
+        /// # Errors
+        /// If no node responds.
+        async fn session_list(&self, account: Option<&AccountSelector>) -> Result<Vec<SessionInfo>, StoreError>;
 
-    /// Returns the state of the full-text indexes of one or all groups, on every node that responds.
-    ///
-    /// # Errors
-    /// If no node responds.
-    async fn text_index_list(&self, group: Option<GroupId>) -> Result<Vec<TextIndexStatus>, StoreError>;
+        /// Ends one or all sessions of an account, on every node. Returns the number ended.
+        ///
+        /// # Errors
+        /// As [`account_show`](Self::account_show), and if no session was found while a node did not respond.
+        async fn session_kick(&self, account: &AccountSelector, session: Option<SessionId>) -> Result<u64, StoreError>;
 
-    /// Rebuilds a group's full-text index on one node, or on all that have one. Returns the names of the nodes that
-    /// started a rebuild.
-    ///
-    /// # Errors
-    /// If none of the nodes responds.
-    async fn text_index_rebuild(&self, group: GroupId, node: Option<&str>)
-    -> Result<Vec<String>, StoreError>;
+        /// Returns the state of the full-text indexes of one or all groups, on every node that responds.
+        ///
+        /// # Errors
+        /// If no node responds.
+        async fn text_index_list(&self, group: Option<GroupId>) -> Result<Vec<TextIndexStatus>, StoreError>;
 
-    /// Runs a task on the offloaded mail of all groups, and reports progress every second. Dropping the stream ends it; completed work
-    /// is kept.
-    ///
-    /// # Errors
-    /// If a node does not respond or has no bucket; the stream may end with an error as well.
-    async fn offload(
-        &self,
-        task: OffloadTask,
-    ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError>;
+        /// Rebuilds a group's full-text index on one node, or on all that have one. Returns the names of the nodes that
+        /// started a rebuild.
+        ///
+        /// # Errors
+        /// If none of the nodes responds.
+        async fn text_index_rebuild(&self, group: GroupId, node: Option<&str>) -> Result<Vec<String>, StoreError>;
 
-    /// Returns the state of every node that responds.
-    ///
-    /// # Errors
-    /// If no node responds.
-    async fn status(&self) -> Result<Vec<NodeStatus>, StoreError>;
+        /// Runs a task on the offloaded mail of all groups, and reports progress every second. Dropping the stream ends it; completed work
+        /// is kept.
+        ///
+        /// # Errors
+        /// If a node does not respond or has no bucket; the stream may end with an error as well.
+        async fn offload(&self, task: OffloadTask) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError>;
+
+        /// Returns the state of every node that responds.
+        ///
+        /// # Errors
+        /// If no node responds.
+        async fn status(&self) -> Result<Vec<NodeStatus>, StoreError>;
+    }
 }

@@ -1,11 +1,11 @@
 //! The backup port: creating, listing, verifying and restoring backups.
 
-use async_trait::async_trait;
-
-use super::{AccountSelector, BoxStream};
+use super::declare::port;
+pub use super::{AccountSelector, BoxStream};
 use crate::address::Address;
-use crate::error::StoreError;
-use crate::ids::{AccountId, ClusterId, GroupId, Uid};
+pub use crate::error::StoreError;
+pub use crate::ids::ClusterId;
+use crate::ids::{AccountId, GroupId, Uid};
 use crate::name::MailboxName;
 use crate::time::{InternalDate, Timestamp};
 use crate::uid_set::UidSet;
@@ -17,9 +17,6 @@ pub const NO_BACKUPS: &str = "`backup.place` names no place for backups";
 /// The reason when the named cluster has no backups at the destination. Also part of the wire format.
 pub const NO_SUCH_CLUSTER: &str =
     "no cluster of that id has saved there; `facteur backup list` names those that have";
-/// Starts the text of a [`StoreError::Internal`] that lists the accounts an address may mean. Also part of the wire format,
-/// which has no rejection with a text.
-pub const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
 
 /// A request to back up one or all accounts of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -233,53 +230,44 @@ pub struct RestoreProgress {
     pub notes: Vec<String>,
 }
 
-/// Administrative operations on backups. Dropping a stream cancels the work; completed work is kept, and the next call
-/// resumes.
-#[async_trait]
-pub trait Backups: Send + Sync {
-    /// Backs up the current state of one or all accounts. Reports progress every second.
-    ///
-    /// # Errors
-    /// [`StoreError::Unavailable`] with [`NO_BACKUPS`]; the stream may end with an error as well.
-    async fn back_up(
-        &self,
-        account: Option<&AccountSelector>,
-    ) -> Result<BoxStream<Result<BackupProgress, StoreError>>, StoreError>;
+port! {
+    pub macro backup_calls in backup;
 
-    /// Lists the backups of this or another cluster, by group. With an account, lists only the groups that contain it.
-    ///
-    /// # Errors
-    /// As [`back_up`](Self::back_up).
-    async fn backup_list(
-        &self,
-        from: Option<ClusterId>,
-        account: Option<&AccountSelector>,
-    ) -> Result<BackupList, StoreError>;
+    /// Administrative operations on backups. Dropping a stream cancels the work; completed work is kept, and the next call
+    /// resumes.
+    pub trait Backups: Send + Sync {
+        /// Backs up the current state of one or all accounts. Reports progress every second.
+        ///
+        /// # Errors
+        /// [`StoreError::Unavailable`] with [`NO_BACKUPS`]; the stream may end with an error as well.
+        async fn back_up(&self, account: Option<&AccountSelector>)
+            -> Result<BoxStream<Result<BackupProgress, StoreError>>, StoreError>;
 
-    /// Returns the backed-up state of an account.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount) when no backup has it, or as
-    /// [`back_up`](Self::back_up).
-    async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError>;
+        /// Lists the backups of this or another cluster, by group. With an account, lists only the groups that contain it.
+        ///
+        /// # Errors
+        /// As [`back_up`](Self::back_up).
+        async fn backup_list(&self, from: Option<ClusterId>, account: Option<&AccountSelector>) -> Result<BackupList, StoreError>;
 
-    /// Reads all backups of this or another cluster and reports the problems found. For `groups`, see
-    /// [`RestoreRequest::groups`].
-    ///
-    /// # Errors
-    /// As [`back_up`](Self::back_up).
-    async fn backup_verify(
-        &self,
-        from: Option<ClusterId>,
-        groups: Option<u32>,
-    ) -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError>;
+        /// Returns the backed-up state of an account.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount) when no backup has it, or as
+        /// [`back_up`](Self::back_up).
+        async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError>;
 
-    /// Restores mail. A failure in one account does not stop the others.
-    ///
-    /// # Errors
-    /// As [`backup_show`](Self::backup_show).
-    async fn restore(
-        &self,
-        request: RestoreRequest,
-    ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError>;
+        /// Reads all backups of this or another cluster and reports the problems found. For `groups`, see
+        /// [`RestoreRequest::groups`].
+        ///
+        /// # Errors
+        /// As [`back_up`](Self::back_up).
+        async fn backup_verify(&self, from: Option<ClusterId>, groups: Option<u32>)
+            -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError>;
+
+        /// Restores mail. A failure in one account does not stop the others.
+        ///
+        /// # Errors
+        /// As [`backup_show`](Self::backup_show).
+        async fn restore(&self, request: RestoreRequest) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError>;
+    }
 }

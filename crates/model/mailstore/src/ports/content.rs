@@ -77,3 +77,11 @@ pub async fn store_content(mut upload: Box<dyn BlobUpload>, bytes: Bytes) -> Res
     push_content(&mut *upload, bytes).await?;
     upload.finish().await
 }
+
+/// Appends content for a client that cannot receive NUL (RFC 9051 §4.3.1). Sending 0x80 instead keeps sizes and offsets.
+pub fn extend_without_nul(out: &mut Vec<u8>, content: &[u8]) {
+    match content.contains(&0) {
+        true => out.extend(content.iter().map(|&byte| if byte == 0 { 0x80 } else { byte })),
+        false => out.extend_from_slice(content),
+    }
+}

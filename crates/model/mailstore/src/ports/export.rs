@@ -1,9 +1,9 @@
 //! The export port: administrators read mail to verify an import or to move it elsewhere.
 
-use async_trait::async_trait;
-
-use super::{AccountSelector, MessageWithContent};
-use crate::error::StoreError;
+pub use super::AccountSelector;
+use super::MessageWithContent;
+use super::declare::port;
+pub use crate::error::StoreError;
 use crate::ids::MailboxId;
 use crate::uid_set::UidSet;
 
@@ -35,17 +35,17 @@ pub struct ExportedMessage {
     pub is_imported: bool,
 }
 
-/// Lets administrators read mail without the owner's credentials.
-#[async_trait]
-pub trait Export: Send + Sync {
-    /// Returns as many messages as fit in one response, ascending by UID. The last message's content may be truncated.
-    /// To continue, the caller requests the UIDs after it.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchMailbox`](crate::Rejection::NoSuchMailbox), or a storage error.
-    async fn export_messages(
-        &self,
-        account: &AccountSelector,
-        query: ExportQuery,
-    ) -> Result<Vec<ExportedMessage>, StoreError>;
+port! {
+    pub macro export_calls in export;
+
+    /// Lets administrators read mail without the owner's credentials.
+    pub trait Export: Send + Sync {
+        /// Returns as many messages as fit in one response, ascending by UID. The last message's content may be truncated.
+        /// To continue, the caller requests the UIDs after it.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchMailbox`](crate::Rejection::NoSuchMailbox), or a storage error.
+        async fn export_messages(&self, account: &AccountSelector, query: ExportQuery)
+            -> Result<Vec<ExportedMessage>, StoreError>;
+    }
 }

@@ -2,24 +2,25 @@
 
 use std::fmt;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::AccountSelector;
+pub use super::AccountSelector;
 use super::content::INLINE_TOTAL_BYTES_MAX;
+use super::declare::port;
 use crate::address::Address;
 use crate::annotation::EntryName;
-use crate::error::StoreError;
-use crate::flags::NamedFlags;
-use crate::ids::{MailboxId, Uid};
-use crate::import::tracked::{ImportStatus, TrackedImport};
-use crate::import::{ImportReply, ImportedMailbox, Uidl};
+pub use crate::error::StoreError;
+pub use crate::flags::NamedFlags;
+pub use crate::ids::{MailboxId, Uid};
+use crate::import::Uidl;
+pub use crate::import::tracked::{ImportStatus, TrackedImport};
+pub use crate::import::{ImportReply, ImportedMailbox};
 use crate::limits::IMPORT_MESSAGES_MAX;
 use crate::name::MailboxName;
 use crate::rights::Rights;
 use crate::script::ScriptName;
 use crate::time::{InternalDate, Timestamp};
-use crate::uid_set::UidSet;
+pub use crate::uid_set::UidSet;
 
 /// A message to import.
 #[derive(Clone, PartialEq, Eq)]
@@ -102,77 +103,59 @@ pub struct ImportedGrant {
     pub denied: Rights,
 }
 
-/// Imports mail for administrators; see [`import`](crate::import) for the guarantees. Every call is idempotent, and
-/// several may run concurrently on one mailbox for throughput.
-///
-/// Import the mailboxes first, then their messages, then the mailboxes again with their current counters, and finally
-/// the extras.
-#[async_trait]
-pub trait Import: Send + Sync {
-    /// Creates a mailbox, or gives an unused one the source's identifiers.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error.
-    async fn import_mailbox(
-        &self,
-        account: &AccountSelector,
-        mailbox: ImportedMailbox,
-    ) -> Result<ImportReply, StoreError>;
+port! {
+    pub macro import_calls in import;
 
-    /// Stores the content and adds any number of messages. Messages without a UID are added in the order given; to
-    /// preserve order across calls, the caller waits for each call before making the next.
+    /// Imports mail for administrators; see [`import`](crate::import) for the guarantees. Every call is idempotent, and
+    /// several may run concurrently on one mailbox for throughput.
     ///
-    /// # Errors
-    /// A rejection, or a storage error. Some of the messages may have been added.
-    async fn import_messages(
-        &self,
-        account: &AccountSelector,
-        mailbox: MailboxId,
-        messages: Vec<MessageWithContent>,
-    ) -> Result<ImportReply, StoreError>;
+    /// Import the mailboxes first, then their messages, then the mailboxes again with their current counters, and finally
+    /// the extras.
+    pub trait Import: Send + Sync {
+        /// Creates a mailbox, or gives an unused one the source's identifiers.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error.
+        async fn import_mailbox(&self, account: &AccountSelector, mailbox: ImportedMailbox) -> Result<ImportReply, StoreError>;
 
-    /// Updates the flags of imported messages and removes those expunged at the source. UIDs are source UIDs. Only for
-    /// catching up: once the account is in use here, it would undo the user's changes.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error.
-    async fn import_changes(
-        &self,
-        account: &AccountSelector,
-        mailbox: MailboxId,
-        flags: Vec<(Uid, NamedFlags)>,
-        gone: UidSet,
-    ) -> Result<(), StoreError>;
+        /// Stores the content and adds any number of messages. Messages without a UID are added in the order given; to
+        /// preserve order across calls, the caller waits for each call before making the next.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error. Some of the messages may have been added.
+        async fn import_messages(&self, account: &AccountSelector, mailbox: MailboxId, messages: Vec<MessageWithContent>)
+            -> Result<ImportReply, StoreError>;
 
-    /// Imports the remaining account data. Best called last, because annotations count as mailbox changes. Every part
-    /// is attempted.
-    ///
-    /// # Errors
-    /// The first failure. An ACL entry for a user who has no account here yet fails with
-    /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount) and can be imported again later.
-    async fn import_extras(&self, account: &AccountSelector, extras: AccountExtras)
-    -> Result<(), StoreError>;
+        /// Updates the flags of imported messages and removes those expunged at the source. UIDs are source UIDs. Only for
+        /// catching up: once the account is in use here, it would undo the user's changes.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error.
+        async fn import_changes(&self, account: &AccountSelector, mailbox: MailboxId, flags: Vec<(Uid, NamedFlags)>, gone: UidSet)
+            -> Result<(), StoreError>;
 
-    /// Returns the status of an account, or of one of its mailboxes. Changes nothing.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchMailbox`](crate::Rejection::NoSuchMailbox), or a storage error.
-    async fn import_status(
-        &self,
-        account: &AccountSelector,
-        mailbox: Option<MailboxId>,
-    ) -> Result<ImportStatus, StoreError>;
+        /// Imports the remaining account data. Best called last, because annotations count as mailbox changes. Every part
+        /// is attempted.
+        ///
+        /// # Errors
+        /// The first failure. An ACL entry for a user who has no account here yet fails with
+        /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount) and can be imported again later.
+        async fn import_extras(&self, account: &AccountSelector, extras: AccountExtras) -> Result<(), StoreError>;
 
-    /// Runs one step of a [tracked](crate::import::tracked) import, with any number of messages. The caller must wait
-    /// for each step of a mailbox before sending the next, or the messages lose their UIDs.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error. Some of the messages may have been added.
-    async fn import_step(
-        &self,
-        account: &AccountSelector,
-        import: TrackedImport<MessageWithContent>,
-    ) -> Result<ImportReply, StoreError>;
+        /// Returns the status of an account, or of one of its mailboxes. Changes nothing.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchMailbox`](crate::Rejection::NoSuchMailbox), or a storage error.
+        async fn import_status(&self, account: &AccountSelector, mailbox: Option<MailboxId>) -> Result<ImportStatus, StoreError>;
+
+        /// Runs one step of a [tracked](crate::import::tracked) import, with any number of messages. The caller must wait
+        /// for each step of a mailbox before sending the next, or the messages lose their UIDs.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error. Some of the messages may have been added.
+        async fn import_step(&self, account: &AccountSelector, import: TrackedImport<MessageWithContent>)
+            -> Result<ImportReply, StoreError>;
+    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,15 @@
 //! Administration of users' Sieve scripts and of the outgoing queue.
 
 use async_trait::async_trait;
-use bytes::Bytes;
+pub use bytes::Bytes;
 
-use super::{AccountSelector, BoxStream};
-use crate::error::StoreError;
+use super::declare::port;
+pub use super::{AccountSelector, BoxStream};
+pub use crate::error::StoreError;
 use crate::ids::{AccountId, GroupId};
 use crate::name::MailboxName;
-use crate::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
-use crate::script::{Script, ScriptList, ScriptName};
+pub use crate::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
+pub use crate::script::{Script, ScriptList, ScriptName};
 
 const NO_SCRIPTS: StoreError = StoreError::unavailable("this storage implementation does not support Sieve");
 
@@ -23,74 +24,62 @@ pub struct ScriptDiagnostic {
     pub message: String,
 }
 
-/// Administrative operations on Sieve scripts and the outgoing queue.
-#[async_trait]
-pub trait ScriptAdministration: Send + Sync {
-    /// Returns the scripts of an account, which one is active, and their last failures.
-    ///
-    /// # Errors
-    /// As [`account_show`](super::Administration::account_show).
-    async fn script_list(&self, account: &AccountSelector) -> Result<ScriptList, StoreError>;
+port! {
+    pub macro script_calls in script_admin;
 
-    /// Returns the content of a script.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchScript`](crate::Rejection::NoSuchScript), or a storage error.
-    async fn script_get(&self, account: &AccountSelector, name: &ScriptName) -> Result<Bytes, StoreError>;
+    /// Administrative operations on Sieve scripts and the outgoing queue.
+    pub trait ScriptAdministration: Send + Sync {
+        /// Returns the scripts of an account, which one is active, and their last failures.
+        ///
+        /// # Errors
+        /// As [`account_show`](super::Administration::account_show).
+        async fn script_list(&self, account: &AccountSelector) -> Result<ScriptList, StoreError>;
 
-    /// Stores a script, replacing any with the same name. If the script is invalid, returns its diagnostics and changes
-    /// nothing.
-    ///
-    /// # Errors
-    /// A rejection, or a storage error.
-    async fn script_put(
-        &self,
-        account: &AccountSelector,
-        script: Script,
-    ) -> Result<Vec<ScriptDiagnostic>, StoreError>;
+        /// Returns the content of a script.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchScript`](crate::Rejection::NoSuchScript), or a storage error.
+        async fn script_get(&self, account: &AccountSelector, name: &ScriptName) -> Result<Bytes, StoreError>;
 
-    /// Makes this script the active one; `None` deactivates all.
-    ///
-    /// # Errors
-    /// As [`script_get`](Self::script_get).
-    async fn script_activate(
-        &self,
-        account: &AccountSelector,
-        name: Option<ScriptName>,
-    ) -> Result<(), StoreError>;
+        /// Stores a script, replacing any with the same name. If the script is invalid, returns its diagnostics and changes
+        /// nothing.
+        ///
+        /// # Errors
+        /// A rejection, or a storage error.
+        async fn script_put(&self, account: &AccountSelector, script: Script) -> Result<Vec<ScriptDiagnostic>, StoreError>;
 
-    /// Deletes a script that is not active.
-    ///
-    /// # Errors
-    /// [`Rejection::ScriptActive`](crate::Rejection::ScriptActive), or as [`script_get`](Self::script_get).
-    async fn script_delete(&self, account: &AccountSelector, name: ScriptName) -> Result<(), StoreError>;
+        /// Makes this script the active one; `None` deactivates all.
+        ///
+        /// # Errors
+        /// As [`script_get`](Self::script_get).
+        async fn script_activate(&self, account: &AccountSelector, name: Option<ScriptName>) -> Result<(), StoreError>;
 
-    /// Lists the outgoing queue of one or all accounts. Each account's mail is in queueing order.
-    ///
-    /// # Errors
-    /// The stream yields an error for each unavailable group, whose mail is then missing.
-    async fn queue_list(
-        &self,
-        account: Option<&AccountSelector>,
-        filter: QueueFilter,
-    ) -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError>;
+        /// Deletes a script that is not active.
+        ///
+        /// # Errors
+        /// [`Rejection::ScriptActive`](crate::Rejection::ScriptActive), or as [`script_get`](Self::script_get).
+        async fn script_delete(&self, account: &AccountSelector, name: ScriptName) -> Result<(), StoreError>;
 
-    /// Retries queued mail immediately, unless an attempt is in progress. Mail that is no longer queued is skipped.
-    ///
-    /// # Errors
-    /// A storage error.
-    async fn queue_retry(&self, account: &AccountSelector, number: OutgoingNumber) -> Result<(), StoreError>;
+        /// Lists the outgoing queue of one or all accounts. Each account's mail is in queueing order.
+        ///
+        /// # Errors
+        /// The stream yields an error for each unavailable group, whose mail is then missing.
+        async fn queue_list(&self, account: Option<&AccountSelector>, filter: QueueFilter)
+            -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError>;
 
-    /// Removes mail from the queue, which counts as a permanent failure. Mail that is no longer queued is skipped.
-    ///
-    /// # Errors
-    /// A storage error.
-    async fn queue_remove(
-        &self,
-        account: &AccountSelector,
-        number: OutgoingNumber,
-        removal: QueueRemoval,
-    ) -> Result<(), StoreError>;
+        /// Retries queued mail immediately, unless an attempt is in progress. Mail that is no longer queued is skipped.
+        ///
+        /// # Errors
+        /// A storage error.
+        async fn queue_retry(&self, account: &AccountSelector, number: OutgoingNumber) -> Result<(), StoreError>;
+
+        /// Removes mail from the queue, which counts as a permanent failure. Mail that is no longer queued is skipped.
+        ///
+        /// # Errors
+        /// A storage error.
+        async fn queue_remove(&self, account: &AccountSelector, number: OutgoingNumber, removal: QueueRemoval)
+            -> Result<(), StoreError>;
+    }
 }
 
 /// The scope of a queue listing.

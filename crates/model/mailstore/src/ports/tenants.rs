@@ -2,14 +2,16 @@
 
 use async_trait::async_trait;
 
-use super::{AccountSelector, BoxStream};
+use super::declare::port;
+pub use super::{AccountSelector, BoxStream};
 use crate::address::Address;
 use crate::border::SourceValues;
-use crate::domain::{Domain, DomainChange, DomainLookup, DomainName, DomainSettings, Member};
-use crate::error::StoreError;
+pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
+use crate::domain::{DomainLookup, Member};
+pub use crate::error::StoreError;
 use crate::ids::{AccountId, GroupId};
 use crate::name::MailboxName;
-use crate::query::AccountInfo;
+pub use crate::query::AccountInfo;
 use crate::rights::Rights;
 
 const NO_TENANTS: StoreError =
@@ -52,66 +54,63 @@ pub struct AclChange {
     pub denied: Option<Rights>,
 }
 
-/// Administrative operations on domains and mailbox rights. Those on domains are unavailable until an upgrade is finalized and its
-/// accounts are indexed.
-#[async_trait]
-pub trait TenantAdministration: Send + Sync {
-    /// Creates a domain.
-    ///
-    /// # Errors
-    /// [`Rejection::Domain`](crate::Rejection::Domain), or a storage error.
-    async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError>;
+port! {
+    pub macro tenant_calls in tenants;
 
-    /// Lists all domains, ordered by name.
-    ///
-    /// # Errors
-    /// If a group is unavailable.
-    async fn domain_list(&self) -> Result<Vec<Domain>, StoreError>;
+    /// Administrative operations on domains and mailbox rights. Those on domains are unavailable until an upgrade is finalized and its
+    /// accounts are indexed.
+    pub trait TenantAdministration: Send + Sync {
+        /// Creates a domain.
+        ///
+        /// # Errors
+        /// [`Rejection::Domain`](crate::Rejection::Domain), or a storage error.
+        async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError>;
 
-    /// Returns one domain.
-    ///
-    /// # Errors
-    /// As [`domain_add`](Self::domain_add).
-    async fn domain_show(&self, name: &DomainName) -> Result<Domain, StoreError>;
+        /// Lists all domains, ordered by name.
+        ///
+        /// # Errors
+        /// If a group is unavailable.
+        async fn domain_list(&self) -> Result<Vec<Domain>, StoreError>;
 
-    /// Changes settings of a domain. If its policy has changed, the stream applies that to the accounts and yields how many each step
-    /// covered. What it leaves undone is completed by the next call, or in the background.
-    ///
-    /// # Errors
-    /// As [`domain_add`](Self::domain_add).
-    async fn domain_set(
-        &self,
-        change: DomainChange,
-    ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError>;
+        /// Returns one domain.
+        ///
+        /// # Errors
+        /// As [`domain_add`](Self::domain_add).
+        async fn domain_show(&self, name: &DomainName) -> Result<Domain, StoreError>;
 
-    /// Removes a domain that has neither accounts nor alias domains.
-    ///
-    /// # Errors
-    /// As [`domain_add`](Self::domain_add).
-    async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError>;
+        /// Changes settings of a domain. If its policy has changed, the stream applies that to the accounts and yields how many each step
+        /// covered. What it leaves undone is completed by the next call, or in the background.
+        ///
+        /// # Errors
+        /// As [`domain_add`](Self::domain_add).
+        async fn domain_set(&self, change: DomainChange) -> Result<BoxStream<Result<u64, StoreError>>, StoreError>;
 
-    /// Lists accounts of a domain, except removed ones. The cost does not depend on other domains.
-    ///
-    /// # Errors
-    /// As [`domain_add`](Self::domain_add). The stream ends with an error at the first unavailable group.
-    async fn domain_accounts(
-        &self,
-        name: &DomainName,
-        page: AccountPage,
-    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
+        /// Removes a domain that has neither accounts nor alias domains.
+        ///
+        /// # Errors
+        /// As [`domain_add`](Self::domain_add).
+        async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError>;
 
-    /// Lists the ACL entries of an account's mailboxes.
-    ///
-    /// # Errors
-    /// As [`account_show`](super::Administration::account_show).
-    async fn acl_list(&self, account: &AccountSelector) -> Result<Vec<AclEntry>, StoreError>;
+        /// Lists accounts of a domain, except removed ones. The cost does not depend on other domains.
+        ///
+        /// # Errors
+        /// As [`domain_add`](Self::domain_add). The stream ends with an error at the first unavailable group.
+        async fn domain_accounts(&self, name: &DomainName, page: AccountPage)
+            -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
 
-    /// Changes an ACL entry, whatever the sharing policies say.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) for an unknown grantee,
-    /// [`Rejection::NotPermitted`](crate::Rejection::NotPermitted) for the owner, another rejection, or a storage error.
-    async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError>;
+        /// Lists the ACL entries of an account's mailboxes.
+        ///
+        /// # Errors
+        /// As [`account_show`](super::Administration::account_show).
+        async fn acl_list(&self, account: &AccountSelector) -> Result<Vec<AclEntry>, StoreError>;
+
+        /// Changes an ACL entry, whatever the sharing policies say.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) for an unknown grantee,
+        /// [`Rejection::NotPermitted`](crate::Rejection::NotPermitted) for the owner, another rejection, or a storage error.
+        async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError>;
+    }
 }
 
 /// Domains and mailbox rights at one node, for the groups that it leads.
