@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use encoding_rs::Encoding;
 use ipnet::IpNet;
 use mailstore::account::QuotaLimits;
-use mailstore::address::Address;
+use mailstore::address::{Address, domain_of};
 use mailstore::login::{LoginRules, Protocols};
 use mailstore::ports::SecretChange;
 use sasl::{
@@ -212,9 +212,7 @@ impl Fields<'_> {
     fn printable_name(&self) -> String {
         let name = self.address.lines().next().unwrap_or_default();
         let is_address = |text: &str| {
-            let domain = text
-                .rsplit_once('@')
-                .and_then(|(_, domain)| domain.rsplit_once('.'));
+            let domain = domain_of(text).and_then(|domain| domain.rsplit_once('.'));
             domain.is_some_and(|(_, top)| top.chars().all(char::is_alphabetic))
         };
         let is_joined = name.contains(|c: char| c.is_whitespace() || c.is_control() || ",;:|\"".contains(c));

@@ -1,19 +1,16 @@
-//! Command implementations, one module per command group. Each calls a service and prints the response.
+//! One module for each group of commands: its arguments, the calls to a service, and what it prints.
 
 pub(crate) mod account;
 mod account_file;
 pub(crate) mod acl;
 pub(crate) mod alias;
 pub(crate) mod backup;
-mod backup_error;
-pub(crate) mod backup_health;
 pub(crate) mod cluster;
 pub(crate) mod doctor;
 pub(crate) mod domain;
 pub(crate) mod group;
 pub(crate) mod layout;
-mod list;
-mod login;
+pub(crate) mod login;
 pub(crate) mod mailbox;
 mod migration;
 pub(crate) mod node;
@@ -35,30 +32,9 @@ pub(crate) mod undelete;
 use std::path::Path;
 
 use mailstore::ports::AccountSelector;
-use serde_json::{Map, Value};
 
-use crate::arguments::Format;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-
-/// Maximum length, in characters, of untrusted text in a table cell.
-const CELL_CHARS_MAX: usize = 50;
-
-/// Truncates untrusted text and strips control characters, which a terminal would interpret.
-fn cell(text: &str) -> String {
-    let harmless = text.chars().filter(|character| !character.is_control());
-    harmless.take(CELL_CHARS_MAX).collect()
-}
-
-/// Reports a successful change: a sentence in table format, an empty object in JSON.
-fn confirm(format: Format, console: &mut Console<'_>, sentence: &str) -> Result<(), CliError> {
-    match format {
-        Format::Table => writeln!(console.output, "{sentence}")?,
-        Format::Json => json::write_value(console.output, &Value::Object(Map::new()))?,
-    }
-    Ok(())
-}
 
 /// Reads a file, or standard input for `-`.
 fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {

@@ -374,6 +374,7 @@ fn exit_of_store(error: &StoreError) -> Exit {
         | StoreError::OutcomeUnknown
         | StoreError::OffloadUnavailable
         | StoreError::Limit(_) => Exit::TemporaryFailure,
+        StoreError::AmbiguousAddress(_) => Exit::Data,
         StoreError::ContentUnavailable | StoreError::Internal(_) => Exit::Internal,
     }
 }

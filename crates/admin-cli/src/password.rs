@@ -3,6 +3,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Write};
 
+use clap::Args;
 use mailstore::ports::SecretChange;
 use rustix::process::{Signal, getpgrp, kill_current_process_group};
 use rustix::termios::{
@@ -10,12 +11,24 @@ use rustix::termios::{
 };
 use zeroize::Zeroizing;
 
-use crate::arguments::SecretArguments;
 use crate::console::{Console, PasswordPrompt};
 use crate::error::CliError;
 
 /// Maximum password length in bytes.
 const PASSWORD_BYTES_MAX: u64 = 4096;
+
+/// The source of a password. It is never an argument, because every local user can read the command line.
+#[derive(Clone, Debug, Args)]
+#[group(multiple = false)]
+pub struct SecretArguments {
+    /// Read the password from the first line of standard input
+    #[arg(long)]
+    pub(crate) password_stdin: bool,
+    /// Import a password hash in Dovecot or crypt(3) format ({SSHA512}..., $6$..., $2y$...); SCRAM is unavailable until
+    /// the user has logged in once with the password
+    #[arg(long, value_name = "HASH")]
+    pub(crate) hash: Option<String>,
+}
 
 /// Obtains the password or hash from the source that the arguments select.
 pub(crate) fn secret(

@@ -7,15 +7,20 @@ use mailstore::login::AppPasswordError;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{Rejection, StoreError};
 
-use crate::arguments::{
-    AccountArgument, AccountCommand, AdminCommand, AliasCommand, MailboxCommand, QuotaCommand,
-    SessionCommand, UndeleteCommand,
-};
+use crate::arguments::AdminCommand;
+use crate::arguments::addresses::AccountArgument;
+use crate::commands::account::AccountCommand;
+use crate::commands::acl::AclCommand;
+use crate::commands::alias::AliasCommand;
+use crate::commands::login::AppPasswordCommand;
+use crate::commands::mailbox::MailboxCommand;
+use crate::commands::queue::QueueCommand;
+use crate::commands::quota::QuotaCommand;
+use crate::commands::session::SessionCommand;
+use crate::commands::sieve::ScriptCommand;
+use crate::commands::undelete::UndeleteCommand;
 use crate::commands::{domain, named};
 use crate::error::CliError;
-use crate::login_arguments::AppPasswordCommand;
-use crate::script_arguments::{QueueCommand, ScriptCommand};
-use crate::tenant_arguments::AclCommand;
 
 /// What a command acts on.
 #[derive(Default)]

@@ -8,14 +8,14 @@ use futures::future::LocalBoxFuture;
 
 use crate::arguments::AdminCommand;
 use crate::cluster_service::Services;
+use crate::commands::sieve::{self, ScriptCommand};
 use crate::commands::{
-    account, acl, alias, backup, backup_health, cluster, doctor, domain, group, layout, mailbox, node,
-    offload, queue, quota, restore, session, sieve, status, token, undelete,
+    account, acl, alias, backup, cluster, doctor, domain, group, layout, mailbox, node, offload, queue,
+    quota, restore, session, status, token, undelete,
 };
 use crate::console::{Console, Escaping};
 use crate::error::{CliError, Exit};
 use crate::remedy::Subject;
-use crate::script_arguments::ScriptCommand;
 
 /// Connects, at `socket` unless the command names another endpoint, and runs the command. Prints any error as one line.
 ///
@@ -92,7 +92,7 @@ async fn dispatch(
         AdminCommand::Undelete(family) => undelete::run(&family.command, format, service, console).await?,
         AdminCommand::Backup(arguments) => {
             backup::run(arguments, services.backups, console).await?;
-            backup_health::after_list(arguments, cluster, console).await?;
+            backup::health::after_list(arguments, cluster, console).await?;
         }
         AdminCommand::Restore(arguments) => restore::run(arguments, services.backups, console).await?,
         AdminCommand::Offload(family) => offload::run(&family.command, format, services, console).await?,

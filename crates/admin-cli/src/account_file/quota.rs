@@ -4,7 +4,7 @@ use mailstore::account::QuotaLimits;
 
 use super::LineError;
 use super::value::decimal;
-use crate::size::parse_size;
+use crate::arguments::size::parse_size;
 
 /// Dovecot's default unit for `storage` in a rule, in bytes.
 const RULE_UNIT: u64 = 1024;

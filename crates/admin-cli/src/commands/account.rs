@@ -2,26 +2,112 @@
 
 use std::time::Duration;
 
+use clap::{Args, Subcommand};
 use mailstore::account::QuotaLimits;
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountAdd, AccountPage, AccountSelector, Administration, SecretChange};
 use mailstore::query::AccountInfo;
-use mailstore::{Rejection, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use sasl::PasswordHash;
 use serde_json::json;
 
-use super::list::list;
-use super::quota::{changed, warn_of_zero, write_quota_cells};
-use super::{account_file, confirm, domain, login, migration, named, rename};
-use crate::arguments::{AccountCommand, Format, SecretArguments};
-use crate::consent::Answer;
+use super::account_file::{self, FileArguments};
+use super::login::{self, AllowArguments, AppPasswordCommand};
+use super::migration::{self, MigrationCommand};
+use super::quota::{LimitArguments, changed, warn_of_zero, write_quota_cells};
+use super::rename::{self, RenameArguments};
+use super::{domain, named};
+use crate::arguments::addresses::{AccountArgument, parse_domain, parse_new_address};
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::examples;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::password;
-use crate::table::{Align, Column, write_fields};
-use crate::tenant_arguments::AccountListArguments;
-use crate::views::{AccountView, time};
+use crate::output::list::list;
+use crate::output::table::{Align, Column, write_fields};
+use crate::output::views::{AccountView, time};
+use crate::output::{Format, confirm, json};
+use crate::password::{self, SecretArguments};
+
+/// Subcommands of `account`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum AccountCommand {
+    /// Create an account with its special-use mailboxes, or many accounts from a file
+    ///
+    /// Prompts for the password unless --password-stdin, --hash or --file is given.
+    #[command(after_help = examples::ACCOUNT_ADD)]
+    Add {
+        /// Login address of the new account
+        #[arg(value_parser = parse_new_address, required_unless_present = "file")]
+        address: Option<Address>,
+        #[command(flatten)]
+        secret: SecretArguments,
+        #[command(flatten)]
+        limits: LimitArguments,
+        #[command(flatten)]
+        file: FileArguments,
+    },
+    /// List all accounts, unsorted, or those of one domain
+    List(AccountListArguments),
+    /// Show an account
+    Show(AccountArgument),
+    /// Change an account's password and terminate its sessions
+    ///
+    /// Prompts for the password unless --password-stdin or --hash is given.
+    Passwd {
+        #[command(flatten)]
+        account: AccountArgument,
+        #[command(flatten)]
+        secret: SecretArguments,
+        /// Remove the password, and give the account to the user who has its address in an identity source
+        #[arg(long, conflicts_with_all = ["hash", "password_stdin"])]
+        from_source: bool,
+    },
+    /// Restrict logins by protocol and client network
+    ///
+    /// An omitted option keeps its current value. The account's sessions are terminated; clients that are still allowed
+    /// can reconnect.
+    Allow(AllowArguments),
+    /// Manage app passwords: additional passwords for individual clients
+    #[command(subcommand)]
+    AppPassword(AppPasswordCommand),
+    /// Block logins and terminate the account's sessions; mail is still delivered
+    Suspend(AccountArgument),
+    /// Allow a suspended account to log in again
+    Resume(AccountArgument),
+    /// Change an account's login address and release the old one
+    Rename(RenameArguments),
+    /// Remove an account; it can be restored until its data is purged
+    Remove {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// How long the account stays restorable, e.g. 30d (default: the configured retention); its address is released
+        /// afterwards, or immediately with 0s
+        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        keep: Option<Duration>,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+    /// Restore a removed account that has not been purged yet
+    Restore(AccountArgument),
+    #[command(flatten)]
+    Migration(MigrationCommand),
+}
+
+/// Arguments of `account list`.
+#[derive(Clone, Debug, Args)]
+pub struct AccountListArguments {
+    /// Only the accounts of this domain, ordered by ID and without removed ones
+    #[arg(long, value_parser = parse_domain)]
+    pub(crate) domain: Option<DomainName>,
+    /// List at most this many accounts of the domain
+    #[arg(long, value_name = "COUNT", requires = "domain", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) limit: Option<u64>,
+    /// Continue after the account with this ID, the last one of the previous page
+    #[arg(long, value_name = "ID", requires = "domain", value_parser = parse_account_id)]
+    pub(crate) after: Option<AccountId>,
+}
 
 const COLUMNS: [Column; 10] = [
     ("ADDRESS", Align::Left),
@@ -356,4 +442,8 @@ async fn remove(
         Format::Json => json::write_value(console.output, &json!({ "purge_after": purge_after }))?,
     }
     Ok(())
+}
+
+fn parse_account_id(text: &str) -> Result<AccountId, &'static str> {
+    AccountId::from_hex(text).ok_or("expected an account ID")
 }

@@ -2,8 +2,10 @@
 
 mod row;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
+use encoding_rs::Encoding;
 use futures::StreamExt;
 use mailstore::account::QuotaLimits;
 use mailstore::ports::Administration;
@@ -12,18 +14,49 @@ use serde_json::json;
 use self::row::{Outcome, Row};
 use super::account::PasswordWarning;
 use super::read;
-use crate::account_file::{self, Line};
-use crate::arguments::Format;
+use crate::account_file::{self, FileOptions, Line};
+use crate::arguments::size::parse_size;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::login_arguments::FileArguments;
-use crate::progress::{Part, Progress};
+use crate::output::progress::{Part, Progress};
+use crate::output::{Format, json};
 
 /// Number of accounts added concurrently. Each needs a few log entries, and concurrent entries share an fsync.
 const IN_FLIGHT: usize = 64;
 /// Number of accounts between progress updates.
 const PROGRESS_STEP: usize = 50;
+
+/// An account file and the defaults for parsing it.
+#[derive(Clone, Debug, Args)]
+pub struct FileArguments {
+    /// Add the accounts in a CSV file with a header line, or in a Dovecot passwd-file; `-` reads standard input.
+    /// Existing accounts are kept
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["address", "password_stdin", "hash"])]
+    pub(crate) file: Option<PathBuf>,
+    /// Scheme for hashes in the file that have no scheme prefix, e.g. BLF-CRYPT
+    #[arg(long, value_name = "NAME", requires = "file")]
+    scheme: Option<String>,
+    /// Domain for names in the file that have none
+    #[arg(long, value_name = "DOMAIN", requires = "file")]
+    domain: Option<String>,
+    /// Unit for quotas in the file that have none: B for PostfixAdmin, M for iRedMail
+    #[arg(long, value_name = "UNIT", requires = "file", value_parser = parse_unit)]
+    quota_unit: Option<u64>,
+    /// Encoding of the file, e.g. windows-1250; UTF-8 and UTF-16 are detected automatically
+    #[arg(long, value_name = "NAME", requires = "file", value_parser = parse_encoding)]
+    encoding: Option<&'static Encoding>,
+}
+
+impl FileArguments {
+    pub(crate) fn options(&self) -> FileOptions {
+        FileOptions {
+            scheme: self.scheme.clone(),
+            domain: self.domain.clone(),
+            quota_unit: self.quota_unit,
+            encoding: self.encoding,
+        }
+    }
+}
 
 /// Why a line was rejected, or what is notable about it.
 struct Remark {
@@ -194,4 +227,12 @@ fn print(count: &mut Totals, format: Format, console: &mut Console<'_>) -> Resul
         }
     }
     Ok(())
+}
+
+fn parse_unit(text: &str) -> Result<u64, &'static str> {
+    parse_size(&format!("1{text}")).ok_or("expected B, K, M, G or T")
+}
+
+fn parse_encoding(text: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label(text.as_bytes()).ok_or("unknown encoding")
 }

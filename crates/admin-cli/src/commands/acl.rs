@@ -1,20 +1,66 @@
 //! `facteur acl`.
 
+use clap::{Args, Subcommand};
 use futures::{StreamExt, TryStreamExt};
 use mailstore::address::Address;
+use mailstore::name::MailboxName;
 use mailstore::ports::{AccountSelector, AclChange, AclEntry, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::Rights;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
 
-use super::list::list;
-use super::{confirm, named};
-use crate::arguments::Format;
+use super::named;
+use crate::arguments::addresses::{AccountArgument, parse_account};
 use crate::console::Console;
 use crate::error::{CliError, Exit};
-use crate::table::{Align, Column};
-use crate::tenant_arguments::{AclCommand, EntryArguments};
+use crate::output::list::list;
+use crate::output::table::{Align, Column};
+use crate::output::{Format, confirm};
+
+/// Subcommands of `acl`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum AclCommand {
+    /// List who has rights in the mailboxes of one account or of all accounts
+    List {
+        /// Address or ID of the owner
+        #[arg(value_parser = parse_account)]
+        account: Option<AccountSelector>,
+    },
+    /// Replace a grantee's rights in a mailbox
+    Set {
+        #[command(flatten)]
+        entry: EntryArguments,
+        /// Letters of RFC 4314, e.g. lrs
+        #[arg(value_parser = parse_rights)]
+        rights: Rights,
+        /// Replace the negative rights instead, which override every grant
+        #[arg(long)]
+        deny: bool,
+    },
+    /// Remove a grantee's rights and negative rights in a mailbox
+    Delete(EntryArguments),
+}
+
+/// The ACL entry that a command operates on.
+#[derive(Clone, Debug, Args)]
+pub struct EntryArguments {
+    #[command(flatten)]
+    pub(crate) account: AccountArgument,
+    /// Mailbox name, with / as the hierarchy separator
+    #[arg(value_parser = MailboxName::parse)]
+    pub(crate) mailbox: MailboxName,
+    /// A user's address, '*@example.org' for the users of a domain, or `anyone`
+    #[arg(value_parser = parse_grantee)]
+    pub(crate) grantee: Address,
+}
+
+impl EntryArguments {
+    /// Returns the grantee's address, or `None` for `anyone`.
+    pub(crate) fn to(&self) -> Option<Address> {
+        Some(self.grantee.clone()).filter(|grantee| grantee.as_str() != "anyone")
+    }
+}
 
 const COLUMNS: [Column; 6] = [
     ("OWNER", Align::Left),
@@ -180,4 +226,25 @@ fn row(view: AclView) -> [String; 6] {
         view.denied,
         state.to_owned(),
     ]
+}
+
+fn parse_rights(text: &str) -> Result<Rights, &'static str> {
+    // These words consist of letters of rights, and would grant far more than they say.
+    let is_word = [
+        "all",
+        "create",
+        "delete",
+        "edit",
+        "list",
+        "read",
+        "readwrite",
+        "write",
+    ]
+    .contains(&text);
+    let rights = Rights::parse(text).filter(|_| !is_word);
+    rights.ok_or("expected letters from lrswipkxtea, such as lrs for reading")
+}
+
+fn parse_grantee(text: &str) -> Result<Address, &'static str> {
+    Address::prepared(text).ok_or("expected an address, '*@DOMAIN' or `anyone`")
 }

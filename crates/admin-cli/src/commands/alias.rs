@@ -1,15 +1,43 @@
 //! `facteur alias`.
 
+use clap::Subcommand;
 use futures::StreamExt;
-use mailstore::ports::Administration;
+use mailstore::address::Address;
+use mailstore::ports::{AccountSelector, Administration};
 
-use super::list::list;
-use super::{confirm, named};
-use crate::arguments::{AliasCommand, Format};
+use super::named;
+use crate::arguments::addresses::{AccountArgument, parse_account, parse_address, parse_new_alias};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::table::{Align, Column};
-use crate::views::AliasView;
+use crate::output::list::list;
+use crate::output::table::{Align, Column};
+use crate::output::views::AliasView;
+use crate::output::{Format, confirm};
+
+/// Subcommands of `alias`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum AliasCommand {
+    /// Deliver mail for another address to an account; an alias cannot be used to log in
+    Add {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// Alias address; '*@example.org' is a catch-all for the domain
+        #[arg(value_name = "ADDRESS", value_parser = parse_new_alias)]
+        alias: Address,
+    },
+    /// List the aliases of one account or of all accounts
+    List {
+        /// Account address or ID
+        #[arg(value_parser = parse_account)]
+        account: Option<AccountSelector>,
+    },
+    /// Remove an alias and release its address
+    Remove {
+        /// Alias address
+        #[arg(value_name = "ADDRESS", value_parser = parse_address)]
+        alias: Address,
+    },
+}
 
 const COLUMNS: [Column; 3] = [
     ("ALIAS", Align::Left),

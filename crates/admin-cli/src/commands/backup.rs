@@ -1,27 +1,93 @@
 //! `facteur backup`.
 
+pub(super) mod error;
+pub(crate) mod health;
+pub(super) mod source;
+
+use clap::{Args, Subcommand};
 use futures::StreamExt;
+use mailstore::name::MailboxName;
 use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
 use mailstore::ports::backup::{
-    BackedUpAccount, BackedUpMessage, BackupFault, BackupList, BackupProgress, Backups, ClusterBackups,
-    GroupBackups, VerifyStep,
+    BackedUpAccount, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery, Backups,
+    ClusterBackups, GroupBackups, VerifyStep,
 };
 use mailstore::time::Timestamp;
 use mailstore::{ClusterId, StoreError};
 use serde_json::{Value, json};
 
-use super::backup_error::backup_error;
-use super::cell;
-use crate::arguments::Format;
-use crate::backup_arguments::{BackupArguments, BackupCommand};
+use super::backup::error::backup_error;
+use crate::arguments::CommonArguments;
+use crate::arguments::addresses::{AccountArgument, parse_account};
+use crate::arguments::size::human;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::size::human;
-use crate::status_line::StatusLine;
-use crate::table::{Align, Column, TableWriter};
-use crate::views::time;
+use crate::output::status_line::StatusLine;
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::views::time;
+use crate::output::{Format, cell, json};
+use source::{ClusterArgument, GroupsArgument, PointInTimeArgument};
+
+/// Arguments of `backup`.
+#[derive(Clone, Debug, Args)]
+pub struct BackupArguments {
+    #[command(flatten)]
+    pub(crate) common: CommonArguments,
+    /// Address or ID of the account to back up (default: all accounts)
+    #[arg(value_parser = parse_account)]
+    pub(crate) account: Option<AccountSelector>,
+    #[command(subcommand)]
+    pub(crate) command: Option<BackupCommand>,
+}
+
+/// Subcommands of `backup`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum BackupCommand {
+    /// List the restore points of all accounts or of one account
+    List {
+        /// Account address or ID
+        #[arg(value_parser = parse_account)]
+        account: Option<AccountSelector>,
+        #[command(flatten)]
+        cluster: ClusterArgument,
+    },
+    /// Show an account's contents in a backup
+    Show(ShowArguments),
+    /// Verify that every account can be restored to every point that `backup list` shows
+    Verify {
+        #[command(flatten)]
+        cluster: ClusterArgument,
+        #[command(flatten)]
+        groups: GroupsArgument,
+    },
+}
+
+/// Arguments of `backup show`.
+#[derive(Clone, Debug, Args)]
+pub struct ShowArguments {
+    #[command(flatten)]
+    account: AccountArgument,
+    #[command(flatten)]
+    point_in_time: PointInTimeArgument,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgument,
+    /// List the messages of this mailbox
+    #[arg(long, value_name = "NAME", value_parser = MailboxName::parse)]
+    mailbox: Option<MailboxName>,
+}
+
+impl ShowArguments {
+    /// Converts the arguments to a query.
+    pub(crate) fn query(&self) -> BackupQuery {
+        BackupQuery {
+            from: self.cluster.from,
+            account: self.account.account.clone(),
+            at: self.point_in_time.at,
+            mailbox: self.mailbox.clone(),
+        }
+    }
+}
 
 const GROUP_COLUMNS: [Column; 7] = [
     ("GROUP", Align::Right),

@@ -3,22 +3,34 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use clap::Subcommand;
 use diagnosis::{Diagnosis, describe_expiry, zone_summary};
 use mailstore::ids::NodeId;
 use rpc::CertificateView;
 use serde_json::json;
 use topology::{Command, FeatureLevel, NodeState, Topology};
 
-use super::list::write_array;
-use super::{confirm, doctor};
-use crate::arguments::Format;
-use crate::cluster_arguments::ClusterCommand;
+use super::doctor;
 use crate::cluster_service::ClusterService;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
+use crate::output::list::write_array;
+use crate::output::table::{Align, Column, TableWriter, write_fields};
+use crate::output::{Format, confirm, json};
 use crate::snapshot::{ClusterSnapshot, known};
-use crate::table::{Align, Column, TableWriter, write_fields};
+
+/// Subcommands of `cluster`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// Bootstrap a cluster on a node that was started with only `cluster.seeds`; the other waiting nodes then join it
+    Init,
+    /// Show problems and a summary of the cluster
+    Status,
+    /// List the storage nodes
+    Members,
+    /// Raise the feature level to the highest that all nodes support; this is irreversible
+    FinalizeUpgrade,
+}
 
 const MEMBER_COLUMNS: [Column; 9] = [
     ("NODE", Align::Left),

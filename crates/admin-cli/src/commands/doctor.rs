@@ -11,13 +11,13 @@ use mailstore::plural::counted;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::arguments::{CommonArguments, Format};
+use crate::arguments::CommonArguments;
 use crate::cluster_service::{ClusterService, TOPOLOGY_TIMEOUT};
 use crate::console::Console;
 use crate::error::{CliError, Exit};
-use crate::json;
+use crate::output::table::{Align, TableWriter};
+use crate::output::{Format, json};
 use crate::snapshot::known;
-use crate::table::{Align, TableWriter};
 
 /// Time for the whole command, including the connection. The manual promises 10 seconds.
 const DEADLINE: Duration = Duration::from_secs(9);

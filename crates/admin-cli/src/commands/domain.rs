@@ -1,5 +1,8 @@
 //! `facteur domain`.
 
+mod settings;
+
+use clap::{Args, Subcommand};
 use futures::TryStreamExt;
 use mailstore::domain::{Domain, DomainChange, DomainError, DomainField, DomainName, DomainSettings};
 use mailstore::ports::Administration;
@@ -7,17 +10,62 @@ use mailstore::{Rejection, StoreError};
 use serde::Serialize;
 use topology::{FeatureLevel, Topology};
 
-use super::confirm;
-use super::list::list_all;
-use crate::arguments::{AccountCommand, AdminCommand, Format};
+use super::account::AccountCommand;
+use super::acl::AclCommand;
+use crate::arguments::AdminCommand;
+use crate::arguments::addresses::parse_domain;
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::size::human;
 use crate::cluster_service::ClusterService;
-use crate::consent::Answer;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::size::human;
-use crate::table::{Align, Column, write_fields};
-use crate::tenant_arguments::{AclCommand, DomainCommand};
+use crate::output::list::list_all;
+use crate::output::table::{Align, Column, write_fields};
+use crate::output::{Format, confirm, json};
+use settings::SettingArguments;
+
+/// Subcommands of `domain`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum DomainCommand {
+    /// Create a domain ahead of its accounts, or an alias domain; `account add` also creates it
+    Add {
+        /// Domain name, e.g. example.org
+        #[arg(value_parser = parse_new_domain)]
+        domain: DomainName,
+        #[command(flatten)]
+        settings: SettingArguments,
+    },
+    /// List all domains
+    List,
+    /// Show a domain
+    Show(DomainArgument),
+    /// Change a domain's settings; omitted ones are unchanged
+    Set {
+        #[command(flatten)]
+        domain: DomainArgument,
+        #[command(flatten)]
+        settings: SettingArguments,
+    },
+    /// Suspend all accounts of a domain and refuse new ones; mail is still delivered
+    Suspend(DomainArgument),
+    /// Lift a domain's suspension; accounts that were suspended individually stay so
+    Resume(DomainArgument),
+    /// Remove a domain that has neither accounts nor alias domains
+    Remove {
+        #[command(flatten)]
+        domain: DomainArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+}
+
+/// The domain that a command operates on.
+#[derive(Clone, Debug, Args)]
+pub struct DomainArgument {
+    /// Domain name
+    #[arg(value_parser = parse_domain)]
+    pub(crate) domain: DomainName,
+}
 
 const COLUMNS: [Column; 8] = [
     ("DOMAIN", Align::Left),
@@ -378,4 +426,8 @@ async fn show(
         )
     }));
     Ok(write_fields(console.output, &fields)?)
+}
+
+fn parse_new_domain(text: &str) -> Result<DomainName, &'static str> {
+    DomainName::for_new_domain(text).ok_or("expected a domain name such as example.org")
 }

@@ -2,30 +2,91 @@
 
 use std::time::Duration;
 
+use clap::Subcommand;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use topology::{ChangeReason, Command, Group, NodeState, Topology};
 
-use super::list::write_array;
+use super::layout::WaitArguments;
 use super::node::POLL_INTERVAL;
-use super::quorum::{self, Disruption};
-use super::{confirm, slots, text_index};
-use crate::arguments::Format;
-use crate::cluster_arguments::{ForceArguments, GroupCommand, WaitArguments};
+use super::quorum::{self, Disruption, ForceArguments};
+use super::slots::{self, MoveSlotsArguments};
+use super::text_index;
+use crate::arguments::size::human;
 use crate::cluster_error::ClusterError;
 use crate::cluster_service::{ClusterService, Services};
 use crate::console::Console;
 use crate::error::{CliError, Exit};
-use crate::json;
-use crate::size::human;
+use crate::output::list::write_array;
+use crate::output::table::{Align, Column, TableWriter, write_fields};
+use crate::output::{Format, confirm, json};
 use crate::snapshot::{ClusterSnapshot, ReplicaChange, known, named};
-use crate::table::{Align, Column, TableWriter, write_fields};
 
 /// How long a node may take to win the election that a leadership transfer starts.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Subcommands of `group`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum GroupCommand {
+    /// List the Raft groups
+    List,
+    /// Show a group and its replicas
+    Show {
+        /// Group number
+        #[arg(value_parser = parse_group)]
+        group: GroupId,
+    },
+    /// Transfer a group's leadership to another node
+    TransferLeader {
+        /// Group number
+        #[arg(value_parser = parse_group)]
+        group: GroupId,
+        /// Node that becomes the leader
+        #[arg(long, value_name = "NODE")]
+        to: String,
+    },
+    /// Create a group; it stores no mail until slots are moved to it
+    Add {
+        #[command(flatten)]
+        wait: WaitArguments,
+    },
+    /// Move slots, with all their accounts, from other groups to a group
+    MoveSlots(MoveSlotsArguments),
+    /// Cancel the slot moves in progress
+    CancelMoves,
+    /// Show the state of the full-text index on each replica
+    ShowTextIndex {
+        /// Group number (default: all groups)
+        #[arg(value_parser = parse_group)]
+        group: Option<GroupId>,
+    },
+    /// Discard and rebuild a group's full-text indexes; meanwhile searches are slower but return the same results
+    RebuildTextIndex {
+        /// Group number
+        #[arg(value_parser = parse_group)]
+        group: GroupId,
+        /// Rebuild only on this node (default: every node that has an index)
+        #[arg(long, value_name = "NODE")]
+        on: Option<String>,
+    },
+    /// Start moving a replica to another node
+    Move {
+        /// Group number
+        #[arg(value_parser = parse_group)]
+        group: GroupId,
+        /// Source node
+        #[arg(long, value_name = "NODE")]
+        from: String,
+        /// Destination node
+        #[arg(long, value_name = "NODE")]
+        to: String,
+        #[command(flatten)]
+        force: ForceArguments,
+    },
+}
 
 const COLUMNS: [Column; 7] = [
     ("GROUP", Align::Right),
@@ -344,4 +405,8 @@ async fn begin_move(
     };
     quorum::submit(command, force, service).await?;
     Ok(())
+}
+
+pub(super) fn parse_group(text: &str) -> Result<GroupId, &'static str> {
+    text.parse().map(GroupId).map_err(|_| "invalid group number")
 }

@@ -4,24 +4,48 @@ mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use clap::{Args, Subcommand};
 use diagnosis::ClusterState;
 use mailstore::ids::NodeId;
 use serde_json::{Value, json};
 use topology::{Command, NodeState, Topology};
 
-use super::confirm;
 use super::node::POLL_INTERVAL;
-use super::quorum::{self, Disruption};
-use crate::arguments::Format;
-use crate::cluster_arguments::{ForceArguments, LayoutCommand, WaitArguments};
+use super::quorum::{self, Disruption, ForceArguments};
+use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::cluster_service::ClusterService;
-use crate::consent::{Answer, ConsentArguments};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::progress::{Part, Progress};
+use crate::output::progress::{Part, Progress};
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::{Format, confirm, json};
 use crate::snapshot::{ClusterSnapshot, RebalancePlan, ReplicaChange};
-use crate::table::{Align, Column, TableWriter};
+
+/// Subcommands of `layout`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum LayoutCommand {
+    /// Show what `apply` would do, without changing anything
+    Plan,
+    /// Rebalance replicas across nodes and wait for completion
+    Apply {
+        #[command(flatten)]
+        consent: ConsentArguments,
+        #[command(flatten)]
+        wait: WaitArguments,
+        #[command(flatten)]
+        force: ForceArguments,
+    },
+    /// Show the progress and remaining time of repairs and moves until they end, without changing anything
+    Watch,
+}
+
+/// Whether to wait for completion.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct WaitArguments {
+    /// Start the operation without waiting for it to finish
+    #[arg(long)]
+    pub(crate) no_wait: bool,
+}
 
 const STEP_COLUMNS: [Column; 6] = [
     ("GROUP", Align::Right),

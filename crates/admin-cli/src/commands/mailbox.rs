@@ -1,21 +1,88 @@
 //! `facteur mailbox`.
 
+use clap::{Subcommand, ValueEnum};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::ports::{AccountSelector, Administration};
 use serde_json::json;
 
-use super::list::list_all;
-use super::transfer::transfer;
-use super::{confirm, named};
-use crate::arguments::{Format, MailboxCommand};
-use crate::consent::Answer;
+use super::named;
+use super::transfer::{TransferArguments, transfer};
+use crate::arguments::addresses::AccountArgument;
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::size::human;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::size::human;
-use crate::table::{Align, Column};
-use crate::views::MailboxView;
+use crate::output::list::list_all;
+use crate::output::table::{Align, Column};
+use crate::output::views::MailboxView;
+use crate::output::{Format, confirm, json};
+
+/// Subcommands of `mailbox`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum MailboxCommand {
+    /// List an account's mailboxes and subscriptions
+    List(AccountArgument),
+    /// Create a mailbox and subscribe to it
+    Create {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// Mailbox name, with / as the hierarchy separator
+        #[arg(value_parser = MailboxName::parse)]
+        name: MailboxName,
+        /// Special-use attribute (RFC 6154); may be repeated
+        #[arg(long, value_name = "USE", value_enum)]
+        special_use: Vec<SpecialUseName>,
+    },
+    /// Delete a mailbox and its messages
+    Delete {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// Mailbox name, with / as the hierarchy separator
+        #[arg(value_parser = MailboxName::parse)]
+        name: MailboxName,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+    /// Move a mailbox's messages to another account and wait for completion
+    Transfer(TransferArguments),
+}
+
+/// The special uses of RFC 6154 §2 and RFC 8457.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum SpecialUseName {
+    /// \All
+    All,
+    /// \Archive
+    Archive,
+    /// \Drafts
+    Drafts,
+    /// \Flagged
+    Flagged,
+    /// \Junk
+    Junk,
+    /// \Sent
+    Sent,
+    /// \Trash
+    Trash,
+    /// \Important
+    Important,
+}
+
+impl SpecialUseName {
+    pub(crate) fn special_use(self) -> SpecialUse {
+        match self {
+            Self::All => SpecialUse::ALL,
+            Self::Archive => SpecialUse::ARCHIVE,
+            Self::Drafts => SpecialUse::DRAFTS,
+            Self::Flagged => SpecialUse::FLAGGED,
+            Self::Junk => SpecialUse::JUNK,
+            Self::Sent => SpecialUse::SENT,
+            Self::Trash => SpecialUse::TRASH,
+            Self::Important => SpecialUse::IMPORTANT,
+        }
+    }
+}
 
 const COLUMNS: [Column; 6] = [
     ("NAME", Align::Left),

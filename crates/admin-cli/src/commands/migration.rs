@@ -1,22 +1,63 @@
 //! `facteur account proxy`, `freeze`, `cutover` and `rollback`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use mailstore::backend::{BackendChange, BackendState};
+use clap::{Args, Subcommand};
+use mailstore::backend::{BackendChange, BackendServer, BackendState};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{Rejection, StoreError};
 use serde_json::json;
 
 use super::{named, read};
-use crate::arguments::{Format, account};
+use crate::arguments::addresses::parse_account;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::migration_arguments::{AccountsArguments, MigrationCommand};
+use crate::output::{Format, json};
 use crate::remedy::Subject;
 
 /// Duration of the implicit freeze when an account that is not frozen is cut over.
 const CUTOVER_FREEZE: Duration = Duration::from_secs(10);
+
+/// Subcommands of `account` that choose which server serves an account.
+#[derive(Clone, Debug, Subcommand)]
+pub enum MigrationCommand {
+    /// Proxy sessions and deliveries to a backend (the legacy server), creating missing accounts
+    #[command(name = "proxy", alias = "forward")]
+    Proxy {
+        #[command(flatten)]
+        accounts: AccountsArguments,
+        /// Backend, as listed in `passthrough.servers`
+        #[arg(long, value_name = "SERVER", value_parser = parse_server)]
+        to: BackendServer,
+    },
+    /// Pause logins and deliveries on both servers for the final incremental import
+    #[command(name = "freeze", alias = "hold")]
+    Freeze {
+        #[command(flatten)]
+        accounts: AccountsArguments,
+        /// Duration of the freeze; afterwards the backend serves the account again
+        #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+        time: Duration,
+    },
+    /// Stop proxying accounts and serve them from this cluster
+    #[command(name = "cutover", alias = "take-over")]
+    Cutover(AccountsArguments),
+    /// Undo a cutover and proxy accounts to their previous backend again
+    #[command(name = "rollback", alias = "give-back")]
+    Rollback(AccountsArguments),
+}
+
+/// The accounts that a command operates on.
+#[derive(Clone, Debug, Args)]
+pub struct AccountsArguments {
+    /// Account addresses or IDs
+    #[arg(value_name = "ACCOUNT", value_parser = parse_account, required_unless_present = "file")]
+    pub(crate) accounts: Vec<AccountSelector>,
+    /// Read more accounts from this file, one per line; - reads standard input
+    #[arg(long, value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+}
 
 pub(crate) async fn run(
     command: &MigrationCommand,
@@ -79,7 +120,7 @@ fn all(arguments: &AccountsArguments, console: &mut Console<'_>) -> Result<Vec<A
         let shown = line
             .split_once(char::is_whitespace)
             .map_or(line.to_owned(), |(first, _)| format!("{first} ..."));
-        accounts.push(account(line).map_err(|_| CliError::InvalidAccountName(shown))?);
+        accounts.push(parse_account(line).map_err(|_| CliError::InvalidAccountName(shown))?);
     }
     Ok(accounts)
 }
@@ -126,4 +167,9 @@ fn describe_change(name: &str, change: &BackendChange) -> String {
         BackendChange::CutOver => format!("{name} is cut over and served by this cluster."),
         BackendChange::RollBack => format!("{name} is rolled back and proxied to its backend again."),
     }
+}
+
+fn parse_server(text: &str) -> Result<BackendServer, &'static str> {
+    BackendServer::parse(text)
+        .ok_or("expected a server name without a port; ports are configured in the settings")
 }

@@ -2,22 +2,21 @@
 
 use std::time::Duration;
 
+use clap::{Args, Subcommand};
 use cluster_state::{Counting, Refusal};
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use mailstore::plural::counted;
 use topology::{Command, FeatureLevel, Group, NodeState, Rejection, Topology};
 
-use super::confirm;
-use super::layout::check_moves;
-use super::quorum::{self, Disruption};
-use crate::arguments::Format;
-use crate::cluster_arguments::{ForceArguments, NodeCommand, ReuseArguments, WaitArguments};
+use super::layout::{WaitArguments, check_moves};
+use super::quorum::{self, Disruption, ForceArguments};
+use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::cluster_service::ClusterService;
-use crate::consent::{Answer, ConsentArguments};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::progress::{Part, Progress};
+use crate::output::progress::{Part, Progress};
+use crate::output::{Format, confirm};
 use crate::snapshot::{ClusterSnapshot, known, named};
 
 /// Interval between progress polls.
@@ -49,6 +48,69 @@ A storage node joins the cluster when it starts with an empty data directory and
      facteur node add --wait node-NUMBER
      facteur layout apply
 ";
+
+/// Subcommands of `node`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum NodeCommand {
+    /// Print the steps for adding a storage node, or wait for one to join
+    Add {
+        /// Wait until the node with this name has joined
+        #[arg(long, value_name = "NAME")]
+        wait: Option<String>,
+    },
+    /// Stop placing new replicas on a node
+    Cordon(NodeArgument),
+    /// Return a node to service after `cordon`, `drain` or `decommission`, or allow a removed node to rejoin
+    Uncordon(NodeArgument),
+    /// Move all leadership off a node for maintenance, and wait for completion
+    Drain {
+        #[command(flatten)]
+        node: NodeArgument,
+        #[command(flatten)]
+        wait: WaitArguments,
+        #[command(flatten)]
+        force: ForceArguments,
+    },
+    /// Move a node's replicas to other nodes, then remove it from the cluster
+    Decommission {
+        #[command(flatten)]
+        node: NodeArgument,
+        #[command(flatten)]
+        wait: WaitArguments,
+        #[command(flatten)]
+        consent: ConsentArguments,
+        #[command(flatten)]
+        reuse: ReuseArguments,
+        #[command(flatten)]
+        force: ForceArguments,
+    },
+    /// Declare a node's disk permanently lost, so that its replicas are rebuilt on other nodes
+    Replace {
+        #[command(flatten)]
+        node: NodeArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
+        #[command(flatten)]
+        force: ForceArguments,
+    },
+}
+
+/// The node that a command operates on.
+#[derive(Clone, Debug, Args)]
+pub struct NodeArgument {
+    /// Node name
+    #[arg(value_name = "NAME")]
+    pub(crate) name: String,
+}
+
+/// Whether the name of a removed node may be reused.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct ReuseArguments {
+    /// Allow a new node with this name to join automatically; this also admits anyone who has the old node's
+    /// certificate
+    #[arg(long)]
+    pub(crate) reuse_name: bool,
+}
 
 pub(crate) async fn run(
     command: &NodeCommand,

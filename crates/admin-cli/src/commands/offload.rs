@@ -8,17 +8,16 @@ use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use serde_json::{Value, json};
 use topology::OffloadPhase;
 
-use super::{confirm, doctor};
-use crate::arguments::Format;
+use super::doctor;
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::size::human;
 use crate::cluster_service::Services;
-use crate::consent::{Answer, ConsentArguments};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::progress::Gauge;
-use crate::size::human;
+use crate::output::progress::Gauge;
+use crate::output::table::{Align, TableWriter};
+use crate::output::{Format, confirm, json};
 use crate::snapshot::known;
-use crate::table::{Align, TableWriter};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -231,7 +230,7 @@ fn status(cluster: &Diagnosis, format: Format, console: &mut Console<'_>) -> Res
             .try_for_each(|problem| doctor::write_problem(problem, console))?;
     }
     match problems.len() {
-        0 => super::list::check_complete(cluster.silent_nodes(), console),
+        0 => crate::output::list::check_complete(cluster.silent_nodes(), console),
         count => Err(CliError::Unhealthy(format!(
             "found {}",
             counted(count, "problem")

@@ -1,22 +1,81 @@
 //! `facteur queue`.
 
+use clap::{Args, Subcommand};
 use futures::StreamExt;
-use mailstore::outgoing::{QueueRemoval, QueuedMail};
+use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::{Rejection, StoreError};
 use serde_json::json;
 
-use super::list::list;
 use super::named;
-use crate::arguments::Format;
-use crate::consent::{Answer, ConsentArguments};
+use crate::arguments::addresses::{AccountArgument, parse_account};
+use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::script_arguments::{QueueCommand, QueuedArguments};
-use crate::table::{Align, Column, write_fields};
-use crate::views::QueuedView;
+use crate::output::list::list;
+use crate::output::table::{Align, Column, write_fields};
+use crate::output::views::QueuedView;
+use crate::output::{Format, json};
+
+/// Subcommands of `queue`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum QueueCommand {
+    /// List queued outgoing messages
+    List {
+        #[command(flatten)]
+        queued: QueuedArguments,
+        /// Maximum number of messages to list
+        #[arg(long, value_name = "COUNT")]
+        limit: Option<usize>,
+    },
+    /// Show a queued message
+    Show {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// Message number within the account's queue
+        #[arg(value_parser = parse_number)]
+        number: OutgoingNumber,
+    },
+    /// Retry deferred messages now
+    Retry(QueuedArguments),
+    /// Remove messages from the queue; a message that the account has no copy of is stored in the account instead
+    Remove {
+        #[command(flatten)]
+        queued: QueuedArguments,
+        /// Send a bounce to each sender
+        #[arg(long)]
+        report: bool,
+        /// Drop a message even if the account has no copy of it
+        #[arg(long)]
+        discard: bool,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+}
+
+/// Selects queued messages.
+#[derive(Clone, Debug, Args)]
+pub struct QueuedArguments {
+    /// Address or ID of the sending account (default: all accounts)
+    #[arg(value_parser = parse_account)]
+    pub(crate) account: Option<AccountSelector>,
+    /// Message number within the account's queue (default: all messages)
+    #[arg(value_parser = parse_number)]
+    pub(crate) number: Option<OutgoingNumber>,
+    /// Only messages with a recipient in this domain
+    #[arg(long, value_name = "DOMAIN")]
+    pub(crate) domain: Option<String>,
+}
+
+impl QueuedArguments {
+    pub(crate) fn filter(&self) -> QueueFilter {
+        QueueFilter {
+            number: self.number,
+            domain: self.domain.clone(),
+        }
+    }
+}
 
 const COLUMNS: [Column; 8] = [
     ("ACCOUNT", Align::Left),
@@ -188,4 +247,10 @@ async fn change(
         }
     }
     Ok(outcome?)
+}
+
+fn parse_number(text: &str) -> Result<OutgoingNumber, &'static str> {
+    text.parse()
+        .map(OutgoingNumber)
+        .map_err(|_| "invalid message number")
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use clap::Args;
 use cluster_state::Counting;
 pub(super) use cluster_state::Disruption;
 use mailstore::StoreError;
@@ -10,7 +11,6 @@ use tokio::time::Instant;
 use topology::{Command, CommandApplied};
 
 use super::node::POLL_INTERVAL;
-use crate::cluster_arguments::ForceArguments;
 use crate::cluster_service::ClusterService;
 use crate::console::Console;
 use crate::error::CliError;
@@ -18,6 +18,14 @@ use crate::snapshot::ClusterSnapshot;
 
 /// How long a command waits for voters that are catching up, as they do after a restart or an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Whether to skip the safety check.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct ForceArguments {
+    /// Proceed even if a group would lose its quorum or its last copy, or move to a node with different settings
+    #[arg(long)]
+    pub(crate) force: bool,
+}
 
 /// Fails unless the disruption is safe or forced.
 pub(super) async fn require(

@@ -1,16 +1,56 @@
 //! `facteur quota`.
 
+use clap::{Args, Subcommand};
 use mailstore::account::QuotaLimits;
 use mailstore::ports::{AccountSelector, Administration};
 
-use super::{confirm, named};
-use crate::arguments::{Format, LimitArguments, QuotaCommand};
+use super::named;
+use crate::arguments::addresses::AccountArgument;
+use crate::arguments::size::{Limit, count_limit, human, storage_limit};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::size::{Limit, human};
-use crate::table::{Align, Column, TableWriter};
-use crate::views::QuotaView;
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::views::QuotaView;
+use crate::output::{Format, confirm, json};
+
+/// Subcommands of `quota`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum QuotaCommand {
+    /// Show an account's limits and usage
+    Show(AccountArgument),
+    /// Set an account's limits; omitted limits are unchanged
+    Set {
+        #[command(flatten)]
+        account: AccountArgument,
+        #[command(flatten)]
+        limits: LimitArguments,
+    },
+}
+
+/// Quota limits of an account.
+#[derive(Clone, Debug, Args)]
+pub struct LimitArguments {
+    /// Maximum total size of mail, e.g. 2GiB, or `none`
+    #[arg(long, value_name = "SIZE", value_parser = storage_limit)]
+    pub(crate) storage: Option<Limit>,
+    /// Maximum number of messages, or `none`
+    #[arg(long, value_name = "COUNT", value_parser = count_limit)]
+    pub(crate) messages: Option<Limit>,
+    /// Maximum number of mailboxes, or `none`
+    #[arg(long, value_name = "COUNT", value_parser = count_limit)]
+    pub(crate) mailboxes: Option<Limit>,
+}
+
+impl LimitArguments {
+    /// The number of limit options.
+    pub(crate) const COUNT: usize = 3;
+
+    /// Returns how many limits were given.
+    pub(crate) fn given(&self) -> usize {
+        let all: [_; Self::COUNT] = [self.storage, self.messages, self.mailboxes];
+        all.iter().flatten().count()
+    }
+}
 
 const COLUMNS: [Column; 3] = [
     ("RESOURCE", Align::Left),

@@ -7,18 +7,19 @@ use mailstore::ports::{AccountSelector, AclEntry, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::Rights;
 
-use super::{confirm, named};
-use crate::arguments::{AccountArgument, Format, new_address};
+use super::named;
+use crate::arguments::addresses::{AccountArgument, parse_new_address};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::views::AccountView;
+use crate::output::views::AccountView;
+use crate::output::{Format, confirm};
 
 #[derive(Clone, Debug, Args)]
 pub struct RenameArguments {
     #[command(flatten)]
     pub account: AccountArgument,
     /// New login address
-    #[arg(value_parser = new_address)]
+    #[arg(value_parser = parse_new_address)]
     pub address: Address,
     /// In another domain, keep the aliases outside it and the grants to `anyone` and to domains
     #[arg(long)]

@@ -1,22 +1,88 @@
 //! `facteur restore`.
 
+use clap::Args;
 use futures::StreamExt;
 use mailstore::address::Address;
+use mailstore::name::MailboxName;
 use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
-use mailstore::ports::backup::{Backups, RestoreProgress};
-use mailstore::{Rejection, StoreError};
+use mailstore::ports::backup::{
+    Backups, RestoreDestination, RestoreProgress, RestoreRequest, RestoreSelection,
+};
+use mailstore::{Rejection, StoreError, Uid, UidSet};
 use serde_json::{Value, json};
 
+use super::backup::error::backup_error;
 use super::backup::restore_point;
-use super::backup_error::backup_error;
-use super::list::write_array;
-use crate::arguments::Format;
-use crate::backup_arguments::RestoreArguments;
+use super::backup::source::{ClusterArgument, GroupsArgument, PointInTimeArgument};
+use crate::arguments::CommonArguments;
+use crate::arguments::addresses::{parse_account, parse_new_address};
 use crate::console::Console;
 use crate::error::CliError;
-use crate::status_line::StatusLine;
-use crate::table::{Align, Column, TableWriter};
+use crate::output::Format;
+use crate::output::list::write_array;
+use crate::output::status_line::StatusLine;
+use crate::output::table::{Align, Column, TableWriter};
+
+/// Arguments of `restore`.
+#[derive(Clone, Debug, Args)]
+pub struct RestoreArguments {
+    #[command(flatten)]
+    pub(crate) common: CommonArguments,
+    /// Account ID or address; an address that is in use means the account that has it now
+    #[arg(value_parser = parse_account, required_unless_present = "all")]
+    pub(crate) account: Option<AccountSelector>,
+    /// Restore every account that is in the backup but missing from the cluster
+    #[arg(long, conflicts_with_all = ["account", "to", "mailbox", "in_place"])]
+    all: bool,
+    #[command(flatten)]
+    point_in_time: PointInTimeArgument,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgument,
+    #[command(flatten)]
+    groups: GroupsArgument,
+    /// Restore only this mailbox
+    #[arg(long, value_name = "NAME", value_parser = MailboxName::parse)]
+    mailbox: Option<MailboxName>,
+    /// Restore only these UIDs of the mailbox, as listed by `backup show`, e.g. 7 or 4:9; may be repeated
+    #[arg(long, value_name = "UID", value_parser = parse_uid_range, requires = "mailbox")]
+    uid: Vec<(Uid, Uid)>,
+    /// Destination account, created if missing; required to restore into another account (default: the original account)
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_new_address)]
+    to: Option<Address>,
+    /// Restore into the original mailboxes; otherwise an existing account receives the mail under `Restored`
+    #[arg(long)]
+    in_place: bool,
+    /// Read the backup and show the message counts without changing anything
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+impl RestoreArguments {
+    /// Converts the arguments to a restore request.
+    pub(crate) fn request(&self) -> RestoreRequest {
+        let mut uids = UidSet::new();
+        for (first, last) in &self.uid {
+            uids.insert_range(*first, *last);
+        }
+        RestoreRequest {
+            from: self.cluster.from,
+            groups: self.groups.count,
+            accounts: match &self.account {
+                Some(account) => RestoreSelection::One(account.clone(), self.to.clone()),
+                None => RestoreSelection::Missing,
+            },
+            at: self.point_in_time.at,
+            mailbox: self.mailbox.clone(),
+            uids,
+            destination: match self.in_place {
+                true => RestoreDestination::Original,
+                false => RestoreDestination::Separate,
+            },
+            is_dry_run: self.dry_run,
+        }
+    }
+}
 
 const COLUMNS: [Column; 7] = [
     ("ACCOUNT", Align::Left),
@@ -212,4 +278,12 @@ fn value(step: &RestoreProgress) -> Value {
         "present": present,
         "lost": step.lost,
     })
+}
+
+fn parse_uid_range(text: &str) -> Result<(Uid, Uid), &'static str> {
+    let (first, last) = text.split_once(':').unwrap_or((text, text));
+    let uid = |text: &str| text.parse().ok().and_then(Uid::new);
+    uid(first)
+        .zip(uid(last))
+        .ok_or("expected a UID or a UID range such as 4:9")
 }

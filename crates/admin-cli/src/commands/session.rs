@@ -1,21 +1,41 @@
 //! `facteur session`.
 
+use clap::Subcommand;
 use mailstore::SessionId;
 use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration};
 use serde_json::json;
 use topology::NodeState;
 
-use super::list::{check_complete, list_all};
 use super::named;
-use crate::arguments::{Format, SessionCommand};
+use crate::arguments::addresses::{AccountArgument, parse_account};
 use crate::cluster_service::Services;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
+use crate::output::list::{check_complete, list_all};
+use crate::output::table::{Align, Column};
+use crate::output::views::SessionView;
+use crate::output::{Format, json};
 use crate::snapshot::known;
-use crate::table::{Align, Column};
-use crate::views::SessionView;
+
+/// Subcommands of `session`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum SessionCommand {
+    /// List the sessions of one account or of all accounts
+    List {
+        /// Account address or ID
+        #[arg(value_parser = parse_account)]
+        account: Option<AccountSelector>,
+    },
+    /// Terminate an account's sessions
+    Kick {
+        #[command(flatten)]
+        account: AccountArgument,
+        /// Terminate only the session with this ID
+        #[arg(long, value_name = "ID", value_parser = parse_session)]
+        session: Option<SessionId>,
+    },
+}
 
 const COLUMNS: [Column; 8] = [
     ("ADDRESS", Align::Left),
@@ -87,4 +107,8 @@ async fn kick(
         Format::Json => json::write_value(console.output, &json!({ "ended": ended }))?,
     }
     Ok(())
+}
+
+fn parse_session(text: &str) -> Result<SessionId, &'static str> {
+    SessionId::from_hex(text).ok_or("invalid session ID")
 }

@@ -1,20 +1,100 @@
 //! The `facteur sieve` subcommands that manage users' scripts.
 
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::script::{Script, ScriptName};
 use serde_json::json;
 
-use super::list::list_all;
-use super::{confirm, named, read};
-use crate::arguments::Format;
-use crate::consent::Answer;
+use super::{named, read};
+use crate::arguments::CommonArguments;
+use crate::arguments::addresses::AccountArgument;
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::size::human;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::script_arguments::{PutScriptArguments, ScriptArguments, ScriptCommand};
-use crate::size::human;
-use crate::table::{Align, Column};
-use crate::views::ScriptView;
+use crate::output::list::list_all;
+use crate::output::table::{Align, Column};
+use crate::output::views::ScriptView;
+use crate::output::{Format, confirm, json};
+
+/// The `sieve` subcommands for users' scripts. The binary adds subcommands of its own, so each of these carries the
+/// common options itself.
+#[derive(Clone, Debug, Subcommand)]
+pub enum ScriptCommand {
+    /// List a user's scripts and the last failure of each
+    List(OwnerArguments),
+    /// Print a user's script
+    Get(ScriptArguments),
+    /// Validate a script and store it for a user
+    Put(PutScriptArguments),
+    /// Make a script the user's only active script, which runs on incoming mail
+    Activate(ScriptArguments),
+    /// Deactivate a user's active script
+    Deactivate(OwnerArguments),
+    /// Delete an inactive script of a user
+    Delete(DeleteScriptArguments),
+}
+
+/// Selects the account that owns the scripts.
+#[derive(Clone, Debug, Args)]
+pub struct OwnerArguments {
+    #[command(flatten)]
+    pub(crate) account: AccountArgument,
+    #[command(flatten)]
+    pub(crate) common: CommonArguments,
+}
+
+/// Selects one script.
+#[derive(Clone, Debug, Args)]
+pub struct ScriptArguments {
+    #[command(flatten)]
+    pub(crate) owner: OwnerArguments,
+    /// Script name
+    #[arg(value_parser = parse_script_name)]
+    pub(crate) name: ScriptName,
+}
+
+/// Arguments of `sieve put`.
+#[derive(Clone, Debug, Args)]
+pub struct PutScriptArguments {
+    #[command(flatten)]
+    pub(crate) script: ScriptArguments,
+    /// Sieve script file; - reads standard input
+    pub(crate) file: PathBuf,
+    #[command(flatten)]
+    pub(crate) consent: ConsentArguments,
+}
+
+/// Arguments of `sieve delete`.
+#[derive(Clone, Debug, Args)]
+pub struct DeleteScriptArguments {
+    #[command(flatten)]
+    pub(crate) script: ScriptArguments,
+    #[command(flatten)]
+    pub(crate) consent: ConsentArguments,
+}
+
+impl ScriptCommand {
+    /// Returns the arguments that select the account.
+    fn owner(&self) -> &OwnerArguments {
+        match self {
+            Self::List(owner) | Self::Deactivate(owner) => owner,
+            Self::Get(script) | Self::Activate(script) => &script.owner,
+            Self::Put(new) => &new.script.owner,
+            Self::Delete(old) => &old.script.owner,
+        }
+    }
+
+    pub(crate) fn account(&self) -> &AccountSelector {
+        &self.owner().account.account
+    }
+
+    pub(crate) fn common(&self) -> &CommonArguments {
+        &self.owner().common
+    }
+}
 
 const COLUMNS: [Column; 4] = [
     ("NAME", Align::Left),
@@ -126,4 +206,8 @@ async fn put(
         false => format!("Stored {name} for {owner}. It is not active."),
     };
     confirm(format, console, &sentence)
+}
+
+fn parse_script_name(text: &str) -> Result<ScriptName, &'static str> {
+    ScriptName::parse(text).ok_or("invalid script name")
 }

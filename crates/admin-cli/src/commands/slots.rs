@@ -2,26 +2,51 @@
 
 use std::collections::BTreeMap;
 
+use clap::Args;
 use cluster_state::ClusterState;
 use mailstore::GroupId;
 use mailstore::plural::counted;
-use mailstore::ports::Administration;
+use mailstore::ports::{AccountSelector, Administration};
 use serde_json::{Value, json};
 use topology::{Command, Epoch, MoveOutcome, SlotBatch, SlotChoice, SlotMoveRequest, apply, plan_slots};
 
-use super::confirm;
+use super::group::parse_group;
+use super::layout::WaitArguments;
 use super::node::POLL_INTERVAL;
-use crate::arguments::Format;
-use crate::cluster_arguments::MoveSlotsArguments;
+use crate::arguments::addresses::parse_account;
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::size::human;
 use crate::cluster_service::{ClusterService, Services};
-use crate::consent::Answer;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
-use crate::progress::{Part, Progress};
-use crate::size::human;
+use crate::output::progress::{Part, Progress};
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::{Format, confirm, json};
 use crate::snapshot::{ClusterSnapshot, known};
-use crate::table::{Align, Column, TableWriter};
+
+/// Arguments of `group move-slots`.
+#[derive(Clone, Debug, Args)]
+pub struct MoveSlotsArguments {
+    /// Number of the destination group
+    #[arg(value_name = "TO", value_parser = parse_group)]
+    pub(crate) to: GroupId,
+    /// Source group (default: every group that has more slots)
+    #[arg(long, value_name = "GROUP", value_parser = parse_group)]
+    pub(crate) from: Option<GroupId>,
+    /// Number of slots to move, out of 16384 (default: an equal share)
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) slots: Option<usize>,
+    /// Move the slot of this account, from whichever group owns it; may be repeated
+    #[arg(long = "account", value_name = "ACCOUNT", value_parser = parse_account, conflicts_with_all = ["from", "slots"])]
+    pub(crate) accounts: Vec<AccountSelector>,
+    /// Show the planned moves without changing anything
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) consent: ConsentArguments,
+    #[command(flatten)]
+    pub(crate) wait: WaitArguments,
+}
 
 const MOVE_COLUMNS: [Column; 4] = [
     ("FROM", Align::Right),

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::list::write_array;
-use crate::arguments::Format;
+use crate::arguments::size::human;
 use crate::cluster_service::Services;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::size::human;
-use crate::table::{Align, Column, TableWriter};
-use crate::views::{GroupView, NodeView};
+use crate::output::Format;
+use crate::output::list::write_array;
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::views::{GroupView, NodeView};
 
 const NODE_COLUMNS: [Column; 6] = [
     ("NODE", Align::Left),

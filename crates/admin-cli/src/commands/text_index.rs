@@ -5,16 +5,15 @@ use mailstore::ports::TextIndexStatus;
 use serde_json::{Value, json};
 use topology::{Group, Topology};
 
-use super::confirm;
-use super::list::{check_complete, write_array};
-use crate::arguments::Format;
+use crate::arguments::size::human;
 use crate::cluster_service::Services;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::size::human;
+use crate::output::list::{check_complete, write_array};
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::views::time;
+use crate::output::{Format, confirm};
 use crate::snapshot::{known, name_of, named};
-use crate::table::{Align, Column, TableWriter};
-use crate::views::time;
 
 const COLUMNS: [Column; 8] = [
     ("GROUP", Align::Right),

@@ -3,22 +3,55 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use admin_access::tokens;
+use clap::{Args, Subcommand};
 use mailstore::StoreError;
+use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
 use serde::Serialize;
 use topology::{AdminRole, ApiToken, Command, FeatureLevel};
 
-use super::confirm;
-use super::list::list_all;
-use crate::arguments::Format;
+use crate::arguments::addresses::parse_domain;
 use crate::cluster_service::Services;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
+use crate::output::list::list_all;
+use crate::output::table::{Align, Column};
+use crate::output::views::time;
+use crate::output::{Format, confirm, json};
 use crate::snapshot::known;
-use crate::table::{Align, Column};
-use crate::token_arguments::{NewToken, TokenCommand};
-use crate::views::time;
+
+const LIFETIME_MAX: Duration = Duration::from_hours(24 * 3653);
+
+/// Subcommands of `token`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum TokenCommand {
+    /// Create a token and print its secret, which cannot be shown again
+    Add(NewToken),
+    /// List the tokens, without their secrets
+    List,
+    /// Revoke a token
+    Revoke {
+        /// Name of the token
+        name: String,
+    },
+}
+
+/// The token to create.
+#[derive(Clone, Debug, Args)]
+pub struct NewToken {
+    /// Name that identifies its holder in the audit log
+    #[arg(value_parser = parse_name)]
+    pub(crate) name: String,
+    /// site-admin, domain-admin, help-desk or read-only
+    #[arg(long, value_parser = parse_role)]
+    pub(crate) role: AdminRole,
+    /// Limit the token to this domain; may be repeated
+    #[arg(long = "domain", value_name = "DOMAIN", value_delimiter = ',', value_parser = parse_domain)]
+    pub(crate) domains: Vec<DomainName>,
+    /// Time until it expires, at most 10 years
+    #[arg(long, value_name = "TIME", default_value = "90d", value_parser = parse_lifetime)]
+    pub(crate) expires: Duration,
+}
 
 const COLUMNS: [Column; 5] = [
     ("NAME", Align::Left),
@@ -148,4 +181,22 @@ fn row(view: TokenView<'_>) -> [String; 5] {
             view.domains.join(",")
         },
     ]
+}
+
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    let name = ApiToken::is_valid_name(text).then(|| text.to_owned());
+    name.ok_or("expected 1 to 64 letters, digits and .-_@")
+}
+
+fn parse_role(text: &str) -> Result<AdminRole, &'static str> {
+    let role = AdminRole::ALL
+        .into_iter()
+        .find(|role| role.as_str().eq_ignore_ascii_case(text));
+    role.ok_or("expected site-admin, domain-admin, help-desk or read-only")
+}
+
+fn parse_lifetime(text: &str) -> Result<Duration, &'static str> {
+    let lifetime = humantime::parse_duration(text).ok();
+    let lifetime = lifetime.filter(|lifetime| (Duration::from_secs(1)..=LIFETIME_MAX).contains(lifetime));
+    lifetime.ok_or("expected a duration from 1s to 10years, such as 90d")
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use clap::Args;
+use mailstore::name::MailboxName;
 use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration, TransferRequest};
 use mailstore::query::MailboxTree;
@@ -10,14 +12,34 @@ use mailstore::{Rejection, StoreError, Uid};
 use serde_json::json;
 
 use super::named;
-use crate::arguments::{Format, TransferArguments};
+use crate::arguments::addresses::parse_account;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json;
+use crate::output::{Format, json};
 use crate::remedy::Subject;
 
 /// Interval between polls for completion of a transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Arguments of `mailbox transfer`.
+#[derive(Clone, Debug, Args)]
+pub struct TransferArguments {
+    /// Address or ID of the source account
+    #[arg(value_name = "FROM-ACCOUNT", value_parser = parse_account)]
+    pub(crate) from: AccountSelector,
+    /// Source mailbox, with / as the hierarchy separator
+    #[arg(value_parser = MailboxName::parse)]
+    pub(crate) mailbox: MailboxName,
+    /// Address or ID of the destination account
+    #[arg(value_name = "TO-ACCOUNT", value_parser = parse_account)]
+    pub(crate) to: AccountSelector,
+    /// Destination mailbox, created if missing (default: the source mailbox's name)
+    #[arg(long, value_name = "NAME", value_parser = MailboxName::parse)]
+    pub(crate) to_mailbox: Option<MailboxName>,
+    /// Copy the messages instead of moving them
+    #[arg(long)]
+    pub(crate) copy: bool,
+}
 
 pub(super) async fn transfer(
     arguments: &TransferArguments,

@@ -1,21 +1,84 @@
 //! `facteur undelete`.
 
+use clap::{Args, Subcommand};
+use mailstore::name::MailboxName;
 use mailstore::plural::counted;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::reply::Restored;
-use mailstore::undelete::{DeletedMail, DeletedQuery};
+use mailstore::undelete::{DeletedMail, DeletedQuery, PointInTime};
 use mailstore::{Rejection, StoreError};
 use serde_json::json;
 
-use super::{cell, named};
-use crate::arguments::{Format, UndeleteCommand};
-use crate::consent::Answer;
+use super::named;
+use crate::arguments::addresses::AccountArgument;
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::arguments::point_in_time::parse_point_in_time;
+use crate::arguments::size::human;
 use crate::console::Console;
 use crate::error::{CliError, Exit};
-use crate::json;
-use crate::size::human;
-use crate::table::{Align, Column, TableWriter};
-use crate::views::{DeletedMailView, DeletedMailboxView, DeletedMessageView};
+use crate::output::table::{Align, Column, TableWriter};
+use crate::output::views::{DeletedMailView, DeletedMailboxView, DeletedMessageView};
+use crate::output::{Format, cell, json};
+
+/// Subcommands of `undelete`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum UndeleteCommand {
+    /// List deleted mail that can be restored
+    List {
+        #[command(flatten)]
+        account: AccountArgument,
+        #[command(flatten)]
+        deleted: DeletedArguments,
+    },
+    /// Restore deleted mail that matches all given filters; at least one is required
+    Restore {
+        #[command(flatten)]
+        account: AccountArgument,
+        #[command(flatten)]
+        deleted: DeletedArguments,
+    },
+    /// Permanently remove all deleted mail of an account
+    Purge {
+        #[command(flatten)]
+        account: AccountArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+}
+
+/// Filters for deleted mail.
+#[derive(Clone, Debug, Args)]
+pub struct DeletedArguments {
+    /// Only mail deleted from this mailbox, with / as the hierarchy separator; a deleted mailbox is restored with
+    /// everything it held when it was deleted
+    #[arg(long, value_name = "NAME", value_parser = MailboxName::parse)]
+    mailbox: Option<MailboxName>,
+    /// Only mail deleted since this time: a timestamp such as 2026-08-01T09:00:00+02:00, or an age such as 2h
+    #[arg(long, value_name = "TIME", value_parser = parse_point_in_time)]
+    since: Option<PointInTime>,
+    /// Only mail deleted before this time; same format as --since
+    #[arg(long, value_name = "TIME", value_parser = parse_point_in_time)]
+    before: Option<PointInTime>,
+    /// Only mail whose sender name or address contains this text
+    #[arg(long, value_name = "TEXT")]
+    from: Option<String>,
+    /// Only mail whose subject contains this text
+    #[arg(long, value_name = "TEXT")]
+    subject: Option<String>,
+}
+
+impl DeletedArguments {
+    /// Converts the filters to a query.
+    pub(crate) fn query(&self) -> DeletedQuery {
+        DeletedQuery {
+            mailbox: self.mailbox.clone(),
+            since: self.since,
+            before: self.before,
+            sender: self.from.clone(),
+            subject: self.subject.clone(),
+        }
+    }
+}
 
 const MAILBOX_COLUMNS: [Column; 3] = [
     ("DELETED", Align::Left),

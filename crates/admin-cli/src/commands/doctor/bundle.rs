@@ -22,9 +22,10 @@ processes.json  The version of each process, and the settings that differ from t
 metrics/        The metrics of each storage node; a process that is only a proxy has its own at /metrics
 ";
 
-/// Writes the archive to a new file.
+/// Writes the archive to a new file. A part of one is removed again.
 pub(super) fn save(cluster: &Diagnosis, path: &Path) -> Result<(), CliError> {
-    let saved = File::create_new(path).and_then(|file| write(cluster, file));
+    let saved = File::create_new(path)
+        .and_then(|file| write(cluster, file).inspect_err(|_| drop(std::fs::remove_file(path))));
     saved.map_err(|source| CliError::Bundle {
         path: path.to_owned(),
         source,

@@ -4,13 +4,12 @@ use mailstore::ids::NodeId;
 use topology::NodeLiveness;
 
 use super::{check_moves, parts};
-use crate::arguments::Format;
 use crate::cluster_service::ClusterService;
-use crate::commands::confirm;
 use crate::commands::node::POLL_INTERVAL;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::progress::Progress;
+use crate::output::progress::Progress;
+use crate::output::{Format, confirm};
 use crate::snapshot::{ClusterSnapshot, ReplicaChange};
 
 /// `watch` ends after this many consecutive polls without a change, because the controller pauses between its rounds.

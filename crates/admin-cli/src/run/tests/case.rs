@@ -12,10 +12,10 @@ use clap::{Parser, Subcommand};
 
 use crate::arguments::AdminCommand;
 use crate::cluster_service::Services;
+use crate::commands::sieve::ScriptCommand;
 use crate::console::{Console, PasswordPrompt};
 use crate::error::Exit;
 use crate::run::{execute, report, usage_exit};
-use crate::script_arguments::ScriptCommand;
 
 #[derive(Parser)]
 #[command(name = "facteur")]

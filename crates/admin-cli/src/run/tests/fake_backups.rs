@@ -7,9 +7,8 @@ use futures::{StreamExt, stream};
 use mailstore::address::Address;
 use mailstore::name::MailboxName;
 use mailstore::ports::backup::{
-    AMBIGUOUS_ADDRESS, BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList,
-    BackupProgress, BackupQuery, Backups, ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest,
-    RestoreSelection, VerifyStep,
+    BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
+    Backups, ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, RestoreSelection, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
@@ -31,7 +30,7 @@ fn known(account: &AccountSelector) -> Result<Address, StoreError> {
             Err(Rejection::NoSuchAccount.into())
         }
         AccountSelector::Address(address) if address.as_str().starts_with("reused") => {
-            Err(StoreError::Internal(format!("{AMBIGUOUS_ADDRESS}two accounts")))
+            Err(StoreError::AmbiguousAddress("two accounts".to_owned()))
         }
         AccountSelector::Address(address) if address.as_str().starts_with("empty") => {
             Err(Rejection::NoSuchMailbox.into())

@@ -2,14 +2,13 @@
 
 use mailstore::name::MailboxName;
 use mailstore::ports::AccountSelector;
-use mailstore::ports::backup::AMBIGUOUS_ADDRESS;
 use mailstore::{Rejection, StoreError};
 
-use super::named;
+use crate::commands::named;
 use crate::error::{CliError, Exit};
 
 /// Explains why an account, or all accounts, could not be read from a backup.
-pub(super) fn backup_error(
+pub(crate) fn backup_error(
     error: StoreError,
     account: Option<&AccountSelector>,
     mailbox: Option<&MailboxName>,
@@ -41,7 +40,6 @@ pub(super) fn backup_error(
             ),
             Exit::TemporaryFailure,
         ),
-        (StoreError::Internal(text), _) if text.starts_with(AMBIGUOUS_ADDRESS) => (text, Exit::Data),
         (error, _) => return error.into(),
     };
     CliError::Explained { message, exit }

@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::Instant;
 
 use crate::console::Console;
-use crate::progress::LINE_INTERVAL;
+use crate::output::progress::LINE_INTERVAL;
 
 /// A status line that is cleared on drop.
 pub(crate) struct StatusLine {

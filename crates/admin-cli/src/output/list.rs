@@ -7,11 +7,11 @@ use futures::stream::BoxStream;
 use mailstore::StoreError;
 use serde::Serialize;
 
-use crate::arguments::Format;
 use crate::console::Console;
 use crate::error::CliError;
-use crate::json::ArrayWriter;
-use crate::table::{Column, TableWriter};
+use crate::output::Format;
+use crate::output::json::ArrayWriter;
+use crate::output::table::{Column, TableWriter};
 
 type Items<'a, T> = BoxStream<'a, Result<T, StoreError>>;
 
@@ -19,7 +19,7 @@ type Items<'a, T> = BoxStream<'a, Result<T, StoreError>>;
 type Rows<V, const N: usize> = ([Column; N], fn(V) -> [String; N]);
 
 /// Prints an in-memory list.
-pub(super) fn list_all<V: Serialize, const N: usize>(
+pub(crate) fn list_all<V: Serialize, const N: usize>(
     views: impl IntoIterator<Item = V>,
     (columns, row): Rows<V, N>,
     (format, console): (Format, &mut Console<'_>),
@@ -35,7 +35,7 @@ pub(super) fn list_all<V: Serialize, const N: usize>(
 }
 
 /// Writes a JSON array, one element per line.
-pub(super) fn write_array(
+pub(crate) fn write_array(
     values: impl IntoIterator<Item: Serialize>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
@@ -47,7 +47,7 @@ pub(super) fn write_array(
 }
 
 /// Prints items as they arrive, since there may be millions.
-pub(super) async fn list<T, V: Serialize, const N: usize>(
+pub(crate) async fn list<T, V: Serialize, const N: usize>(
     items: Items<'_, T>,
     views: fn(&T) -> Vec<V>,
     rows: Rows<V, N>,
@@ -99,7 +99,7 @@ async fn list_array<T, V: Serialize>(
 }
 
 /// Flushes the list, then fails if any node did not contribute to it.
-pub(super) fn check_complete(
+pub(crate) fn check_complete(
     silent: impl Iterator<Item = String>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
@@ -117,7 +117,7 @@ mod tests {
 
     use super::*;
     use crate::TerminalPrompt;
-    use crate::table::Align;
+    use crate::output::table::Align;
 
     /// The JSON array stays open, so that no parser takes it for the whole list.
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! Backup problems that the storage nodes report, for `backup list`.
 
-use crate::backup_arguments::{BackupArguments, BackupCommand};
 use crate::cluster_service::ClusterService;
+use crate::commands::backup::{BackupArguments, BackupCommand};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::snapshot::ClusterSnapshot;

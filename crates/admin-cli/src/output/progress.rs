@@ -6,8 +6,8 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::Instant;
 
+use crate::arguments::size::human;
 use crate::console::Console;
-use crate::size::human;
 
 /// Minimum interval between progress lines while only the byte count changes.
 pub(crate) const LINE_INTERVAL: Duration = Duration::from_secs(15);
