@@ -8,8 +8,9 @@
 pub mod addresses;
 mod certificate_check;
 pub(crate) mod checks;
+pub mod clients;
 pub mod connections;
-pub(crate) mod external_auth;
+mod external_auth;
 mod frontends;
 mod gauges;
 mod health;
@@ -19,7 +20,7 @@ pub(crate) mod listeners;
 mod maintenance;
 mod moved_nodes;
 mod mta_sockets;
-pub(crate) mod rspamd;
+mod rspamd;
 pub mod server;
 pub mod static_topology;
 pub mod storage;
@@ -34,7 +35,8 @@ use consensus::Formats;
 use data_dir::DataDir;
 use host::exit::{Exit, Failure};
 use pki::Certificates;
-use rpc::AddressBook;
+use router::TopologyCache;
+use rpc::{AddressBook, OwnCluster};
 use settings::{Role, Settings};
 use tls::NodeName;
 
@@ -61,6 +63,8 @@ pub struct ProcessContext {
     pub formats: Formats,
     /// Storage node addresses learned outside the settings and the topology.
     pub address_book: AddressBook,
+    /// The newest topology. A process without the storage role gets it from a storage node.
+    pub known: TopologyCache,
 }
 
 impl ProcessContext {
@@ -84,6 +88,9 @@ impl ProcessContext {
         let name = name_in_cluster(&settings, &host)?;
         let topology = StaticTopology::of(&settings)?;
         let certificates = Certificates::open(&settings, &data, topology.is_networked())?;
+        let known = TopologyCache::default();
+        let cached = known.clone();
+        let cluster = OwnCluster::new(move || cached.get().map(|topology| topology.cluster));
         Ok(Self {
             settings,
             data,
@@ -93,7 +100,8 @@ impl ProcessContext {
             host,
             version: build.version,
             formats: build.formats.clone(),
-            address_book: AddressBook::default(),
+            address_book: AddressBook::of(cluster),
+            known,
         })
     }
 

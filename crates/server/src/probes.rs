@@ -4,7 +4,6 @@
 mod offload;
 pub mod user_sources;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use backup::Destination;
@@ -17,12 +16,11 @@ use packs::Location;
 use passthrough::{BackendMailRelay, TcpBackendConnector};
 use router::TopologyCache;
 use settings::{Role, Settings};
-use smarthost::{Smarthost, SmtpClient};
-use userdb::IdentitySources;
+use smarthost::Smarthost;
 
-use crate::compose::rspamd::RspamdFilter;
+use crate::compose::clients::Clients;
+use crate::options;
 use crate::options::otlp::Otlp;
-use crate::{compose, options};
 
 /// Timeout for the smarthost, whose client waits for minutes, as SMTP requires.
 const SMARTHOST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,45 +31,25 @@ pub type Probed = Result<Vec<String>, Failure>;
 /// The external services of a process, with the credentials that it read when it started.
 pub struct Probes {
     settings: Settings,
-    sources: Option<Arc<IdentitySources>>,
+    clients: Clients,
     backups: Option<Destination>,
     offload: Option<Location>,
     /// Empty before the first start.
     known: TopologyCache,
-    smarthost: Option<SmtpClient>,
-    issuers: Option<Arc<Issuers>>,
-    rspamd: Option<RspamdFilter>,
-    backend_logins: Option<TcpBackendConnector>,
-    backend_mail: Option<BackendMailRelay>,
     otlp: OtlpOptions,
 }
 
 impl Probes {
-    /// Prepares the probes of the services that the process's roles use, and of these user sources.
+    /// Prepares the probes of these clients, and of the other services that the process's roles use.
     ///
     /// # Errors
     ///
     /// Fails if their settings, or a file that they name, are invalid.
-    pub fn new(
-        settings: &Settings,
-        sources: Option<Arc<IdentitySources>>,
-        known: TopologyCache,
-    ) -> Result<Self, Failure> {
-        let has = |role| settings.server.roles.contains(&role).then_some(settings);
-        let (stores, host) = (has(Role::Storage), compose::host_name(settings));
-        // The clients of the probes count nothing.
-        let meter = opentelemetry::global::meter("probes");
-        let logins = has(Role::Proxy)
-            .map(options::passthrough::backends)
-            .transpose()?
-            .flatten();
-        let mail = has(Role::Lmtp)
-            .map(|settings| options::passthrough::mail(settings, &host))
-            .transpose()?
-            .flatten();
+    pub fn new(settings: &Settings, clients: Clients, known: TopologyCache) -> Result<Self, Failure> {
+        let stores = settings.server.roles.contains(&Role::Storage).then_some(settings);
         Ok(Self {
             settings: settings.clone(),
-            sources,
+            clients,
             backups: stores
                 .map(options::backup::backups)
                 .transpose()?
@@ -79,14 +57,6 @@ impl Probes {
                 .map(|options| options.destination),
             offload: stores.map(options::offload::location).transpose()?.flatten(),
             known,
-            smarthost: stores
-                .map(|settings| options::outgoing::smarthost(settings, &host))
-                .transpose()?
-                .flatten(),
-            issuers: stores.map(compose::external_auth::issuer).transpose()?.flatten(),
-            rspamd: stores.map(compose::rspamd::rspamd).transpose()?.flatten(),
-            backend_logins: logins.map(|options| TcpBackendConnector::new(options, &meter)),
-            backend_mail: mail.map(|options| BackendMailRelay::new(options, &meter)),
             otlp: Otlp::of(settings).options,
         })
     }
@@ -96,7 +66,7 @@ impl Probes {
         [
             (
                 Check::UserSources,
-                user_sources::probe(&self.settings, self.sources.as_deref()).boxed(),
+                user_sources::probe(&self.settings, self.clients.sources.as_deref()).boxed(),
             ),
             (Check::Backups, self.backups().boxed()),
             (Check::Offload, self.offload().boxed()),
@@ -120,7 +90,7 @@ impl Probes {
 
     /// Opens a session, with TLS and login if configured, and sends nothing.
     async fn smarthost(&self) -> Probed {
-        let Some(client) = &self.smarthost else {
+        let Some(client) = &self.clients.smarthost else {
             return Ok(Vec::new());
         };
         let line = |text: &str| format!("smarthost {}:{}: {text}", client.host, client.port);
@@ -141,11 +111,11 @@ impl Probes {
     }
 
     async fn issuers(&self) -> Probed {
-        probed(OptionFuture::from(self.issuers.as_deref().map(Issuers::probe)).await)
+        probed(OptionFuture::from(self.clients.issuers.as_deref().map(Issuers::probe)).await)
     }
 
     async fn rspamd(&self) -> Probed {
-        let outcome = OptionFuture::from(self.rspamd.as_ref().map(|filter| filter.0.probe())).await;
+        let outcome = OptionFuture::from(self.clients.rspamd.as_ref().map(|filter| filter.0.probe())).await;
         let line = |text: &str| format!("rspamd: {text}");
         probed(outcome.map(|outcome| {
             outcome
@@ -155,8 +125,13 @@ impl Probes {
     }
 
     async fn backends(&self) -> Probed {
-        let logins = OptionFuture::from(self.backend_logins.as_ref().map(TcpBackendConnector::probe));
-        let mail = OptionFuture::from(self.backend_mail.as_ref().map(BackendMailRelay::probe));
+        let logins = OptionFuture::from(
+            self.clients
+                .backend_logins
+                .as_deref()
+                .map(TcpBackendConnector::probe),
+        );
+        let mail = OptionFuture::from(self.clients.backend_mail.as_deref().map(BackendMailRelay::probe));
         let (logins, mail) = tokio::join!(logins, mail);
         Ok([probed(logins)?, probed(mail)?].concat())
     }

@@ -195,7 +195,7 @@ mod tests {
                     (
                         _,
                         "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption"
-                    ) | (_, "trace-context" | "audit")
+                    ) | (_, "trace-context" | "audit" | "throttle" | "http-server")
                         | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")

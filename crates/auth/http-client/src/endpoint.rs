@@ -1,7 +1,6 @@
 //! Service URLs.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::str::FromStr;
 
 use http::Uri;
@@ -73,7 +72,7 @@ impl FromStr for Endpoint {
 
     /// Parses a URL that uses either TLS or a loopback host.
     fn from_str(text: &str) -> Result<Self, HttpError> {
-        Self::read(text, is_loopback_host)
+        Self::read(text, tls::is_loopback_host)
             .ok_or_else(|| HttpError::Endpoint(without_secrets(text), "on this machine"))
     }
 }
@@ -89,14 +88,6 @@ pub fn without_secrets(url: &str) -> String {
         .split_once('?')
         .map_or((rest, ""), |(rest, _)| (rest, "?..."));
     [scheme, user, rest, query].concat()
-}
-
-/// Returns whether the host is a loopback name or address.
-fn is_loopback_host(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
 impl fmt::Display for Endpoint {

@@ -52,7 +52,7 @@ impl Issuers {
     }
 
     fn speaks_for(&self, issuer: &Issuer, user: &Address) -> bool {
-        let own = user.as_str().rsplit_once('@').map(|(_, domain)| domain);
+        let own = user.domain();
         let mut listed = self
             .domains
             .iter()

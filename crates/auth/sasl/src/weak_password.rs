@@ -18,10 +18,8 @@ const SUFFIX_BYTES_MAX: usize = 5;
 #[must_use]
 pub fn is_weak(password: &str, address: Option<&Address>) -> bool {
     let names = address.into_iter().flat_map(|address| {
-        let address = address.as_str();
-        let local_part = address.split('@').next();
-        let parts = address.split(['@', '.']);
-        parts.chain(local_part).chain([address])
+        let parts = address.as_str().split(['@', '.']);
+        parts.chain([address.local_part(), address.as_str()])
     });
     COMMON.iter().copied().chain(names).any(|word| {
         password

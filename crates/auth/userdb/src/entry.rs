@@ -73,7 +73,7 @@ impl Entry {
     /// # Errors
     /// Fails if the address is not valid for an account, or if a login finds its hash unusable.
     pub(crate) fn user(&self, query: &IdentityQuery, default_scheme: &str) -> Result<KnownUser, AuthError> {
-        let domain = query.name.as_str().rsplit_once('@').map(|(_, domain)| domain);
+        let domain = query.name.domain();
         // Otherwise accounts of different domains would be merged.
         let suffix = domain
             .filter(|_| !self.address.contains('@'))

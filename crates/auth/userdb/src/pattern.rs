@@ -45,12 +45,10 @@ impl Variable {
     }
 
     pub(crate) fn value(self, query: &IdentityQuery) -> &str {
-        let name = query.name.as_str();
-        let parts = name.rsplit_once('@');
         match self {
-            Self::User => name,
-            Self::Local => parts.map_or(name, |(local, _)| local),
-            Self::Domain => parts.map_or("", |(_, domain)| domain),
+            Self::User => query.name.as_str(),
+            Self::Local => query.name.local_part(),
+            Self::Domain => query.name.domain().unwrap_or_default(),
             Self::Service => match query.protocol {
                 "managesieve" => "sieve",
                 "submission" => "smtp",

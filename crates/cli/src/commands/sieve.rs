@@ -81,11 +81,7 @@ fn dry_run(settings: &Settings, test: &SieveTestArguments) -> Result<TestReport,
         ..options.run.clone()
     };
     let mut context = context(test, message, options, Arc::clone(&site));
-    let domain = context
-        .envelope
-        .to
-        .rsplit_once('@')
-        .map_or("", |(_, domain)| domain);
+    let domain = mailstore::address::domain_of(&context.envelope.to).unwrap_or_default();
     let scripts = match test.alone {
         true => vec![own],
         false => site.chain(domain, Some(own)),

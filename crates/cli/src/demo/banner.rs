@@ -28,7 +28,8 @@ pub fn banner(
     // Writing to a string cannot fail.
     let _ = writeln!(text, "user: {USER}\npassword: {password}");
     if let Some((address, authority)) = addresses.imaps.first().zip(authority) {
-        let authority = quoted(&authority.display().to_string());
+        // mutt understands the same quotes.
+        let authority = host::shell::quoted(&authority.display().to_string());
         let _ = writeln!(text, "{}", curl(*address, password, &authority));
         let _ = writeln!(text, "{}", mutt(*address, password, &authority));
     }
@@ -59,20 +60,9 @@ fn mutt(imaps: SocketAddr, password: &str, authority: &str) -> String {
     )
 }
 
-/// Puts a path in single quotes, which a shell and mutt both understand.
-fn quoted(path: &str) -> String {
-    format!("'{}'", path.replace('\'', r"'\''"))
-}
-
 /// Quotes a word for the shell if necessary.
 pub fn word(word: &OsStr) -> String {
-    let word = word.to_string_lossy();
-    let plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-=:@%+,".contains(letter);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.into_owned()
-    } else {
-        quoted(&word)
-    }
+    host::shell::word(&word.to_string_lossy())
 }
 
 #[cfg(test)]

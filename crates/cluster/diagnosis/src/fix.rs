@@ -82,13 +82,7 @@ impl Process {
     }
 }
 
-/// Quotes a name for the shell, unless it is a plain host name or path.
+/// Quotes a name that another process has reported for the shell.
 pub(crate) fn word(name: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._/".contains(letter);
-    match name.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '/')
-        && name.chars().all(is_plain)
-    {
-        true => name.to_owned(),
-        false => format!("'{}'", printable(name).replace('\'', r"'\''")),
-    }
+    host::shell::word(&printable(name))
 }

@@ -15,7 +15,6 @@ mod controller;
 mod environment;
 mod joining;
 mod pool;
-mod rate_limit;
 mod replicas;
 mod replication;
 mod slots;
@@ -26,7 +25,6 @@ pub use controller::{Controller, ControllerOptions};
 pub use environment::{BlockingWork, Environment, random};
 pub use joining::{JoinDecision, JoiningNode};
 pub use pool::Pool;
-pub use rate_limit::ContentRateLimiter;
 pub use replicas::{
     FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks, Peers, Placement,
     PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext, Reporter,

@@ -45,11 +45,11 @@ use mailstore::{GroupId, StoreError};
 use parking_lot::{Mutex, RwLock};
 use router::TopologyCache;
 use rpc::{CertificateView, NodeReport};
+use throttle::Pacer;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::rate_limit::ContentRateLimiter;
 use crate::slots::SlotMoveCache;
 use crate::stored_content::StoredContent;
 use backfill::Backfills;
@@ -103,7 +103,7 @@ struct Inner {
     peers: Peers,
     content: StoredContent,
     fills: Backfills,
-    fetch_limiter: ContentRateLimiter,
+    fetch_limiter: Pacer,
     disk: Arc<dyn Disk>,
     blocking: Blocking,
     /// The last adopted placement, plus the departed replicas that are still kept.
@@ -202,7 +202,7 @@ impl Replicas {
                 peers: parts.peers,
                 content: parts.content,
                 fills: Backfills::default(),
-                fetch_limiter: ContentRateLimiter::new(parts.fetch_bytes_per_second_max),
+                fetch_limiter: Pacer::new(parts.fetch_bytes_per_second_max),
                 disk,
                 blocking,
                 placement: RwLock::new(Arc::new(target.placement.clone())),

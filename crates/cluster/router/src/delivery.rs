@@ -100,6 +100,7 @@ pub(crate) fn refusal(error: &StoreError) -> RecipientRefusal {
         | StoreError::ContentUnavailable
         | StoreError::OffloadUnavailable
         | StoreError::Limit(_)
+        | StoreError::AmbiguousAddress(_)
         | StoreError::Internal(_) => RecipientRefusal::Temporary,
     }
 }

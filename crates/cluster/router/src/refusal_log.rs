@@ -1,9 +1,8 @@
 //! Throttled logging of why mail or commands are rejected: one line per reason and time window.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use rpc::{LogRate, LogThrottle};
 
 /// Maximum distinct reasons tracked. Further accounts share one.
@@ -19,7 +18,7 @@ enum Reason {
     /// The account is over quota; `None` stands for all accounts beyond the tracking limit.
     AccountFull(Option<AccountId>),
     /// A limit of this process, identified by its setting.
-    Limit(Cow<'static, str>),
+    Limit(ReachedLimit),
 }
 
 impl Reason {
@@ -37,6 +36,7 @@ impl Reason {
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
             | StoreError::OffloadUnavailable
+            | StoreError::AmbiguousAddress(_)
             | StoreError::Internal(_) => None,
         }
     }
@@ -47,7 +47,7 @@ impl Reason {
             // The condition lasts for days, and each of the account's clients retries every few minutes.
             Self::AccountFull(_) => Duration::from_secs(3600),
         };
-        LogRate { window, lines_max: 1 }
+        LogRate::once_per(window)
     }
 }
 
@@ -92,7 +92,7 @@ impl RefusalLog {
             Reason::Limit(limit) => {
                 tracing::warn!(
                     account,
-                    limit = limit.as_ref(),
+                    limit = limit.to_string(),
                     suppressed,
                     "rejecting request: a limit was reached"
                 )
@@ -150,7 +150,10 @@ mod tests {
         assert_eq!(reason(StoreError::Overloaded), Some(Reason::Busy));
         let full = reason(Rejection::OverQuota.into());
         assert_eq!(full, Some(Reason::AccountFull(account(1))));
-        assert_eq!(reason(StoreError::limit("x")), Some(Reason::Limit("x".into())));
+        assert_eq!(
+            reason(StoreError::limit("x")),
+            Some(Reason::Limit(ReachedLimit::Described("x".into())))
+        );
         assert_eq!(reason(Rejection::NoSuchMailbox.into()), None);
     }
 }

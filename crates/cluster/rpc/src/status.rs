@@ -43,7 +43,7 @@ pub(crate) fn without_details(status: Status) -> Status {
 
 fn code(error: &StoreError) -> Code {
     match error {
-        StoreError::Rejected(_) => Code::FailedPrecondition,
+        StoreError::Rejected(_) | StoreError::AmbiguousAddress(_) => Code::FailedPrecondition,
         StoreError::Unauthorized => Code::PermissionDenied,
         StoreError::Unavailable(_)
         | StoreError::NotLeader { .. }

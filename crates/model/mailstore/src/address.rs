@@ -84,7 +84,7 @@ impl Address {
     /// `xn--bcher-kva.example` and `bücher.example` (RFC 5890 §2.3.2.1).
     #[must_use]
     pub fn other_spellings(&self) -> Vec<Self> {
-        let Some((local, domain)) = self.0.rsplit_once('@') else {
+        let Some((local, domain)) = split_address(&self.0) else {
             return Vec::new();
         };
         let spelled = |label: fn(&str) -> Option<String>| {
@@ -117,6 +117,18 @@ impl Address {
         &self.0
     }
 
+    /// Returns the part before the domain, or the whole of a name without one.
+    #[must_use]
+    pub fn local_part(&self) -> &str {
+        split_address(&self.0).map_or(&self.0, |(local, _)| local)
+    }
+
+    /// Returns the domain as it is spelled here.
+    #[must_use]
+    pub fn domain(&self) -> Option<&str> {
+        domain_of(&self.0)
+    }
+
     /// Returns the slot that holds the address record.
     #[must_use]
     pub fn slot(&self) -> Slot {
@@ -131,7 +143,7 @@ impl Address {
     /// Returns the address with `.` between the labels of its domain. [`Self::prepared`] must not do this: earlier
     /// versions stored the other separator, and the spelling determines the slot.
     pub(crate) fn with_ascii_dots(self) -> Self {
-        match self.0.rsplit_once('@') {
+        match split_address(&self.0) {
             Some((local, domain)) => {
                 Self(format!("{local}@{}", domain.replace(IDEOGRAPHIC_FULL_STOP, ".")).into())
             }
@@ -141,7 +153,7 @@ impl Address {
 
     /// Returns the domain with A-labels.
     pub(crate) fn ascii_domain(&self) -> Option<String> {
-        let (_, domain) = self.0.rsplit_once('@')?;
+        let domain = self.domain()?;
         let labels: Option<Vec<String>> = domain.split('.').map(to_a_label).collect();
         Some(labels?.join("."))
     }
@@ -149,16 +161,29 @@ impl Address {
     /// Returns the catch-all alias of the address's domain.
     #[must_use]
     pub fn catch_all(&self) -> Option<Self> {
-        let (_, domain) = self.0.rsplit_once('@')?;
+        let domain = self.domain()?;
         Some(Self(format!("{CATCH_ALL}@{domain}").into()))
     }
+}
+
+/// Splits an address into its local part and its domain. The last `@` separates them, because a quoted local part may
+/// hold others (RFC 5321 §4.1.2).
+#[must_use]
+pub fn split_address(address: &str) -> Option<(&str, &str)> {
+    address.rsplit_once('@')
+}
+
+/// Returns the domain of an address; see [`split_address`].
+#[must_use]
+pub fn domain_of(address: &str) -> Option<&str> {
+    split_address(address).map(|(_, domain)| domain)
 }
 
 /// Converts a mail address for ASCII-only servers: the domain becomes A-labels and the rest is unchanged
 /// (RFC 6531 §3.2). Returns `None` for a non-ASCII local part, which has no ASCII form.
 #[must_use]
 pub fn to_ascii_address(address: &str) -> Option<String> {
-    let (local, domain) = address.rsplit_once('@')?;
+    let (local, domain) = split_address(address)?;
     let prepared = Address::prepared(&format!("x@{domain}")).filter(|_| local.is_ascii())?;
     Some(format!("{local}@{}", prepared.ascii_domain()?))
 }
@@ -179,7 +204,7 @@ fn normalised(text: &str) -> Option<String> {
 
 /// Normalises each label of an address's domain on its own, and converts it to its A-label.
 fn with_a_labels(address: &str) -> Option<String> {
-    let (local, domain) = address.trim().rsplit_once('@')?;
+    let (local, domain) = split_address(address.trim())?;
     let labels = domain.split(['.', IDEOGRAPHIC_FULL_STOP, '．', '｡']);
     let labels: Option<Vec<String>> = labels.map(|label| to_a_label(&normalised(label)?)).collect();
     Some(format!("{local}@{}", labels?.join(".")))

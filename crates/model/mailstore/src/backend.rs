@@ -158,8 +158,7 @@ impl DefaultBackends {
     /// Returns the default backend for an address.
     #[must_use]
     pub fn of(&self, address: &Address) -> Option<&BackendServer> {
-        let domain = address.as_str().rsplit_once('@').map(|(_, domain)| domain);
-        let own = domain.and_then(|domain| self.0.get(domain));
+        let own = address.domain().and_then(|domain| self.0.get(domain));
         own.or_else(|| self.0.get(WILDCARD_DOMAIN))
     }
 }

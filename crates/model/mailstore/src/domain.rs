@@ -6,7 +6,7 @@
 use std::fmt;
 
 use crate::account::{Account, AccountState, QuotaLimits};
-use crate::address::Address;
+use crate::address::{Address, split_address};
 use crate::ids::{AccountId, BlobId, Slot};
 use crate::sharing::SharingPolicy;
 use crate::time::Timestamp;
@@ -63,7 +63,7 @@ impl DomainName {
     /// Returns the address with the same local part in this domain.
     #[must_use]
     pub fn address_for(&self, address: &Address) -> Option<Address> {
-        let (local, _) = address.as_str().rsplit_once('@')?;
+        let (local, _) = split_address(address.as_str())?;
         Address::parse(&format!("{local}@{self}"))
     }
 }

@@ -211,12 +211,35 @@ pub enum StoreError {
     /// The content is offloaded, and cannot be read from its bucket now. This says nothing about a loss, and routers do not retry.
     #[error("offloaded mail cannot be read at present")]
     OffloadUnavailable,
-    /// A limit on the work of one command was reached.
+    /// A limit was reached. Routers do not retry.
     #[error("limit reached: {0}")]
-    Limit(Cow<'static, str>),
+    Limit(ReachedLimit),
+    /// An address names several accounts, here or in a backup. The text says which, and how to choose one.
+    #[error("ambiguous address: {0}")]
+    AmbiguousAddress(String),
     /// A bug or corruption on the server side. The text is for the log, never for the client.
     #[error("internal error: {0}")]
     Internal(String),
+}
+
+/// Which limit a call has reached. Callers handle the named ones individually.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, thiserror::Error)]
+pub enum ReachedLimit {
+    /// The account has used up its upload budget, which refills with time.
+    #[error("the account has uploaded too much (`quota.upload_factor`)")]
+    UploadBudget,
+    /// The account's scripts have used up their CPU budget, which refills with time.
+    #[error("the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)")]
+    ScriptBudget,
+    /// An identity source has used up the time of a login.
+    #[error("identity source timed out")]
+    SourceTimeout,
+    /// A user's address belongs to the account of another user, until an operator decides.
+    #[error("the account belongs to another user of the identity source")]
+    OtherOwner,
+    /// Any other, with its description.
+    #[error("{0}")]
+    Described(Cow<'static, str>),
 }
 
 /// Why decoding failed.
@@ -359,13 +382,19 @@ impl Rejection {
     }
 }
 
-/// Unreadable tables are an internal error of this node.
+impl From<ReachedLimit> for StoreError {
+    fn from(limit: ReachedLimit) -> Self {
+        Self::Limit(limit)
+    }
+}
+
 impl From<DomainError> for StoreError {
     fn from(error: DomainError) -> Self {
         Self::Rejected(error.into())
     }
 }
 
+/// Unreadable tables are an internal error of this node.
 impl From<TableError> for StoreError {
     fn from(error: TableError) -> Self {
         Self::Internal(error.to_string())
@@ -373,12 +402,6 @@ impl From<TableError> for StoreError {
 }
 
 impl StoreError {
-    /// The account has used up its upload budget, which refills with time.
-    pub const UPLOAD_BUDGET: Self = Self::limit("the account has uploaded too much (`quota.upload_factor`)");
-    /// The account's scripts have used up their CPU budget, which refills with time.
-    pub const SCRIPT_BUDGET: Self =
-        Self::limit("the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)");
-
     /// Returns [`Unavailable`](Self::Unavailable) with a fixed cause.
     #[must_use]
     pub const fn unavailable(cause: &'static str) -> Self {
@@ -388,7 +411,7 @@ impl StoreError {
     /// Returns [`Limit`](Self::Limit) with a fixed description of the limit.
     #[must_use]
     pub const fn limit(limit: &'static str) -> Self {
-        Self::Limit(Cow::Borrowed(limit))
+        Self::Limit(ReachedLimit::Described(Cow::Borrowed(limit)))
     }
 
     /// Returns whether this is [`Unavailable`](Self::Unavailable) with exactly this cause.
@@ -402,7 +425,7 @@ impl StoreError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Rejected(rejection) => rejection.kind(),
-            Self::Unauthorized | Self::Limit(_) => ErrorKind::Client,
+            Self::Unauthorized | Self::Limit(_) | Self::AmbiguousAddress(_) => ErrorKind::Client,
             Self::Unavailable(_)
             | Self::NotLeader { .. }
             | Self::WrongGroup { .. }

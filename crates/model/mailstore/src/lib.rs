@@ -58,7 +58,7 @@ pub mod view;
 pub mod virtual_mailbox;
 
 pub use command::{Command, Entry};
-pub use error::{DecodeError, ErrorKind, Rejection, StoreError, TableError};
+pub use error::{DecodeError, ErrorKind, ReachedLimit, Rejection, StoreError, TableError};
 pub use ids::{
     AccountId, BlobId, ClusterId, GroupId, MailboxId, ModSeq, NodeId, ReplicaId, RequestId, SessionId, Slot,
     Uid, UidValidity,

@@ -9,7 +9,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::address::Address;
+use crate::address::{Address, domain_of};
 use crate::fallback::Fallback;
 use crate::ids::{AccountId, BlobId};
 use crate::ports::DeliveryContent;
@@ -223,8 +223,7 @@ impl QueueFilter {
         let is_there = |domain: &String| {
             let mut recipients = outgoing.mail.recipients.iter();
             recipients.any(|recipient| {
-                let found = recipient.address.rsplit_once('@');
-                found.is_some_and(|(_, found)| found.eq_ignore_ascii_case(domain))
+                domain_of(&recipient.address).is_some_and(|found| found.eq_ignore_ascii_case(domain))
             })
         };
         self.number.is_none_or(|number| number == outgoing.number)

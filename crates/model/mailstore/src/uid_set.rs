@@ -158,6 +158,17 @@ impl UidSet {
     }
 }
 
+/// Formats the UIDs as an IMAP sequence set.
+impl std::fmt::Display for UidSet {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let ranges = self.ranges().map(|(first, last)| match first == last {
+            true => first.get().to_string(),
+            false => format!("{}:{}", first.get(), last.get()),
+        });
+        formatter.write_str(&ranges.collect::<Vec<_>>().join(","))
+    }
+}
+
 impl FromIterator<Uid> for UidSet {
     fn from_iter<I: IntoIterator<Item = Uid>>(uids: I) -> Self {
         let mut set = Self::new();

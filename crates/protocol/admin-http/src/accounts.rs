@@ -16,11 +16,13 @@ use mailstore::ports::{AccountAdd, AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body, object};
 use crate::problem::Problem;
 use crate::role::Shared;
+use crate::routes::Routes;
 use crate::views::{Account, Quota, Time};
 
 const KEY_BYTES_MAX: usize = 255;
@@ -100,12 +102,24 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     headers.get("Idempotency-Key").map(parse).transpose()
 }
 
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(create_account))
+        .routes(routes!(get_account, delete_account))
+        .routes(routes!(suspend_account))
+        .routes(routes!(resume_account))
+        .routes(routes!(restore_account))
+        .routes(routes!(rename_account))
+        .routes(routes!(update_quota))
+        .routes(routes!(add_alias, delete_alias))
+}
+
 /// Create an account
 #[utoipa::path(post, path = "/v1/accounts", tag = "accounts", request_body = NewAccount,
     params(("Idempotency-Key" = Option<String>, Header, nullable = false,
         description = "A request with the address and key of an earlier one returns that account and changes nothing.")),
     responses((status = 201, description = "The account.", body = Account)))]
-pub(crate) async fn create_account(
+async fn create_account(
     State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
     headers: HeaderMap,
@@ -135,10 +149,7 @@ pub(crate) async fn create_account(
 /// Show an account
 #[utoipa::path(get, path = "/v1/accounts/{account}", tag = "accounts", params(AccountPath),
     responses((status = 200, description = "The account.", body = Account)))]
-pub(crate) async fn get_account(
-    Admin(ports): Admin,
-    Path(path): Path<AccountPath>,
-) -> Result<Json<Account>, Problem> {
+async fn get_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<Json<Account>, Problem> {
     Ok(Json(existing(&ports, &path.selector()?).await?.into()))
 }
 
@@ -147,10 +158,7 @@ pub(crate) async fn get_account(
 /// It can be restored during the site's retention period, and keeps its addresses until then.
 #[utoipa::path(delete, path = "/v1/accounts/{account}", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account is removed.")))]
-pub(crate) async fn delete_account(
-    Admin(ports): Admin,
-    Path(path): Path<AccountPath>,
-) -> Result<StatusCode, Problem> {
+async fn delete_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     ports.account_remove(&path.selector()?, None).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -158,10 +166,7 @@ pub(crate) async fn delete_account(
 /// Restore a removed account
 #[utoipa::path(post, path = "/v1/accounts/{account}/restore", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account is back.")))]
-pub(crate) async fn restore_account(
-    Admin(ports): Admin,
-    Path(path): Path<AccountPath>,
-) -> Result<StatusCode, Problem> {
+async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     ports.account_restore(&path.selector()?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -169,10 +174,7 @@ pub(crate) async fn restore_account(
 /// Suspend an account and end its sessions
 #[utoipa::path(post, path = "/v1/accounts/{account}/suspend", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account is suspended.")))]
-pub(crate) async fn suspend_account(
-    Admin(ports): Admin,
-    Path(path): Path<AccountPath>,
-) -> Result<StatusCode, Problem> {
+async fn suspend_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     ports.account_suspend(&path.selector()?, true).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -180,10 +182,7 @@ pub(crate) async fn suspend_account(
 /// End the suspension of an account
 #[utoipa::path(post, path = "/v1/accounts/{account}/resume", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account's own suspension has ended; that of its domain stays.")))]
-pub(crate) async fn resume_account(
-    Admin(ports): Admin,
-    Path(path): Path<AccountPath>,
-) -> Result<StatusCode, Problem> {
+async fn resume_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     ports.account_suspend(&path.selector()?, false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -191,7 +190,7 @@ pub(crate) async fn resume_account(
 /// Change the login address of an account
 #[utoipa::path(post, path = "/v1/accounts/{account}/rename", tag = "accounts", params(AccountPath),
     request_body = NewAddress, responses((status = 204, description = "The old address is free.")))]
-pub(crate) async fn rename_account(
+async fn rename_account(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Body(new): Body<NewAddress>,
@@ -206,7 +205,7 @@ pub(crate) async fn rename_account(
 /// Change the quota of an account
 #[utoipa::path(patch, path = "/v1/accounts/{account}/quota", tag = "accounts", params(AccountPath),
     request_body = Quota, responses((status = 200, description = "The new quota.", body = Quota)))]
-pub(crate) async fn update_quota(
+async fn update_quota(
     State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
@@ -225,10 +224,7 @@ pub(crate) async fn update_quota(
 /// Add an alias
 #[utoipa::path(put, path = "/v1/accounts/{account}/aliases/{alias}", tag = "aliases", params(AliasPath),
     responses((status = 204, description = "The account has the alias.")))]
-pub(crate) async fn add_alias(
-    Admin(ports): Admin,
-    Path(path): Path<AliasPath>,
-) -> Result<StatusCode, Problem> {
+async fn add_alias(Admin(ports): Admin, Path(path): Path<AliasPath>) -> Result<StatusCode, Problem> {
     let alias = input::new_alias(&path.alias)?;
     let account = changeable(&ports, input::account(&path.account)?).await?;
     ports.alias_add(&account, alias).await?;
@@ -238,10 +234,7 @@ pub(crate) async fn add_alias(
 /// Remove an alias
 #[utoipa::path(delete, path = "/v1/accounts/{account}/aliases/{alias}", tag = "aliases", params(AliasPath),
     responses((status = 204, description = "The alias is removed.")))]
-pub(crate) async fn delete_alias(
-    Admin(ports): Admin,
-    Path(path): Path<AliasPath>,
-) -> Result<StatusCode, Problem> {
+async fn delete_alias(Admin(ports): Admin, Path(path): Path<AliasPath>) -> Result<StatusCode, Problem> {
     let aliases = ports.account_show(&input::account(&path.account)?).await?.aliases;
     let alias = Address::candidates(&path.alias)
         .into_iter()

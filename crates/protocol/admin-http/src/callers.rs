@@ -10,6 +10,7 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use http_server::Origin;
 use logins::Logins;
 use mailstore::ports::{AccountSelector, LoginFailure};
 use sasl::Mechanism;
@@ -17,7 +18,7 @@ use topology::{ApiToken, FeatureLevel};
 use zeroize::Zeroizing;
 
 use crate::problem::Problem;
-use crate::role::{Origin, PROTOCOL, Shared};
+use crate::role::{PROTOCOL, Shared};
 
 const BEARER: &str = "Bearer realm=\"facteur\"";
 const BASIC: &str = "Basic realm=\"facteur\", charset=\"UTF-8\"";

@@ -8,11 +8,13 @@ use mailstore::login::{AppPasswordName, Protocols};
 use mailstore::ports::{AccountSelector, Administration};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use crate::accounts::{changeable, existing};
 use crate::callers::Admin;
 use crate::input::{self, AccountPath, Body};
 use crate::problem::Problem;
+use crate::routes::Routes;
 use crate::views::{AppPassword, Page};
 
 #[derive(Deserialize, ToSchema)]
@@ -96,10 +98,17 @@ pub(crate) async fn delete(
     Ok(StatusCode::NO_CONTENT)
 }
 
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(set_password))
+        .routes(routes!(list_app_passwords, create_app_password))
+        .routes(routes!(delete_app_password))
+}
+
 /// Set the password of an account and end its sessions
 #[utoipa::path(put, path = "/v1/accounts/{account}/password", tag = "passwords", params(AccountPath),
     request_body = NewPassword, responses((status = 204, description = "The password is changed.")))]
-pub(crate) async fn set_password(
+async fn set_password(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Body(new): Body<NewPassword>,
@@ -113,14 +122,14 @@ pub(crate) async fn set_password(
 /// List the app passwords of an account
 #[utoipa::path(get, path = "/v1/accounts/{account}/app-passwords", tag = "passwords", params(AccountPath),
     responses((status = 200, description = "All of them.", body = Page<AppPassword>)))]
-pub(crate) async fn list_app_passwords(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Listed {
+async fn list_app_passwords(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Listed {
     list(&ports, &path.selector()?).await
 }
 
 /// Create an app password
 #[utoipa::path(post, path = "/v1/accounts/{account}/app-passwords", tag = "passwords", params(AccountPath),
     request_body = NewAppPassword, responses((status = 201, description = "The password.", body = CreatedAppPassword)))]
-pub(crate) async fn create_app_password(
+async fn create_app_password(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Body(new): Body<NewAppPassword>,
@@ -131,7 +140,7 @@ pub(crate) async fn create_app_password(
 /// Revoke an app password and end its sessions
 #[utoipa::path(delete, path = "/v1/accounts/{account}/app-passwords/{name}", tag = "passwords", params(AppPasswordPath),
     responses((status = 204, description = "It is revoked.")))]
-pub(crate) async fn delete_app_password(
+async fn delete_app_password(
     Admin(ports): Admin,
     Path(path): Path<AppPasswordPath>,
 ) -> Result<StatusCode, Problem> {

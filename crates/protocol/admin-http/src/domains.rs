@@ -13,10 +13,12 @@ use mailstore::sharing::SharingPolicy;
 use mailstore::{AccountId, Rejection, StoreError};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use crate::callers::Admin;
 use crate::input::{self, Body, Paging, amount, object, present, present_amount};
 use crate::problem::Problem;
+use crate::routes::Routes;
 use crate::views::{Account, Page, Quota};
 
 /// With whom users may share mailboxes.
@@ -174,10 +176,17 @@ impl DomainUpdate {
     }
 }
 
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_domains, create_domain))
+        .routes(routes!(get_domain, update_domain, delete_domain))
+        .routes(routes!(list_accounts))
+}
+
 /// List the caller's domains by name
 #[utoipa::path(get, path = "/v1/domains", tag = "domains", params(Paging),
     responses((status = 200, description = "One page.", body = Page<Domain>)))]
-pub(crate) async fn list_domains(
+async fn list_domains(
     Admin(ports): Admin,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<Domain>>, Problem> {
@@ -195,7 +204,7 @@ pub(crate) async fn list_domains(
 #[utoipa::path(post, path = "/v1/domains", tag = "domains", request_body = NewDomain, responses(
     (status = 201, description = "The new domain.", body = Domain),
     (status = 200, description = "The domain already exists with exactly these settings.", body = Domain)))]
-pub(crate) async fn create_domain(
+async fn create_domain(
     Admin(ports): Admin,
     Body(new): Body<NewDomain>,
 ) -> Result<impl IntoResponse, Problem> {
@@ -232,10 +241,7 @@ pub(crate) async fn create_domain(
 /// Show a domain
 #[utoipa::path(get, path = "/v1/domains/{domain}", tag = "domains", params(DomainPath),
     responses((status = 200, description = "The domain.", body = Domain)))]
-pub(crate) async fn get_domain(
-    Admin(ports): Admin,
-    Path(path): Path<DomainPath>,
-) -> Result<Json<Domain>, Problem> {
+async fn get_domain(Admin(ports): Admin, Path(path): Path<DomainPath>) -> Result<Json<Domain>, Problem> {
     Ok(Json(
         ports
             .domain_show(&input::domain("domain", &path.domain)?)
@@ -247,7 +253,7 @@ pub(crate) async fn get_domain(
 /// Change the settings of a domain, or suspend it
 #[utoipa::path(patch, path = "/v1/domains/{domain}", tag = "domains", params(DomainPath), request_body = DomainUpdate,
     responses((status = 200, description = "The domain, once all its accounts follow the change.", body = Domain)))]
-pub(crate) async fn update_domain(
+async fn update_domain(
     Admin(ports): Admin,
     Path(path): Path<DomainPath>,
     Body(update): Body<DomainUpdate>,
@@ -264,10 +270,7 @@ pub(crate) async fn update_domain(
 /// Remove a domain that has no accounts
 #[utoipa::path(delete, path = "/v1/domains/{domain}", tag = "domains", params(DomainPath),
     responses((status = 204, description = "The domain is removed.")))]
-pub(crate) async fn delete_domain(
-    Admin(ports): Admin,
-    Path(path): Path<DomainPath>,
-) -> Result<StatusCode, Problem> {
+async fn delete_domain(Admin(ports): Admin, Path(path): Path<DomainPath>) -> Result<StatusCode, Problem> {
     ports
         .domain_remove(&input::domain("domain", &path.domain)?)
         .await?;
@@ -277,7 +280,7 @@ pub(crate) async fn delete_domain(
 /// List the accounts of a domain by id
 #[utoipa::path(get, path = "/v1/domains/{domain}/accounts", tag = "accounts", params(DomainPath, Paging),
     responses((status = 200, description = "One page.", body = Page<Account>)))]
-pub(crate) async fn list_accounts(
+async fn list_accounts(
     Admin(ports): Admin,
     Path(path): Path<DomainPath>,
     Query(paging): Query<Paging>,

@@ -6,6 +6,7 @@ use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use futures::StreamExt;
+use http_server::READ_TIMEOUT;
 use mailstore::AccountId;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
@@ -17,7 +18,6 @@ use tokio::time::timeout;
 use utoipa::IntoParams;
 
 use crate::problem::Problem;
-use crate::role::READ_TIMEOUT;
 
 /// Maximum size of a request body.
 pub(crate) const BODY_BYTES_MAX: usize = 64 * 1024;

@@ -22,4 +22,4 @@ mod undelete;
 mod unused_input;
 mod views;
 
-pub use role::{Api, ApiOptions, ApiParts};
+pub use role::{ApiOptions, ApiParts, server};

@@ -74,7 +74,8 @@ impl From<StoreError> for Problem {
                 "forbidden",
                 "the token's role or domains do not allow this request",
             ),
-            StoreError::Limit(limit) => Self::invalid(limit),
+            StoreError::Limit(limit) => Self::invalid(limit.to_string()),
+            StoreError::AmbiguousAddress(_) => Self::invalid(error.to_string()),
             StoreError::OutcomeUnknown => Self::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "outcome_unknown",

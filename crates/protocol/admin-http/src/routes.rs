@@ -9,6 +9,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
+use http_server::Origin;
 use opentelemetry::KeyValue;
 use tokio::time::Instant;
 use utoipa::OpenApi;
@@ -16,13 +17,15 @@ use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, ResponseBuilder};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::input::{BODY_BYTES_MAX, buffered, has_type};
 use crate::problem::{PROBLEM_JSON, Problem};
-use crate::role::{Origin, Shared};
+use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{accounts, credentials, domains, self_service, sessions, undelete, unused_input};
+
+/// The routes of one module.
+pub(crate) type Routes = OpenApiRouter<Arc<Shared>>;
 
 #[derive(OpenApi)]
 #[openapi(
@@ -51,37 +54,12 @@ const BODY_ERRORS: [(&str, &str); 3] = [
 
 pub(crate) fn router(shared: &Arc<Shared>) -> Router {
     let (router, mut document) = OpenApiRouter::with_openapi(Document::openapi())
-        .routes(routes!(domains::list_domains, domains::create_domain))
-        .routes(routes!(
-            domains::get_domain,
-            domains::update_domain,
-            domains::delete_domain
-        ))
-        .routes(routes!(domains::list_accounts))
-        .routes(routes!(accounts::create_account))
-        .routes(routes!(accounts::get_account, accounts::delete_account))
-        .routes(routes!(accounts::suspend_account))
-        .routes(routes!(accounts::resume_account))
-        .routes(routes!(accounts::restore_account))
-        .routes(routes!(accounts::rename_account))
-        .routes(routes!(accounts::update_quota))
-        .routes(routes!(accounts::add_alias, accounts::delete_alias))
-        .routes(routes!(credentials::set_password))
-        .routes(routes!(
-            credentials::list_app_passwords,
-            credentials::create_app_password
-        ))
-        .routes(routes!(credentials::delete_app_password))
-        .routes(routes!(sessions::list_sessions, sessions::end_sessions))
-        .routes(routes!(sessions::end_session))
-        .routes(routes!(undelete::find_deleted_mail))
-        .routes(routes!(undelete::restore_deleted_mail))
-        .routes(routes!(self_service::change_own_password))
-        .routes(routes!(
-            self_service::list_own_app_passwords,
-            self_service::create_own_app_password
-        ))
-        .routes(routes!(self_service::delete_own_app_password))
+        .merge(domains::routes())
+        .merge(accounts::routes())
+        .merge(credentials::routes())
+        .merge(sessions::routes())
+        .merge(undelete::routes())
+        .merge(self_service::routes())
         .split_for_parts();
     // A series that begins with its first event would hide that event from `rate()`.
     for result in ["ok", "denied", "throttled", "invalid", "failed"] {

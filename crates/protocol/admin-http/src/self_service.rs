@@ -5,16 +5,19 @@ use std::sync::Arc;
 use axum::extract::{FromRequest, Path, Request, State};
 use axum::http::StatusCode;
 use axum::{Extension, Form};
+use http_server::Origin;
 use mailstore::address::Address;
 use mailstore::ports::{Administration, SecretChange};
 use serde::Deserialize;
 use utoipa::ToSchema;
+use utoipa_axum::routes;
 
 use crate::callers::Owner;
 use crate::credentials::{self, Created, CreatedAppPassword, Listed, NewAppPassword};
 use crate::input::{Body, has_type};
 use crate::problem::Problem;
-use crate::role::{Origin, Shared};
+use crate::role::Shared;
+use crate::routes::Routes;
 use crate::views::{AppPassword, Page};
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -51,13 +54,20 @@ impl<S: Send + Sync> FromRequest<S> for PasswordChange {
     }
 }
 
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(change_own_password))
+        .routes(routes!(list_own_app_passwords, create_own_app_password))
+        .routes(routes!(delete_own_app_password))
+}
+
 /// Change one's own password
 ///
 /// Ends the account's sessions. App passwords stay valid.
 #[utoipa::path(post, path = "/v1/me/password", tag = "self-service", security(()),
     request_body(content((PasswordChange = "application/json"), (PasswordChange = "application/x-www-form-urlencoded"))),
     responses((status = 204, description = "The password is changed.")))]
-pub(crate) async fn change_own_password(
+async fn change_own_password(
     State(shared): State<Arc<Shared>>,
     Extension(origin): Extension<Origin>,
     change: PasswordChange,
@@ -92,24 +102,21 @@ pub(crate) async fn change_own_password(
 /// List one's own app passwords
 #[utoipa::path(get, path = "/v1/me/app-passwords", tag = "self-service", security(("password" = [])),
     responses((status = 200, description = "All of them.", body = Page<AppPassword>)))]
-pub(crate) async fn list_own_app_passwords(Owner(ports, account): Owner) -> Listed {
+async fn list_own_app_passwords(Owner(ports, account): Owner) -> Listed {
     credentials::list(&ports, &account).await
 }
 
 /// Create an app password for oneself
 #[utoipa::path(post, path = "/v1/me/app-passwords", tag = "self-service", security(("password" = [])),
     request_body = NewAppPassword, responses((status = 201, description = "The password.", body = CreatedAppPassword)))]
-pub(crate) async fn create_own_app_password(
-    Owner(ports, account): Owner,
-    Body(new): Body<NewAppPassword>,
-) -> Created {
+async fn create_own_app_password(Owner(ports, account): Owner, Body(new): Body<NewAppPassword>) -> Created {
     credentials::create(&ports, &account, new).await
 }
 
 /// Revoke one of one's own app passwords
 #[utoipa::path(delete, path = "/v1/me/app-passwords/{name}", tag = "self-service", security(("password" = [])),
     params(("name" = String, Path, example = "phone")), responses((status = 204, description = "It is revoked.")))]
-pub(crate) async fn delete_own_app_password(
+async fn delete_own_app_password(
     Owner(ports, account): Owner,
     Path(name): Path<String>,
 ) -> Result<StatusCode, Problem> {

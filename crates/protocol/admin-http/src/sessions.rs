@@ -7,11 +7,13 @@ use mailstore::SessionId;
 use mailstore::ports::{Administration, SessionInfo};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use crate::accounts::existing;
 use crate::callers::Admin;
 use crate::input::{self, AccountPath};
 use crate::problem::Problem;
+use crate::routes::Routes;
 use crate::views::{Page, Time};
 
 #[derive(Serialize, ToSchema)]
@@ -55,10 +57,16 @@ impl From<SessionInfo> for Session {
     }
 }
 
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_sessions, end_sessions))
+        .routes(routes!(end_session))
+}
+
 /// List the sessions of an account
 #[utoipa::path(get, path = "/v1/accounts/{account}/sessions", tag = "sessions", params(AccountPath),
     responses((status = 200, description = "All of them.", body = Page<Session>)))]
-pub(crate) async fn list_sessions(
+async fn list_sessions(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
 ) -> Result<Json<Page<Session>>, Problem> {
@@ -72,7 +80,7 @@ pub(crate) async fn list_sessions(
 /// End all sessions of an account
 #[utoipa::path(delete, path = "/v1/accounts/{account}/sessions", tag = "sessions", params(AccountPath),
     responses((status = 200, description = "Their number.", body = EndedSessions)))]
-pub(crate) async fn end_sessions(
+async fn end_sessions(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
 ) -> Result<Json<EndedSessions>, Problem> {
@@ -83,10 +91,7 @@ pub(crate) async fn end_sessions(
 /// End one session
 #[utoipa::path(delete, path = "/v1/accounts/{account}/sessions/{session}", tag = "sessions", params(SessionPath),
     responses((status = 204, description = "The session has ended.")))]
-pub(crate) async fn end_session(
-    Admin(ports): Admin,
-    Path(path): Path<SessionPath>,
-) -> Result<StatusCode, Problem> {
+async fn end_session(Admin(ports): Admin, Path(path): Path<SessionPath>) -> Result<StatusCode, Problem> {
     let session = SessionId::from_hex(&path.session)
         .ok_or_else(|| Problem::malformed("`session` is not a session id"))?;
     match ports

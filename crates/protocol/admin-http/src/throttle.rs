@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use lru::LruCache;
 use parking_lot::Mutex;
+use throttle::{Cost, TokenBucket};
 use tokio::time::Instant;
 use topology::ApiTokenHash;
 
@@ -28,29 +29,25 @@ impl From<ApiTokenHash> for Sender {
 }
 
 pub(crate) struct Throttle {
-    interval: Duration,
-    /// The time up to which each sender has spent its budget.
-    spent: Mutex<LruCache<Sender, Instant>>,
+    request: Cost,
+    created: Instant,
+    buckets: Mutex<LruCache<Sender, TokenBucket>>,
 }
 
 impl Throttle {
     pub(crate) fn new(per_second: u32) -> Self {
         Self {
-            interval: Duration::from_secs(1) / per_second.max(1),
-            spent: Mutex::new(LruCache::new(SENDERS_MAX)),
+            request: Cost::of(1, u64::from(per_second.max(1)) * BURST.as_secs(), BURST),
+            created: Instant::now(),
+            buckets: Mutex::new(LruCache::new(SENDERS_MAX)),
         }
     }
 
     /// Counts a request, unless it exceeds the rate.
     pub(crate) fn admits(&self, sender: Sender, now: Instant) -> bool {
-        let mut senders = self.spent.lock();
-        let spent = senders.get_or_insert_mut(sender, || now);
-        let next = (*spent).max(now) + self.interval;
-        let is_admitted = next <= now + BURST;
-        if is_admitted {
-            *spent = next;
-        }
-        is_admitted
+        let mut buckets = self.buckets.lock();
+        let bucket = buckets.get_or_insert_mut(sender, TokenBucket::default);
+        bucket.try_take(self.request, now - self.created)
     }
 }
 

@@ -8,10 +8,12 @@ use mailstore::time::Timestamp;
 use mailstore::undelete::{DeletedQuery, PointInTime};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
 
 use crate::callers::Admin;
 use crate::input::{AccountPath, Body};
 use crate::problem::Problem;
+use crate::routes::Routes;
 use crate::views::Time;
 
 /// Selects deleted mail. Without any field, it selects all.
@@ -87,10 +89,16 @@ impl DeletedFilter {
     }
 }
 
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(find_deleted_mail))
+        .routes(routes!(restore_deleted_mail))
+}
+
 /// Find the deleted mail of an account
 #[utoipa::path(get, path = "/v1/accounts/{account}/deleted-mail", tag = "undelete", params(AccountPath, DeletedFilter),
     responses((status = 200, description = "What matches.", body = DeletedMail)))]
-pub(crate) async fn find_deleted_mail(
+async fn find_deleted_mail(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Query(filter): Query<DeletedFilter>,
@@ -118,7 +126,7 @@ pub(crate) async fn find_deleted_mail(
 /// Restore deleted mail, all that matches or none
 #[utoipa::path(post, path = "/v1/accounts/{account}/deleted-mail/restore", tag = "undelete", params(AccountPath),
     request_body = DeletedFilter, responses((status = 200, description = "What came back.", body = RestoredMail)))]
-pub(crate) async fn restore_deleted_mail(
+async fn restore_deleted_mail(
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
     Body(filter): Body<DeletedFilter>,

@@ -1,6 +1,6 @@
 //! Mail client autoconfiguration: documents for Thunderbird, Outlook and Apple Mail, and DNS records for other clients.
 //!
-//! [`AdvertisedServers`] describes the available servers. [`Autoconfig`] serves the documents over HTTP, and [`records()`]
+//! [`AdvertisedServers`] describes the available servers. [`server()`] serves the documents over HTTP, and [`records()`]
 //! generates zone file lines.
 //!
 //! The crate knows nothing of accounts: the response is the same whether or not the account exists, and the address
@@ -19,4 +19,4 @@ mod xml;
 
 pub use advertised::{AdvertisedServer, AdvertisedServers, Service, SocketType};
 pub use records::records;
-pub use role::{Autoconfig, AutoconfigOptions};
+pub use role::{AutoconfigOptions, server};

@@ -9,17 +9,10 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use futures::future::BoxFuture;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
-use listener::{
-    AcceptOptions, ByteStream, ConnectionLimits, ConnectionMetrics, Connections, Limit, Listener, Peer,
-    Security, ServeError,
-};
+use http_server::{HttpOptions, HttpServer};
+use listener::{ConnectionLimits, Connections, Limit};
 use opentelemetry::metrics::Meter;
 use percent_encoding::percent_decode_str;
-use tokio::time::timeout;
 
 use crate::advertised::AdvertisedServers;
 use crate::{apple, outlook, thunderbird};
@@ -28,7 +21,7 @@ use crate::{apple, outlook, thunderbird};
 const PROTOCOL: &str = "autoconfig";
 /// Maximum duration of a connection, which carries a single request.
 const CONNECTION_MAX: Duration = Duration::from_secs(30);
-/// Maximum size of an Outlook Autodiscover request.
+/// Maximum size of the head of a request, and of the body of Outlook's.
 const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// Maximum length of an address that is echoed back (RFC 5321 §4.5.3.1).
 const ADDRESS_BYTES_MAX: usize = 320;
@@ -45,88 +38,25 @@ pub struct AutoconfigOptions {
     pub handshake_max: Duration,
 }
 
-/// Serves the documents. Cheap to clone.
-#[derive(Clone)]
-pub struct Autoconfig {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
-    router: Router,
-    connections: Connections,
-    metrics: ConnectionMetrics,
-    handshake_max: Duration,
-}
-
-impl Autoconfig {
-    /// Creates the role. It serves nothing until it is given a listener or a connection.
-    #[must_use]
-    pub fn new(options: AutoconfigOptions, meter: &Meter) -> Self {
-        let router = Router::new()
-            .fallback(handle_request)
-            .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
-            .with_state(Arc::new(options.offers));
-        Self {
-            shared: Arc::new(Shared {
-                router,
-                connections: Connections::new(options.connections, usize::MAX),
-                metrics: ConnectionMetrics::new(meter),
-                handshake_max: options.handshake_max,
-            }),
-        }
-    }
-
-    /// Serves a listener until [`shut_down`](Self::shut_down).
-    pub fn serve_listener(&self, listener: Listener, security: Security) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let serve = |stream, peer| {
-                let (role, security) = (self.clone(), security.clone());
-                let served = async move { role.serve(stream, peer, security).await };
-                self.shared.connections.spawn(served);
-            };
-            self.shared.connections.accept(&listener, serve).await;
-        })
-    }
-
-    /// Serves one connection until it closes.
-    ///
-    /// # Errors
-    /// Fails if there are too many connections or the TLS handshake fails.
-    pub async fn serve(
-        &self,
-        stream: Box<dyn ByteStream>,
-        peer: Peer,
-        security: Security,
-    ) -> Result<(), ServeError> {
-        let connections = &self.shared.connections;
-        let reception = AcceptOptions {
-            protocol: PROTOCOL,
-            metrics: &self.shared.metrics,
-            handshake_max: self.shared.handshake_max,
-            refusal,
-        };
-        let received = connections.receive((stream, peer), security, reception);
-        let Some(guest) = Box::pin(received).await? else {
-            return Ok(());
-        };
-        let mut builder = Builder::new(TokioExecutor::new()).http1_only();
-        builder.http1().keep_alive(false);
-        let service = TowerToHyperService::new(self.shared.router.clone());
-        let served = builder.serve_connection(TokioIo::new(guest.stream), service);
-        tokio::select! {
-            served = timeout(CONNECTION_MAX, served) => if let Ok(Err(error)) = served {
-                tracing::debug!(%error, "failed to serve autoconfig request");
-            },
-            // The client can retry against the next process.
-            () = connections.drain.begun() => {}
-        }
-        Ok(())
-    }
-
-    /// Stops accepting connections and closes the open ones.
-    pub async fn shut_down(&self) {
-        self.shared.connections.shut_down(Duration::ZERO).await;
-    }
+/// Returns the server of the documents.
+#[must_use]
+pub fn server(options: AutoconfigOptions, meter: &Meter) -> HttpServer {
+    let router = Router::new()
+        .fallback(handle_request)
+        .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
+        .with_state(Arc::new(options.offers));
+    let http = HttpOptions {
+        protocol: PROTOCOL,
+        handshake_max: options.handshake_max,
+        head_bytes_max: REQUEST_BYTES_MAX,
+        keeps_alive: false,
+        connection_age_max: CONNECTION_MAX,
+        // The client can retry against the next process.
+        last_request_max: Duration::ZERO,
+        refusal,
+    };
+    let connections = Connections::new(options.connections, usize::MAX);
+    HttpServer::new(http, router, Arc::new(connections), meter)
 }
 
 fn refusal(_: Limit) -> Vec<u8> {
@@ -191,6 +121,7 @@ fn checked(address: String) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use listener::{Peer, Security};
     use testkit::dialogue::Client;
 
     use super::*;
@@ -203,10 +134,10 @@ mod tests {
             connections: ConnectionLimits::default(),
             handshake_max: Duration::from_secs(5),
         };
-        let role = Autoconfig::new(options, &opentelemetry::global::meter("test"));
-        let (mut client, server) = Client::connect();
+        let role = server(options, &opentelemetry::global::meter("test"));
+        let (mut client, stream) = Client::connect();
         let peer = Peer::Network("192.0.2.1".parse().expect("an address"));
-        let served = role.serve(Box::new(server), peer, Security::Plain);
+        let served = role.serve(Box::new(stream), peer, Security::Plain);
         let exchange = async {
             client.send(request.as_bytes()).await;
             client.receive().await

@@ -4,7 +4,7 @@ use imap_wire::response::{Condition, ResponseCode};
 pub(crate) use logins::log_error as log;
 use mailstore::limits::ANNOTATION_BYTES_MAX;
 use mailstore::name::NameError;
-use mailstore::{Rejection, StoreError};
+use mailstore::{ReachedLimit, Rejection, StoreError};
 
 use crate::completion::{Code, Completion};
 
@@ -24,16 +24,18 @@ pub(crate) fn to_completion(error: &StoreError) -> Completion {
             ResponseCode::Unavailable,
             "Message content is not available at present",
         ),
-        _ if *error == StoreError::UPLOAD_BUDGET => (
+        StoreError::Limit(ReachedLimit::UploadBudget) => (
             ResponseCode::Limit,
             "Too much mail was uploaded recently, try again later",
         ),
-        _ if *error == StoreError::SCRIPT_BUDGET => (
+        StoreError::Limit(ReachedLimit::ScriptBudget) => (
             ResponseCode::Limit,
             "Your filters have used too much time, try again later",
         ),
         StoreError::Limit(_) => (ResponseCode::Limit, "The command exceeds a resource limit"),
-        StoreError::Internal(_) => (ResponseCode::ServerBug, "Internal error"),
+        StoreError::AmbiguousAddress(_) | StoreError::Internal(_) => {
+            (ResponseCode::ServerBug, "Internal error")
+        }
     };
     Completion {
         condition: Condition::No,
@@ -140,7 +142,7 @@ pub(crate) fn for_target(error: StoreError) -> crate::completion::Failure {
 /// Maps an upload error. Exceeding the account's concurrent upload limit is not this message's fault.
 pub(crate) fn for_upload(error: StoreError) -> crate::completion::Failure {
     match error {
-        StoreError::Limit(_) if error != StoreError::UPLOAD_BUDGET => {
+        StoreError::Limit(ReachedLimit::Described(_)) => {
             let text = "Too many uploads in progress, try again later";
             Completion::no(ResponseCode::Limit, text).into()
         }

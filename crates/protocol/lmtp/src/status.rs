@@ -80,6 +80,7 @@ impl Status {
             | StoreError::OutcomeUnknown
             | StoreError::ContentUnavailable
             | StoreError::OffloadUnavailable
+            | StoreError::AmbiguousAddress(_)
             | StoreError::Internal(_) => try_later(),
         }
     }

@@ -49,11 +49,11 @@ impl StorageSession {
             account = %owner,
             mailbox = from.name.map(MailboxName::as_str),
             mailbox_id = from.id.map(MailboxId::object_id),
-            uids = from.uids.as_ref().map(format_uids),
+            uids = from.uids.as_ref().map(UidSet::to_string),
             to_account = to_account.map(tracing::field::display),
             to_mailbox = to.name.map(MailboxName::as_str),
             to_mailbox_id = to.id.map(MailboxId::object_id),
-            to_uids = to.uids.as_ref().map(format_uids),
+            to_uids = to.uids.as_ref().map(UidSet::to_string),
             transfer,
             protocol = self.protocol,
             actor = %caller.actor,
@@ -132,13 +132,4 @@ fn describe<'a>(
         ),
         _ => return None,
     })
-}
-
-/// Formats UIDs as an IMAP sequence set.
-fn format_uids(uids: &UidSet) -> String {
-    let ranges = uids.ranges().map(|(first, last)| match first == last {
-        true => first.get().to_string(),
-        false => format!("{}:{}", first.get(), last.get()),
-    });
-    ranges.collect::<Vec<_>>().join(",")
 }

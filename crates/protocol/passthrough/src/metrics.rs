@@ -61,10 +61,7 @@ impl BackendMetrics {
 
     /// Logs a backend failure, rate-limited per backend and protocol.
     pub(crate) fn log_failure(&self, backend: &BackendServer, protocol: &'static str, reason: &str) {
-        let pace = LogRate {
-            window: Duration::from_secs(600),
-            lines_max: 1,
-        };
+        let pace = LogRate::once_per(Duration::from_secs(600));
         if let Some(line) = self.log_throttle.record((backend.clone(), protocol), pace) {
             let suppressed = line.suppressed;
             tracing::warn!(server = %backend, protocol, reason, suppressed, "request to backend failed");

@@ -1,5 +1,7 @@
 //! Encodes a message as a multi-line response (RFC 1939 §3).
 
+use mailstore::ports::content::extend_without_nul;
+
 /// Writes a message with CRLF line endings, dot-stuffing and a terminating dot.
 ///
 /// A bare LF also ends a line: many clients treat it as a line ending, and a dot after it as the end of the message. A
@@ -72,7 +74,7 @@ impl MultilineEncoder {
         if self.line == Line::Nothing && text.starts_with(b".") {
             out.push(b'.');
         }
-        out.extend(text.iter().map(|&byte| if byte == 0 { 0x80 } else { byte }));
+        extend_without_nul(out, text);
         self.line = match self.line {
             Line::Nothing if text == b"\r" => Line::Return,
             _ => Line::Text {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use autoconfig::Autoconfig;
 use futures::future::{BoxFuture, join_all};
 use host::exit::Failure;
 use host::tcp_socket::Socket;
+use http_server::HttpServer;
 use imap_server::Proxy;
 use line_protocol::{Service, ServiceParts};
 use listener::{OverloadSignal, Security};
@@ -15,13 +15,13 @@ use mailstore::ports::BackendDelivery;
 use mta_services::{LoginParts, LookupParts, MtaService};
 use observability::Metrics;
 use opentelemetry::metrics::Meter;
-use passthrough::{BackendMailRelay, TcpBackendConnector};
 use router::{Router, TopologyReceiver};
 use settings::Role;
 use storage_node::Node;
 use tls::MailServer;
 use topology::FeatureLevel;
 
+use super::clients::Clients;
 use super::listeners::Listeners;
 use super::tasks::Tasks;
 use super::{ProcessContext, connections};
@@ -34,11 +34,11 @@ pub struct Frontends {
     /// The client-facing certificate, if any service needs it.
     pub certificates: Option<Arc<MailServer>>,
     /// The REST API, which the storage role starts.
-    pub api: Option<admin_http::Api>,
+    pub api: Option<HttpServer>,
     imap: Option<(Proxy, Arc<MailServer>)>,
     pop3: Option<(Service, Arc<MailServer>)>,
     managesieve: Option<(Service, Arc<MailServer>)>,
-    autoconfig: Option<(Autoconfig, Arc<MailServer>)>,
+    autoconfig: Option<(HttpServer, Arc<MailServer>)>,
     lmtp: Option<Lmtp>,
     /// Recipient lookups.
     lookups: Option<MtaService>,
@@ -68,6 +68,7 @@ impl Frontends {
     pub fn open(
         context: &ProcessContext,
         access: &StorageAccess<'_>,
+        clients: &Clients,
         metrics: Option<&Metrics>,
     ) -> Result<Self, Failure> {
         let mut frontends = Self::default();
@@ -77,7 +78,7 @@ impl Frontends {
         let certificates = context.certificates.mail_server(&context.host)?;
         frontends.certificates = Some(Arc::clone(&certificates));
         if context.has_role(Role::Lmtp) {
-            let backends = backend_delivery(context, metrics)?;
+            let backends = clients.backend_mail.clone().map(|relay| relay as _);
             let router = frontends.router(context, (tls::Role::Lmtp, backends), access, metrics)?;
             frontends.lookups = Some(lookup_service(context, router.clone(), metrics));
             frontends.lmtp = Some(lmtp_role(context, router, metrics, &certificates));
@@ -90,14 +91,17 @@ impl Frontends {
                 metrics,
                 storage: storage_level_probe(access),
                 topology: access.known.clone(),
-                backends: backend_servers(context, metrics)?,
+                backends: clients
+                    .backend_logins
+                    .clone()
+                    .map(|connector| PassthroughConnector(connector)),
             };
             frontends.pop3 = Some((users.pop3(), Arc::clone(&certificates)));
             frontends.managesieve = Some((users.managesieve(), Arc::clone(&certificates)));
             frontends.sasl = Some(users.submission());
             frontends.imap = Some((users.imap(), Arc::clone(&certificates)));
             let options = options::autoconfig::autoconfig(&context.settings, &context.host);
-            let autoconfig = Autoconfig::new(options, &meter(metrics, "autoconfig"));
+            let autoconfig = autoconfig::server(options, &meter(metrics, "autoconfig"));
             frontends.autoconfig = Some((autoconfig, certificates));
         }
         Ok(frontends)
@@ -205,7 +209,7 @@ impl Frontends {
         };
         let services = [&self.lookups, &self.sasl].into_iter().flatten();
         let services = join_all(services.map(MtaService::shut_down));
-        let api = join_all(self.api.iter().map(admin_http::Api::shut_down));
+        let api = join_all(self.api.iter().map(HttpServer::shut_down));
         tokio::join!(imap, line_protocols, autoconfig, lmtp, services, api);
     }
 }
@@ -344,28 +348,6 @@ impl LoginServices<'_> {
         let router = Arc::clone(&self.router);
         Arc::new(move || router.is_overloaded())
     }
-}
-
-/// Returns the session passthrough to the backends, if any are configured.
-fn backend_servers(
-    context: &ProcessContext,
-    metrics: Option<&Metrics>,
-) -> Result<Option<PassthroughConnector>, Failure> {
-    let options = options::passthrough::backends(&context.settings)?;
-    let backends = |options| TcpBackendConnector::new(options, &meter(metrics, "forwarding"));
-    Ok(options.map(|options| PassthroughConnector(Arc::new(backends(options)))))
-}
-
-/// Returns the delivery passthrough to the backends, if any are configured.
-fn backend_delivery(
-    context: &ProcessContext,
-    metrics: Option<&Metrics>,
-) -> Result<Option<Arc<dyn BackendDelivery>>, Failure> {
-    let Some(options) = options::passthrough::mail(&context.settings, &context.host)? else {
-        return Ok(None);
-    };
-    let forwarder = BackendMailRelay::new(options, &meter(metrics, "forwarding"));
-    Ok(Some(Arc::new(forwarder)))
 }
 
 fn lmtp_role(

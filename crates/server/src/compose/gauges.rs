@@ -46,9 +46,6 @@ pub fn observe(
         storage.node.measure_outgoing(&meter);
         storage.node.measure_maintenance(&meter);
         storage.node.measure_limits(&meter);
-        if let Some(sources) = &storage.identities {
-            sources.measure(&meter);
-        }
         if let Some(indexes) = storage.node.text_indexes() {
             observe_text_indexes(&meter, &indexes);
         }

@@ -9,10 +9,10 @@ use futures::future::LocalBoxFuture;
 use host::exit::{Exit, Failure, OrExit};
 use mailstore::GroupId;
 use replicas::{Environment, Placement};
-use router::TopologyCache;
 use settings::{Role, Settings};
 
 use super::ProcessContext;
+use super::clients::Clients;
 use super::static_topology::StaticTopology;
 use super::storage::{Storage, or_exit_on_start_error, with_remedy};
 use crate::machine::Machine;
@@ -60,7 +60,8 @@ pub fn start(
         // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
         context.formats.raise(topology::FeatureLevel(1));
         let is_copy = policy == GapPolicy::Skip;
-        let storage = Storage::open_with(context, placement, &TopologyCache::default(), is_copy).await?;
+        let clients = Clients::new(&context.settings, None)?;
+        let storage = Storage::open_with(context, &clients, placement, is_copy).await?;
         let gaps = storage.replicas.drop_other_voters(policy, Machine.now()).await;
         let gaps = or_exit_on_start_error(gaps, "cannot start");
         let gaps = gaps.map_err(|failure| with_remedy(failure, &storage.replicas))?;

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::addresses::Addresses;
 use super::certificate_check::CertificateCheck;
 use super::checks::{Checks, Launch, OwnReport, RestartCheck, StatusPage};
+use super::clients::Clients;
 use super::frontends::{Frontends, StorageAccess};
 use super::health::{ClusterView, Phase, ReplicasCell, SharedPhase, health};
 use super::listeners::Listeners;
@@ -35,6 +36,7 @@ const BACKUP_FLUSH_TIME_MIN: Duration = Duration::from_secs(5);
 pub struct Server {
     context: ProcessContext,
     addresses: Addresses,
+    clients: Clients,
     storage: Option<Storage>,
     access: TopologyAccess,
     frontends: Frontends,
@@ -66,7 +68,6 @@ impl Server {
         let mut tasks = Tasks::default();
         // Health probes are answered during a long log replay.
         let cluster = ClusterView::new(&context, Arc::clone(&opened));
-        let known = cluster.known.clone();
         let (listening, page) = (listeners.listener_status.clone(), StatusPage::default());
         let mut health = health(progress.clone(), listening.clone(), cluster);
         if context.has_role(Role::Storage) {
@@ -78,7 +79,7 @@ impl Server {
         let administration = CancellationToken::new();
         let (offer, admin) = serve_grpc(&mut listeners, &administration, &mut tasks);
         let topology_clients = Arc::new(TopologyClients::open(&context)?);
-        let access = TopologyAccess::new(Arc::clone(&topology_clients) as _, known);
+        let access = TopologyAccess::new(Arc::clone(&topology_clients) as _, context.known.clone());
         time::resume(&context.data);
         time::agree(&access).await;
         let offers = [offer.clone(), admin.clone()];
@@ -86,13 +87,15 @@ impl Server {
             true => Some(joining::start(&context, &access, &*topology_clients, &offers, &progress).await?),
             false => None,
         };
+        let clients = Clients::new(&context.settings, metrics.as_ref())?;
         let storage = match &started {
-            Some(start) => Some(Storage::open(&context, start.placement.clone(), access.known()).await?),
+            Some(start) => Some(Storage::open(&context, &clients, start.placement.clone()).await?),
             None => None,
         };
         let restart = RestartCheck::new(launch.clone(), &context, access.known());
         tasks.spawn_until_stopped(restart.clone().watch(metrics.clone()));
-        let own = OwnReport::new(&context, storage.as_ref(), listening, restart, metrics.clone())?;
+        let parts = (storage.as_ref(), &clients);
+        let own = OwnReport::new(&context, parts, listening, restart, metrics.clone())?;
         let checks = Arc::new(Checks::new(own, access.known().clone(), topology_clients.clone()));
         if let Some(storage) = &storage {
             opened.get_or_init(|| storage.replicas.clone());
@@ -103,10 +106,11 @@ impl Server {
         if context.topology.nodes.is_empty() && storage.is_none() {
             wait_for_topology(&access).await;
         }
-        let frontends = open_frontends(&context, storage.as_ref(), &access, metrics.as_ref())?;
+        let frontends = open_frontends(&context, storage.as_ref(), &clients, metrics.as_ref())?;
         let mut server = Self {
             presence: Arc::new(context.data.presence()),
             addresses,
+            clients,
             context,
             storage,
             access,
@@ -203,16 +207,19 @@ impl Server {
 fn open_frontends(
     context: &ProcessContext,
     storage: Option<&Storage>,
-    access: &TopologyAccess,
+    clients: &Clients,
     metrics: Option<&Metrics>,
 ) -> Result<Frontends, Failure> {
     let storage_access = StorageAccess {
         local: storage.map(|storage| &storage.node),
-        known: access.known().follow(),
+        known: context.known.follow(),
     };
-    let frontends = Frontends::open(context, &storage_access, metrics)?;
+    let frontends = Frontends::open(context, &storage_access, clients, metrics)?;
     if let Some(metrics) = metrics {
-        gauges::observe(metrics, context, access.known(), storage, frontends.routers());
+        gauges::observe(metrics, context, &context.known, storage, frontends.routers());
+        if let Some(sources) = &clients.sources {
+            sources.measure(&metrics.meter("server"));
+        }
     }
     Ok(frontends)
 }

@@ -12,20 +12,17 @@ use futures::future::BoxFuture;
 use host::exit::{Exit, Failure, OrExit, chain};
 use kv::Engine;
 use mailstore::ports::{GroupStatus, LeaderStatus};
-use oauth::Issuers;
 use replicas::{
     GrpcLinks, Peers, Placement, ReplicaPlacement, Replicas, ReplicasContext, Replication, StartError,
     StoredContent, StoredContentHandler, StoredContentParts,
 };
-use router::TopologyCache;
 use rpc::{AddressBook, Members, ProcessChecks, Services, TopologyHandler};
-use sasl::{ExternalVerifiers, IdentitySource};
 use storage_node::{Node, NodeEvents, NodeParts, SieveFilter, SiteScripts, TextIndexes};
-use userdb::IdentitySources;
 use wal::{Log, Wal};
 
+use super::clients::Clients;
 use super::time::WithClocks;
-use super::{ProcessContext, connections, external_auth, maintenance, rspamd, tables, user_sources};
+use super::{ProcessContext, connections, external_auth, maintenance, tables, user_sources};
 use crate::machine::Machine;
 use crate::options::memory::MemoryBudget;
 use crate::options::storage::{self as options, Reserve};
@@ -52,10 +49,6 @@ pub struct Storage {
     pub members: Members,
     /// The site-wide Sieve scripts.
     pub scripts: Arc<SiteScripts>,
-    /// The OAuth issuer.
-    pub issuer: Option<Arc<Issuers>>,
-    /// The external user sources.
-    pub identities: Option<Arc<IdentitySources>>,
     engine: Arc<dyn Engine>,
 }
 
@@ -67,25 +60,25 @@ impl Storage {
     /// Names any corruption found; nothing is modified in that case.
     pub async fn open(
         context: &ProcessContext,
+        clients: &Clients,
         assigned: Placement,
-        known: &TopologyCache,
     ) -> Result<Self, Failure> {
         let has_peers = !assigned.has_only_replica();
         let persisted = or_exit_on_start_error(
             replicas::persisted_topology(&*context.data.disk()),
             "cannot start",
         )?;
-        let topologies = persisted.map(Arc::new).into_iter().chain(known.get());
+        let topologies = persisted.map(Arc::new).into_iter().chain(context.known.get());
         let newest = topologies.max_by_key(|topology| topology.epoch);
         offload::check_configured(&context.settings, newest.as_deref())?;
-        Self::open_with(context, assigned, known, has_peers).await
+        Self::open_with(context, clients, assigned, has_peers).await
     }
 
     /// As [`Storage::open`]. Missing blob segments are acceptable if their blobs can be fetched again, or nothing is written.
     pub(super) async fn open_with(
         context: &ProcessContext,
+        clients: &Clients,
         assigned: Placement,
-        known: &TopologyCache,
         accepts_missing_segments: bool,
     ) -> Result<Self, Failure> {
         let reserve = reserve(context)?;
@@ -99,7 +92,7 @@ impl Storage {
         let backups = backup::backups(&context.settings)?;
         let name = context.name.as_str();
         let mut node_options = options::node(&context.settings, name, context.version, outgoing);
-        node_options.offload = offload::offload(&context.settings, known)?;
+        node_options.offload = offload::offload(&context.settings, &context.known)?;
         let events = NodeEvents::new(node_options.sessions);
         let groups = consensus::GroupsContext {
             node: assigned.this,
@@ -118,7 +111,7 @@ impl Storage {
             peers,
             content: content.clone(),
             events: Arc::new(events.clone()),
-            known: known.clone(),
+            known: context.known.clone(),
             fetch_bytes_per_second_max: options::repair_rate(&context.settings),
             starts_max: options::starts_max(&context.settings),
         };
@@ -126,18 +119,13 @@ impl Storage {
         placement.set(&replicas);
         replicas.resume_backfill(disk_path("blobs"), &opened);
         describe_node(context, &replicas);
-        let issuer = external_auth::issuer(&context.settings)?;
-        let external_verifiers = external_auth::external_verifiers(&context.settings, issuer.as_ref())?;
-        let sources = user_sources::sources(&context.settings)?;
         let scripts = Arc::new(sieve::site_scripts(&context.settings));
         maintenance::reload_scripts(&scripts);
         let filter = SieveFilter::new(
             sieve::filter(&context.settings, &context.host),
             Arc::clone(&scripts),
         );
-        let identities = user_sources::port(sources.as_ref(), &replicas);
-        let authenticators = (identities, external_verifiers);
-        let parts = node_parts(context, &replicas, &content, (events, authenticators, filter))?;
+        let parts = node_parts(context, clients, &replicas, &content, (events, filter))?;
         let node = Node::new(node_options, parts);
         match backups {
             Some(backups) => node.enable_backups(backups, replicas.clone()),
@@ -148,10 +136,11 @@ impl Storage {
             replicas,
             blobs,
             content,
-            members: Members::of(connections::storage_cluster(context)?),
+            members: Members::of(
+                context.address_book.cluster().clone(),
+                connections::storage_cluster(context)?,
+            ),
             scripts,
-            issuer,
-            identities: sources,
             engine,
         })
     }
@@ -301,20 +290,15 @@ fn leads_others(status: &GroupStatus) -> bool {
 
 fn node_parts(
     context: &ProcessContext,
+    clients: &Clients,
     replicas: &Replicas,
     content: &StoredContent,
-    (events, (identities, external_verifiers), filter): (
-        NodeEvents,
-        (Arc<dyn IdentitySource>, ExternalVerifiers),
-        SieveFilter,
-    ),
+    (events, filter): (NodeEvents, SieveFilter),
 ) -> Result<NodeParts, Failure> {
     let secret = context.certificates.keys()?;
     let (signer, keys) = secret.tokens()?;
     let known = replicas.topology_cache().get();
     let known = known.map(|known| known.slots.clone());
-    let smarthost = outgoing::smarthost(&context.settings, &context.host)?;
-    let spam_filter = rspamd::rspamd(&context.settings)?;
     Ok(NodeParts {
         environment: Arc::new(Machine),
         replication: Arc::new(replicas.clone()),
@@ -324,10 +308,10 @@ fn node_parts(
         keys,
         signer,
         filter: Arc::new(filter),
-        smarthost: smarthost.map(|smarthost| Arc::new(smarthost) as _),
-        spam_filter: spam_filter.map(|rspamd| Arc::new(rspamd) as _),
-        identities,
-        external_verifiers,
+        smarthost: clients.smarthost.clone().map(|smarthost| smarthost as _),
+        spam_filter: clients.rspamd.clone().map(|rspamd| rspamd as _),
+        identities: user_sources::port(clients.sources.as_ref(), replicas),
+        external_verifiers: external_auth::external_verifiers(&context.settings, clients.issuers.as_ref())?,
         decoy: secret.decoy(options::hash(&context.settings))?,
         text_indexes: text_indexes(context),
     })

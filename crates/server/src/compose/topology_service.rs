@@ -40,7 +40,7 @@ impl TopologyService {
             let response = self.access.forward(submission).await;
             if let Err(StoreError::Limit(refusal)) = response {
                 // Clients of every version show this text, and report a temporary failure.
-                return Err(StoreError::Unavailable(refusal));
+                return Err(StoreError::Unavailable(refusal.to_string().into()));
             }
             let is_refused = matches!(response, Err(StoreError::Unavailable(_) | StoreError::NoSpace));
             if !is_refused || Instant::now() >= deadline {

@@ -128,7 +128,7 @@ pub fn names(settings: &Settings) -> NameRules {
 pub fn default_domain(settings: &Settings) -> Option<Arc<str>> {
     let domain = settings.identity.default_domain.as_ref()?;
     let address = Address::unquoted(&format!("x@{domain}"))?;
-    address.as_str().split_once('@').map(|(_, domain)| domain.into())
+    address.domain().map(Into::into)
 }
 
 /// Returns the problems that the `settings` crate cannot detect, one line each.

@@ -38,10 +38,7 @@ impl Otlp {
             trace_queue_max: resolver
                 .is_set("trace_queue_max")
                 .then_some(telemetry.trace_queue_max as usize),
-            metrics_interval: resolver
-                .variable("metrics_interval", "OTEL_METRIC_EXPORT_INTERVAL")
-                .is_none()
-                .then_some(telemetry.metrics_interval),
+            metrics_interval: resolver.metrics_interval().unwrap_or(telemetry.metrics_interval),
             resource: resolver.resource(),
         };
         let [warnings, problems] = [resolver.warnings, resolver.problems].map(|mut lines| {
@@ -55,6 +52,11 @@ impl Otlp {
             problems,
         }
     }
+}
+
+fn milliseconds(word: &str) -> Option<Duration> {
+    let count = word.parse().ok().filter(|count| *count > 0);
+    count.map(Duration::from_millis)
 }
 
 struct Resolver<'a> {
@@ -90,12 +92,7 @@ impl<'a> Resolver<'a> {
         });
         let timeout = self.parse(
             self.exporter_variable("export_timeout", signal, "TIMEOUT"),
-            |word| {
-                word.parse()
-                    .ok()
-                    .filter(|milliseconds| *milliseconds > 0)
-                    .map(Duration::from_millis)
-            },
+            milliseconds,
         );
         self.check_variables_of_sdk(signal);
         let path = |setting, suffix| {
@@ -163,6 +160,13 @@ impl<'a> Resolver<'a> {
             None => self.settings.telemetry.otlp_signals.contains(&signal),
         };
         is_listed && is_disabled != Some(true)
+    }
+
+    fn metrics_interval(&mut self) -> Option<Duration> {
+        self.parse(
+            self.variable("metrics_interval", "OTEL_METRIC_EXPORT_INTERVAL"),
+            milliseconds,
+        )
     }
 
     /// Every sampler follows the parent's decision: a trace is of no use without the spans of the other processes.

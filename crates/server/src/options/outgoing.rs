@@ -1,7 +1,5 @@
 //! Options for the outgoing queue of Sieve mail and for the smarthost.
 
-use std::net::IpAddr;
-
 use host::exit::{Exit, Failure, OrExit};
 use settings::{Settings, SmarthostTls};
 use smarthost::{Credentials, Protocol, Security, SmtpClient};
@@ -86,7 +84,7 @@ pub fn problems(settings: &Settings) -> Vec<String> {
              \"mail.example.org:587\""
         )];
     };
-    let is_local = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    let is_local = tls::is_loopback_host(host);
     match submission.tls == SmarthostTls::None && submission.user.is_some() && !is_local {
         true => vec![
             "settings: `submission.tls`: the password would be sent in clear text; use \"starttls\" or \

@@ -9,12 +9,15 @@ use std::time::Duration;
 
 use mailstore::AccountId;
 use parking_lot::Mutex;
+use throttle::{Cost, TokenBucket};
+use tls::{LogRate, LogThrottle};
 
 use crate::store::AccountStore;
 
 const HOUR: Duration = Duration::from_secs(3600);
-/// Minimum interval between log lines about one limit of one account.
-const LOG_INTERVAL: Duration = Duration::from_secs(600);
+/// The rate of log lines about one limit of one account, and for how many of those it is kept.
+const LOG_RATE: LogRate = LogRate::once_per(Duration::from_secs(600));
+const LOGGED_MAX: usize = 10_000;
 /// Number of buckets below which full ones are not pruned.
 const PRUNED_FROM: usize = 1024;
 
@@ -102,48 +105,36 @@ pub(crate) enum Bucket {
     GuestUploads,
     ScriptCpu(ScriptWork),
     Recipients,
-    Log(AccountLimit),
 }
 
 /// The state of all budgets on a node.
-#[derive(Default)]
 pub(crate) struct Budgets {
     pub(crate) buckets: Mutex<Buckets>,
     reached: [AtomicU64; AccountLimit::ALL.len()],
+    logged: LogThrottle<(AccountId, AccountLimit)>,
 }
 
-/// Token buckets, each represented by the uptime at which it is full again. A full one needs no entry.
+impl Default for Budgets {
+    fn default() -> Self {
+        Self {
+            buckets: Mutex::default(),
+            reached: Default::default(),
+            logged: LogThrottle::new(LOGGED_MAX),
+        }
+    }
+}
+
+/// Token buckets on the clock of the uptime. A full one needs no entry.
 #[derive(Default)]
 pub(crate) struct Buckets {
-    full_at: HashMap<(AccountId, Bucket), Duration>,
+    used: HashMap<(AccountId, Bucket), TokenBucket>,
     kept_by_pruning: usize,
-}
-
-/// An amount to take from a bucket, as the time in which it is refilled.
-#[derive(Clone, Copy)]
-pub(crate) struct Cost {
-    time: Duration,
-    /// The time in which an empty bucket is refilled.
-    period: Duration,
-}
-
-impl Cost {
-    /// Returns the cost of `amount` in a bucket that holds `capacity`.
-    pub(crate) fn of(amount: u64, capacity: u64, period: Duration) -> Self {
-        let nanos = period.as_nanos() * u128::from(amount) / u128::from(capacity.max(1));
-        let time = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        Self { time, period }
-    }
 }
 
 impl Buckets {
     /// Returns the time until the bucket holds this much; zero if it does now.
     pub(crate) fn wait(&self, key: (AccountId, Bucket), cost: Cost, now: Duration) -> Duration {
-        let used = self
-            .full_at
-            .get(&key)
-            .map_or(Duration::ZERO, |at| at.saturating_sub(now));
-        used.saturating_add(cost.time).saturating_sub(cost.period)
+        self.used.get(&key).copied().unwrap_or_default().wait(cost, now)
     }
 
     /// Takes from the bucket if it holds enough, and returns whether it did.
@@ -157,11 +148,10 @@ impl Buckets {
 
     /// Takes from the bucket, even if that overdraws it.
     fn take(&mut self, key: (AccountId, Bucket), cost: Cost, now: Duration) {
-        let full_at = self.full_at.entry(key).or_default();
-        *full_at = now.max(*full_at).saturating_add(cost.time);
-        if self.full_at.len() > PRUNED_FROM.max(2 * self.kept_by_pruning) {
-            self.full_at.retain(|_, full_at| *full_at > now);
-            self.kept_by_pruning = self.full_at.len();
+        self.used.entry(key).or_default().take(cost, now);
+        if self.used.len() > PRUNED_FROM.max(2 * self.kept_by_pruning) {
+            self.used.retain(|_, bucket| !bucket.refill_time(now).is_zero());
+            self.kept_by_pruning = self.used.len();
         }
     }
 }
@@ -208,13 +198,7 @@ impl AccountStore {
     /// Counts and logs that an account has reached a limit.
     pub(crate) fn report_limit(&self, account: AccountId, limit: AccountLimit) {
         self.budgets().reached[limit as usize].fetch_add(1, Ordering::Relaxed);
-        let (key, now) = ((account, Bucket::Log(limit)), self.environment().uptime());
-        let is_due = self
-            .budgets()
-            .buckets
-            .lock()
-            .try_take(key, Cost::of(1, 1, LOG_INTERVAL), now);
-        if is_due {
+        if self.budgets().logged.record((account, limit), LOG_RATE).is_some() {
             tracing::warn!(%account, limit = limit.label(), "an account has reached a limit: {}", limit.consequence());
         }
     }
@@ -264,6 +248,6 @@ mod tests {
                 Duration::from_secs(number),
             );
         }
-        assert!(buckets.full_at.len() <= PRUNED_FROM);
+        assert!(buckets.used.len() <= PRUNED_FROM);
     }
 }

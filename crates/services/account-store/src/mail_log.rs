@@ -52,11 +52,11 @@ impl MailEvent {
             object_id = self.email_id.map(|id| format_hex(&id.0)),
             mailbox = self.mailbox.as_ref().map(MailboxName::as_str),
             mailbox_id = self.mailbox_id.map(MailboxId::object_id),
-            uids = self.uids.as_ref().map(format_uids),
+            uids = self.uids.as_ref().map(UidSet::to_string),
             to_account = self.to_account.map(tracing::field::display),
             to_mailbox = self.to_mailbox.as_ref().map(MailboxName::as_str),
             to_mailbox_id = self.to_mailbox_id.map(MailboxId::object_id),
-            to_uids = self.to_uids.as_ref().map(format_uids),
+            to_uids = self.to_uids.as_ref().map(UidSet::to_string),
             transfer = self.transfer,
             recipient = self.recipient.as_deref(),
             script = self.script.as_ref().map(|(name, _)| name.as_str()),
@@ -70,13 +70,4 @@ impl MailEvent {
 
 fn format_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Formats UIDs as an IMAP sequence set.
-fn format_uids(uids: &UidSet) -> String {
-    let ranges = uids.ranges().map(|(first, last)| match first == last {
-        true => first.get().to_string(),
-        false => format!("{}:{}", first.get(), last.get()),
-    });
-    ranges.collect::<Vec<_>>().join(",")
 }

@@ -8,9 +8,10 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::ports::{BlobUpload, Piece, StoredBlob};
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
+use throttle::Cost;
 
-use crate::budgets::{AccountLimit, Bucket, Cost};
+use crate::budgets::{AccountLimit, Bucket};
 use crate::store::AccountStore;
 use crate::tables;
 
@@ -69,7 +70,7 @@ impl UploadBudget {
     /// Checks that the budget has room for this many bytes, without taking them.
     ///
     /// # Errors
-    /// [`StoreError::UPLOAD_BUDGET`].
+    /// [`ReachedLimit::UploadBudget`].
     pub fn check(&self, bytes: u64) -> Result<(), StoreError> {
         let Some(cost) = self.cost(bytes) else {
             return Ok(());
@@ -82,7 +83,7 @@ impl UploadBudget {
     /// Takes bytes that are about to be stored.
     ///
     /// # Errors
-    /// [`StoreError::UPLOAD_BUDGET`], or [`Rejection::OverQuota`] once they add up to more than the whole quota.
+    /// [`ReachedLimit::UploadBudget`], or [`Rejection::OverQuota`] once they add up to more than the whole quota.
     pub fn take(&mut self, bytes: u64) -> Result<(), StoreError> {
         let Some(cost) = self.cost(bytes) else {
             return Ok(());
@@ -115,7 +116,7 @@ impl UploadBudget {
             return Ok(());
         }
         self.store.report_limit(self.key.0, AccountLimit::StoredBytes);
-        Err(StoreError::UPLOAD_BUDGET)
+        Err(ReachedLimit::UploadBudget.into())
     }
 }
 

@@ -13,17 +13,11 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::source_key::SourceKey;
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use router::AccountToProvision;
 use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
 use topology::FeatureLevel;
 
-/// The error when an identity source times out. Routers do not retry it, since the time is already spent.
-pub(crate) const SOURCE_TIMEOUT: StoreError = StoreError::limit("identity source timed out");
-
-/// The error when a user's address belongs to the account of another user. It is temporary: an operator has to decide.
-pub(crate) const OTHER_OWNER: StoreError =
-    StoreError::limit("the account belongs to another user of the identity source");
 /// The error when an account cannot take its user's new address. It is temporary: an operator has to remove the cause.
 const NOT_RENAMED: StoreError =
     StoreError::limit("the account cannot take its address from the identity source");
@@ -42,7 +36,7 @@ impl Provisioner {
     /// Looks a user up in the identity sources.
     ///
     /// # Errors
-    /// [`SOURCE_TIMEOUT`], or an internal error if the user's data cannot be decoded.
+    /// [`ReachedLimit::SourceTimeout`], or an internal error if the user's data cannot be decoded.
     pub(crate) async fn look_up_in_sources(
         &self,
         query: &IdentityQuery,
@@ -54,7 +48,7 @@ impl Provisioner {
             if error.is_retryable() {
                 // An unreachable source is logged once, not for each lookup.
                 tracing::debug!(%user, ?account, %error, "failed to look up user in the identity source");
-                return SOURCE_TIMEOUT;
+                return ReachedLimit::SourceTimeout.into();
             }
             tracing::error!(%user, ?account, %error, "failed to decode the credentials of a user");
             StoreError::Internal(error.to_string())
@@ -140,7 +134,7 @@ impl Provisioner {
     /// Returns the address record of a user who authenticated with an access token, creating the account if needed.
     ///
     /// # Errors
-    /// If storage is unavailable, and [`OTHER_OWNER`] if the address is an alias.
+    /// If storage is unavailable, and [`ReachedLimit::OtherOwner`] if the address is an alias.
     pub(crate) async fn provision_by_token(&self, address: Address) -> Result<AddressRecord, StoreError> {
         self.account_for(UserProfile::new(address), Credentials::default())
             .await
@@ -221,7 +215,7 @@ impl Provisioner {
     /// Ties a locally led account without a password to the user who has its address, and copies their quota.
     ///
     /// # Errors
-    /// Only [`OTHER_OWNER`], if that user has another account.
+    /// Only [`ReachedLimit::OtherOwner`], if that user has another account.
     pub(crate) async fn sync(&self, account: &Account, profile: &UserProfile) -> Result<(), StoreError> {
         if !has_address(account, &profile.address) || profile.conflicts_with(account) {
             return Ok(());
@@ -335,7 +329,7 @@ impl Provisioner {
                 return Ok(());
             }
             match Box::pin(self.follow_owner(&account)).await {
-                Err(error) if error == SOURCE_TIMEOUT => Ok(()),
+                Err(StoreError::Limit(ReachedLimit::SourceTimeout)) => Ok(()),
                 checked => checked,
             }
         })
@@ -409,22 +403,22 @@ pub(crate) fn has_address(account: &Account, address: &Address) -> bool {
     account.address == *address || address.other_spellings().contains(&account.address)
 }
 
-/// Logs that a user's address is an alias of an account, and returns [`OTHER_OWNER`].
+/// Logs that a user's address is an alias of an account, and returns [`ReachedLimit::OtherOwner`].
 fn report_alias(account: AccountId, alias: &Address) -> StoreError {
     tracing::warn!(
         %account, %alias,
         "an external user cannot log in, because their address is an alias of another account, which receives their mail; run \
          `facteur alias remove ALIAS`, and if that account is theirs, rename it to this address"
     );
-    OTHER_OWNER
+    ReachedLimit::OtherOwner.into()
 }
 
-/// Logs that the source has given an account's address to a user with another ID, and returns [`OTHER_OWNER`].
+/// Logs that the source has given an account's address to a user with another ID, and returns [`ReachedLimit::OtherOwner`].
 pub(crate) fn report_other_owner(account: &Account) -> StoreError {
     tracing::warn!(
         account = %account.id, address = %account.address,
         "the identity source gives this account's address to a user with another ID, so logins and mail fail temporarily; for the \
          same person run `facteur account passwd ADDRESS --from-source`, and otherwise rename the account"
     );
-    OTHER_OWNER
+    ReachedLimit::OtherOwner.into()
 }

@@ -11,11 +11,13 @@ use backup::{Destination, LogArchive, Repository, Retention};
 use mailstore::GroupId;
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
-use replicas::{ContentRateLimiter, Pool, Replicas};
+use replicas::{Pool, Replicas};
+use throttle::Pacer;
 use tokio::sync::Notify;
 
 use crate::health::{DestinationState, Failures};
 use crate::requests::BackupRequests;
+use crate::requests::lacking_bodies;
 
 /// Number of threads that read bodies for backups, and the capacity of their queue, which is never exceeded.
 const READERS: usize = 2;
@@ -79,7 +81,7 @@ pub(crate) struct BackupAgent {
     pub(crate) replicas: Box<dyn Deref<Target = Replicas> + Send + Sync>,
     /// The pool for body reads, separate from the one that serves clients.
     pub(crate) pool: Pool,
-    pub(crate) rate_limiter: Arc<ContentRateLimiter>,
+    pub(crate) rate_limiter: Arc<Pacer>,
     /// The groups that this node leads.
     pub(crate) groups: Mutex<BTreeMap<GroupId, Arc<GroupBackup>>>,
     pub(crate) requested: Notify,
@@ -113,9 +115,11 @@ pub(crate) struct Times {
 }
 
 impl GroupBackup {
-    /// Records the end of a complete run.
-    pub(crate) fn note_run(&self, ended: Timestamp) {
-        self.times.lock().run = ended;
+    /// Reports the bodies that the archive could not save since the last call.
+    pub(crate) fn record_lacking_bodies(&self, archive: &mut LogArchive) {
+        if let Some(lacking) = lacking_bodies(archive.take_lacking_bodies()) {
+            self.failures.lock().bodies = Some(lacking);
+        }
     }
 
     fn new(now: Timestamp) -> Self {
@@ -142,7 +146,7 @@ impl BackupAgent {
             destination_state: Mutex::default(),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),
-            rate_limiter: Arc::new(ContentRateLimiter::new(options.bytes_per_second_max)),
+            rate_limiter: Arc::new(Pacer::new(options.bytes_per_second_max)),
             groups: Mutex::default(),
             requested: Notify::new(),
             counters: Mutex::default(),

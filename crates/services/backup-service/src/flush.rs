@@ -7,14 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backup::LogArchive;
 use futures::{StreamExt, stream};
 use mailstore::GroupId;
 use tokio::runtime::Handle;
 
 use crate::agent::{BackupAgent, GroupBackup};
 use crate::health::Failures;
-use crate::requests::lacking_bodies;
 use crate::scheduler::CONCURRENT_GROUPS_MAX;
 
 /// The outcome of a flush.
@@ -96,14 +94,8 @@ impl BackupAgent {
         // On a thread of its own, it also ends if the caller is cancelled.
         let flushing = async move {
             let flushed = agent.flush_entries(id, &group).await?;
-            let lacking = group
-                .archive
-                .lock()
-                .await
-                .as_mut()
-                .map(LogArchive::take_lacking_bodies);
-            if let Some(lacking) = lacking.and_then(lacking_bodies) {
-                group.failures.lock().bodies = Some(lacking);
+            if let Some(archive) = group.archive.lock().await.as_mut() {
+                group.record_lacking_bodies(archive);
             }
             backup::Result::Ok(flushed)
         };

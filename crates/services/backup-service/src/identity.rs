@@ -3,7 +3,6 @@
 use backup::Repository;
 use mailstore::account::Account;
 use mailstore::address::Address;
-use mailstore::ports::backup::AMBIGUOUS_ADDRESS;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -147,7 +146,7 @@ pub(crate) fn only_shares_id(account: &Account, saved: &Account) -> bool {
 
 /// Returns the error for an address that may mean several accounts.
 pub(crate) fn ambiguous(detail: &str) -> StoreError {
-    StoreError::Internal(format!("{AMBIGUOUS_ADDRESS}{detail}"))
+    StoreError::AmbiguousAddress(detail.to_owned())
 }
 
 /// Returns whether an address in this cluster's backup means its current holder, given the account in the last run.

@@ -151,9 +151,7 @@ impl BackupAgent {
             let written = archive.write(&source).await?;
             self.counters.lock().written_bytes += written;
         }
-        if let Some(lacking) = lacking_bodies(archive.take_lacking_bodies()) {
-            group.failures.lock().bodies = Some(lacking);
-        }
+        group.record_lacking_bodies(archive);
         if archive.is_written() {
             group.times.lock().saved = now;
         }
@@ -164,7 +162,7 @@ impl BackupAgent {
         let files = self.writable_repository().await?.group(id);
         let opened = LogArchive::open(files, &self.source(id)).await?;
         if let Some(run) = opened.last_run() {
-            group.note_run(run);
+            group.times.lock().run = run;
         }
         // Runs now have a timeline to write to.
         self.requested.notify_one();
@@ -245,7 +243,7 @@ impl BackupAgent {
             written,
             "completed a backup run of all accounts of a group"
         );
-        group.note_run(run.ended);
+        group.times.lock().run = run.ended;
         group.failures.lock().bodies = lacking_bodies(progress.lacking_bodies.load(Ordering::Relaxed));
         self.prune_backup(&files, group).await
     }

@@ -30,8 +30,8 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
 use parking_lot::Mutex;
 use router::Router;
-use rpc::{LogRate, LogThrottle};
 use smarthost::{Connection, Smarthost, SmarthostError};
+use tls::{LogRate, LogThrottle};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -123,10 +123,7 @@ impl Outbox {
 
     /// If the problem should be logged now, returns how many occurrences were suppressed since its last line.
     fn suppressed(&self, problem: ThrottledProblem) -> Option<u64> {
-        let pace = LogRate {
-            window: Duration::from_secs(600),
-            lines_max: 1,
-        };
+        let pace = LogRate::once_per(Duration::from_secs(600));
         self.log_throttle
             .record(problem, pace)
             .map(|line| line.suppressed)

@@ -34,8 +34,8 @@ use mailstore::script::{FailedScript, Script as StoredScript, ScriptName};
 use mailstore::subaddress::Delimiters;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
-use rpc::{LogRate, LogThrottle};
 use sieve::{Envelope, Location, Options, Outcome, RunError, RunOptions, Script, Unavailable};
+use tls::{LogRate, LogThrottle};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use topology::FeatureLevel;
 use tracing::Instrument;
@@ -59,10 +59,7 @@ pub use tracking::TrackingLookup;
 /// Maximum total size of the messages being filtered concurrently, in KiB. A larger message is filtered alone.
 const IN_FLIGHT_KIB_MAX: u32 = 256 << 10;
 /// Throttles script errors, since a broken script fails for every message.
-const FAULT_PACE: LogRate = LogRate {
-    window: Duration::from_secs(3600),
-    lines_max: 1,
-};
+const FAULT_PACE: LogRate = LogRate::once_per(Duration::from_secs(3600));
 /// Maximum number of accounts whose errors are throttled separately.
 const FAULTY_ACCOUNTS_MAX: usize = 10_000;
 /// Maximum number of times that scripts run again because a shared mailbox that they tested turned out to exist.

@@ -8,6 +8,7 @@
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use mailstore::address::split_address;
 use mailstore::time::Timestamp;
 
 /// Length of the hash in characters, as in all SRS implementations.
@@ -41,7 +42,7 @@ impl SenderRewriting {
 
     /// Returns the envelope sender of a redirect. `<>` and addresses that could not be reversed are unchanged.
     pub(crate) fn rewritten(&self, sender: &str, now: Timestamp) -> String {
-        let Some((local, host)) = sender.rsplit_once('@') else {
+        let Some((local, host)) = split_address(sender) else {
             return sender.to_owned();
         };
         if host.eq_ignore_ascii_case(&self.domain) || local.starts_with('"') {

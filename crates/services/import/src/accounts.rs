@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mailstore::address::Address;
+use mailstore::address::{Address, split_address};
 use sasl::Secret;
 
 use crate::user_map::UserMap;
@@ -41,12 +41,10 @@ pub fn read_accounts(text: &str) -> (Vec<AccountEntry>, Vec<usize>) {
     let domains: BTreeSet<String> = accounts.iter().filter_map(evident_domain).collect();
     for account in &mut accounts {
         let address = Address::for_new_account(account.address.as_str());
-        let domain = address
-            .as_ref()
-            .and_then(|address| address.as_str().split_once('@'));
+        let domain = address.as_ref().and_then(Address::domain);
         account
             .doubtful_line
-            .take_if(|_| domain.is_some_and(|(_, domain)| domains.contains(domain)));
+            .take_if(|_| domain.is_some_and(|domain| domains.contains(domain)));
     }
     (accounts, invalid)
 }
@@ -72,7 +70,7 @@ fn account(line: &str, number: usize) -> Option<AccountEntry> {
 /// Returns the domain of an address that repeats the user name and ends in a top-level domain, as no password does.
 fn evident_domain(account: &AccountEntry) -> Option<String> {
     let address = account.address.as_str();
-    let (local, domain) = Address::for_new_account(address).and(address.split_once('@'))?;
+    let (local, domain) = Address::for_new_account(address).and(split_address(address))?;
     let (_, top) = domain.rsplit_once('.')?;
     let is_named = account.user.split('@').next()?.to_lowercase() == local;
     (is_named && top.chars().all(char::is_alphabetic)).then(|| domain.to_owned())

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use mailstore::address::{domain_of, split_address};
 use mailstore::name::{MailboxName, SEPARATOR};
 use mailstore::name_style::NameStyle;
 use mailstore::namespace::{OTHER_USERS, PUBLIC_FOLDERS};
@@ -96,9 +97,7 @@ impl SharedNames {
                 let is_whole = count == 1
                     && domain.is_empty()
                     && user.matches('@').count() == 1
-                    && user
-                        .rsplit_once('@')
-                        .is_some_and(|(_, domain)| domain.contains('.'));
+                    && domain_of(&user).is_some_and(|domain| domain.contains('.'));
                 let owner = match is_whole {
                     true => self.site.users.find(&user),
                     false => self.site.users.listed(&user),
@@ -112,10 +111,10 @@ impl SharedNames {
             })
         };
         let in_domain = |name, domain: &str| split(name, &format!("@{}", domain.replace(SEPARATOR, ".")));
-        let at_end = name.rsplit_once('@').filter(|(name, _)| name.contains(SEPARATOR));
+        let at_end = split_address(name).filter(|(name, _)| name.contains(SEPARATOR));
         split(name, "").or_else(|| match at_end {
             Some((name, domain)) => in_domain(name, domain),
-            None => in_domain(name, self.site.user.rsplit_once('@')?.1),
+            None => in_domain(name, domain_of(&self.site.user)?),
         })
     }
 

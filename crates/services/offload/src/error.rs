@@ -35,7 +35,7 @@ pub enum OffloadError {
     /// Another cluster has the same ID and objects.
     #[error(
         "a cluster that was started from a copy of the same data uses this bucket, so both have stopped offloading and deleting; \
-         shut one down for good, then run `facteur offload resume --force` on the other"
+         shut one down permanently, then run `facteur offload resume --force` on the other"
     )]
     Conflict,
     /// The backup, or another node, is not ready for more mail to leave the nodes.

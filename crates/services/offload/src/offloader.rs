@@ -13,7 +13,7 @@ use mailstore::{AccountId, GroupId, StoreError, TableError};
 use mailstore_engine::rows::ReadRows;
 use packs::{BucketError, ObjectName};
 use parking_lot::Mutex;
-use replicas::ContentRateLimiter;
+use throttle::Pacer;
 use topology::FeatureLevel;
 
 use crate::error::OffloadError;
@@ -34,7 +34,7 @@ pub struct Offloader {
     pub(crate) backup: Box<dyn SavedBodies>,
     /// How long the nodes keep a body that nothing references.
     pub(crate) blob_grace: Duration,
-    pub(crate) rate: ContentRateLimiter,
+    pub(crate) rate: Pacer,
     /// Held during the work on an account, so that two runs do not pack the same bodies, and one pack is in memory.
     pub(crate) turn: tokio::sync::Mutex<()>,
     pub(crate) state: Mutex<State>,
@@ -62,7 +62,7 @@ impl Offloader {
         backup: Box<dyn SavedBodies>,
         blob_grace: Duration,
     ) -> Self {
-        let rate = ContentRateLimiter::new(options.bytes_per_second_max);
+        let rate = Pacer::new(options.bytes_per_second_max);
         Self {
             store,
             options,

@@ -17,10 +17,7 @@ use tls::{LogRate, LogThrottle, MailClient};
 /// Maximum response size; rspamd's responses are short.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
-const FAILURE_LOG_RATE: LogRate = LogRate {
-    window: Duration::from_secs(600),
-    lines_max: 1,
-};
+const FAILURE_LOG_RATE: LogRate = LogRate::once_per(Duration::from_secs(600));
 
 /// The training endpoint of each class.
 pub struct TrainingEndpoints {

@@ -17,6 +17,7 @@ pub mod output;
 mod parent_watch;
 pub mod service_manager;
 pub mod service_user;
+pub mod shell;
 pub mod signals;
 pub mod size;
 pub mod socket_discovery;

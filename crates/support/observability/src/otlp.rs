@@ -28,9 +28,6 @@ pub use exporter::Failures;
 use exporter::ReportingExporter;
 use transport::Transport;
 
-/// The interval that OpenTelemetry specifies for a variable without a valid value.
-const STANDARD_INTERVAL: Duration = Duration::from_secs(60);
-
 /// What is exported, and where to. The default exports nothing.
 #[derive(Clone, Debug, Default)]
 pub struct OtlpOptions {
@@ -44,8 +41,8 @@ pub struct OtlpOptions {
     pub trace_ratio: f64,
     /// Maximum number of queued spans; `None` leaves it to the SDK.
     pub trace_queue_max: Option<usize>,
-    /// Interval between exports of the metrics; `None` leaves it to `OTEL_METRIC_EXPORT_INTERVAL`.
-    pub metrics_interval: Option<Duration>,
+    /// Interval between exports of the metrics.
+    pub metrics_interval: Duration,
     /// The attributes that describe this process. Of two with the same name, the later applies.
     pub resource: Vec<(String, String)>,
 }
@@ -120,7 +117,7 @@ impl OtlpOptions {
             return Ok(provider);
         };
         let reader = PeriodicReader::builder(build_exporter!(MetricExporter, "metrics", collector, failures))
-            .with_interval(self.export_interval());
+            .with_interval(self.metrics_interval);
         Ok(provider
             .with_resource(self.resource())
             .with_reader(reader.build()))
@@ -128,27 +125,13 @@ impl OtlpOptions {
 
     /// Reports the interval between exports, from which alerts tell that a process has gone silent.
     pub(crate) fn observe_interval(&self, meter: &Meter) {
-        let seconds = self.export_interval().as_secs_f64();
+        let seconds = self.metrics_interval.as_secs_f64();
         if self.metrics.is_some() {
             meter
                 .f64_observable_gauge("facteur_telemetry_export_interval")
                 .with_callback(move |observer| observer.observe(seconds, &[]))
                 .build();
         }
-    }
-
-    fn export_interval(&self) -> Duration {
-        let variable = || {
-            std::env::var("OTEL_METRIC_EXPORT_INTERVAL")
-                .ok()?
-                .parse()
-                .ok()
-                .map(Duration::from_millis)
-        };
-        let chosen = self.metrics_interval.or_else(variable);
-        chosen
-            .filter(|interval| !interval.is_zero())
-            .unwrap_or(STANDARD_INTERVAL)
     }
 
     fn resource(&self) -> Resource {

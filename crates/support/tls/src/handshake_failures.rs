@@ -12,10 +12,7 @@ use crate::log_throttle::{LogRate, LogThrottle};
 use crate::peer_certificate::PeerCertificate;
 
 /// A recurring failure is logged again after an hour.
-const LOG_RATE: LogRate = LogRate {
-    window: Duration::from_secs(60 * 60),
-    lines_max: 1,
-};
+const LOG_RATE: LogRate = LogRate::once_per(Duration::from_secs(60 * 60));
 /// Maximum number of tracked peer and reason pairs. Beyond that, failures are logged more often.
 const TRACKED_MAX: usize = 1024;
 

@@ -24,6 +24,14 @@ pub struct LogRate {
     pub lines_max: u32,
 }
 
+impl LogRate {
+    /// Returns the rate of one line in each window.
+    #[must_use]
+    pub const fn once_per(window: Duration) -> Self {
+        Self { window, lines_max: 1 }
+    }
+}
+
 /// Permission to log one line now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogPermit {

@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use argon2::password_hash::PasswordHash as PhcString;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::{hmac, pbkdf2};
+use mailstore::address::split_address;
 use zeroize::Zeroizing;
 
 use super::crypt::{Crypt, yescrypt_memory_kib};
@@ -192,7 +193,7 @@ impl Scheme {
             Self::Lanman(hash) => is(hash, &lanman(password)),
             Self::CramMd5(states) => is(states, &hmac_md5_states(bytes)),
             Self::DigestMd5(hash) => {
-                let (name, realm) = user.rsplit_once('@').unwrap_or((user, ""));
+                let (name, realm) = split_address(user).unwrap_or((user, ""));
                 let parts = [name, ":", realm, ":", password].map(str::as_bytes);
                 is(hash, &HashFunction::Md5.hash(&parts))
             }

@@ -155,10 +155,6 @@ pub(super) fn is_charset_error(error: &sqlx::Error) -> bool {
 }
 
 pub(super) fn is_this_machine(host: &str) -> bool {
-    let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
     // An empty host or a path means a Unix socket.
-    host.is_empty()
-        || host.starts_with(['/', '%'])
-        || host == "localhost"
-        || address.is_ok_and(|ip| ip.is_loopback())
+    host.is_empty() || host.starts_with(['/', '%']) || tls::is_loopback_host(host)
 }

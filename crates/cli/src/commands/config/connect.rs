@@ -4,6 +4,7 @@ use data_dir::DataDir;
 use futures::future::join_all;
 use host::exit::{Exit, Failure, OrExit};
 use router::TopologyCache;
+use server::compose::clients::Clients;
 use server::compose::user_sources;
 use server::probes::{Probed, Probes};
 use settings::Settings;
@@ -18,11 +19,12 @@ pub fn probe_all(settings: &Settings) -> Probed {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.or_exit(Exit::TemporaryFailure, "failed to start the runtime")?;
     let probed = runtime.block_on(async {
-        let probes = Probes::new(
-            settings,
-            user_sources::sources(settings)?,
-            last_topology(settings)?,
-        )?;
+        let mut clients = Clients::new(settings, None)?;
+        // Whatever the roles are, since all processes may share the file.
+        if clients.sources.is_none() {
+            clients.sources = user_sources::sources(settings)?;
+        }
+        let probes = Probes::new(settings, clients, last_topology(settings)?)?;
         let outcomes = join_all(probes.all().map(|(_, probe)| probe)).await;
         outcomes.into_iter().reduce(combined).unwrap_or(Ok(Vec::new()))
     });

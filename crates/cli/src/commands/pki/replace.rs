@@ -73,8 +73,8 @@ fn secret(directory: &Path, step: RotationStep) -> Result<String, Failure> {
 /// Returns the option that selects `directory`, quoted for a shell.
 fn directory_option(directory: &Path) -> String {
     format!(
-        "--directory '{}'",
-        directory.to_string_lossy().replace('\'', r"'\''")
+        "--directory {}",
+        host::shell::quoted(&directory.to_string_lossy())
     )
 }
 

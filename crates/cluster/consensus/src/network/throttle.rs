@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
+use throttle::Pacer;
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::Instant;
 
 use crate::NodeId;
 
@@ -15,17 +14,14 @@ use crate::NodeId;
 /// second.
 #[derive(Debug)]
 pub(crate) struct SnapshotThrottle {
-    bytes_per_second: NonZeroU64,
-    /// When the bytes sent so far are within the rate limit.
-    paid_until: Mutex<Instant>,
+    pacer: Pacer,
     node_locks: Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 impl SnapshotThrottle {
     pub(crate) fn new(bytes_per_second: NonZeroU64) -> Self {
         Self {
-            bytes_per_second,
-            paid_until: Mutex::new(Instant::now()),
+            pacer: Pacer::new(bytes_per_second),
             node_locks: Mutex::default(),
         }
     }
@@ -38,24 +34,14 @@ impl SnapshotThrottle {
 
     /// Waits until `bytes` bytes may be sent.
     pub(super) async fn acquire(&self, bytes: usize) {
-        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        let nanoseconds = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second.get());
-        let price = Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(u64::MAX));
-        let begins = {
-            let mut paid_until = self.paid_until.lock();
-            let begins = (*paid_until).max(Instant::now());
-            *paid_until = begins + price;
-            begins
-        };
-        // Even a deadline in the past can wait for the timer's next millisecond.
-        if begins > Instant::now() {
-            tokio::time::sleep_until(begins).await;
-        }
+        self.pacer.acquire(bytes as u64).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn throttle(bytes_per_second: u64) -> SnapshotThrottle {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_state::{ClusterState, Counting, Refusal};
-use mailstore::StoreError;
+use mailstore::{ReachedLimit, StoreError};
 use rpc::{ClusterAdmin, NodeReport};
 use tokio::time::Instant;
 use topology::{Command, CommandApplied, NodeState, Rejection, Topology};
@@ -96,5 +96,5 @@ impl Replicas {
 
 fn refused(refusal: &Refusal) -> StoreError {
     tracing::info!(%refusal, "refused a topology change");
-    StoreError::Limit(refusal.to_string().into())
+    ReachedLimit::Described(refusal.to_string().into()).into()
 }

@@ -7,7 +7,7 @@ use super::mailbox::states;
 use super::{Outcome, proto};
 use crate::border::BorderError;
 use crate::domain::DomainError;
-use crate::error::{DecodeError, Rejection, StoreError};
+use crate::error::{DecodeError, ReachedLimit, Rejection, StoreError};
 use crate::event::Event;
 use crate::ids::{GroupId, MailboxId, ModSeq, Slot, Uid};
 use crate::login::AppPasswordError;
@@ -367,6 +367,27 @@ fn cause(text: &str) -> Cow<'static, str> {
     printable.take(CAUSE_CHARS_MAX).collect()
 }
 
+/// Released versions send and recognise these errors as texts, which therefore never change.
+const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
+const NAMED_LIMITS: [ReachedLimit; 4] = [
+    ReachedLimit::UploadBudget,
+    ReachedLimit::ScriptBudget,
+    ReachedLimit::SourceTimeout,
+    ReachedLimit::OtherOwner,
+];
+
+fn limit_text(limit: &ReachedLimit) -> &str {
+    match limit {
+        ReachedLimit::UploadBudget => "the account has uploaded too much (`quota.upload_factor`)",
+        ReachedLimit::ScriptBudget => {
+            "the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)"
+        }
+        ReachedLimit::SourceTimeout => "identity source timed out",
+        ReachedLimit::OtherOwner => "the account belongs to another user of the identity source",
+        ReachedLimit::Described(text) => text,
+    }
+}
+
 impl From<&StoreError> for proto::StoreError {
     fn from(error: &StoreError) -> Self {
         use proto::store_error::Kind;
@@ -386,7 +407,10 @@ impl From<&StoreError> for proto::StoreError {
                 StoreError::OutcomeUnknown => Kind::OutcomeUnknown(unit),
                 StoreError::ContentUnavailable => Kind::ContentUnavailable(unit),
                 StoreError::OffloadUnavailable => Kind::OffloadUnavailable(unit),
-                StoreError::Limit(text) => Kind::Limit(text.to_string()),
+                StoreError::Limit(limit) => Kind::Limit(limit_text(limit).to_owned()),
+                StoreError::AmbiguousAddress(detail) => {
+                    Kind::Internal(format!("{AMBIGUOUS_ADDRESS}{detail}"))
+                }
                 StoreError::Internal(text) => Kind::Internal(text.clone()),
             }),
         }
@@ -412,8 +436,14 @@ impl TryFrom<proto::StoreError> for StoreError {
             Kind::OutcomeUnknown(_) => Self::OutcomeUnknown,
             Kind::ContentUnavailable(_) => Self::ContentUnavailable,
             Kind::OffloadUnavailable(_) => Self::OffloadUnavailable,
-            Kind::Limit(text) => Self::Limit(cause(&text)),
-            Kind::Internal(text) => Self::Internal(text),
+            Kind::Limit(text) => {
+                let named = NAMED_LIMITS.into_iter().find(|limit| limit_text(limit) == text);
+                Self::Limit(named.unwrap_or_else(|| ReachedLimit::Described(cause(&text))))
+            }
+            Kind::Internal(text) => match text.strip_prefix(AMBIGUOUS_ADDRESS) {
+                Some(detail) => Self::AmbiguousAddress(detail.to_owned()),
+                None => Self::Internal(text),
+            },
         })
     }
 }

@@ -463,3 +463,36 @@ proptest! {
         prop_assert_eq!(decode_slot_command(encode_slot_command(&command)), Ok(command));
     }
 }
+
+/// The texts are those of the released versions.
+#[test]
+fn errors_that_released_peers_recognise_by_text_keep_that_text() {
+    use proto::store_error::Kind;
+
+    use crate::ReachedLimit::{OtherOwner, ScriptBudget, SourceTimeout, UploadBudget};
+    let limit = |text: &str| Kind::Limit(text.to_owned());
+    let cases: [(StoreError, Kind); 5] = [
+        (
+            UploadBudget.into(),
+            limit("the account has uploaded too much (`quota.upload_factor`)"),
+        ),
+        (
+            ScriptBudget.into(),
+            limit("the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)"),
+        ),
+        (SourceTimeout.into(), limit("identity source timed out")),
+        (
+            OtherOwner.into(),
+            limit("the account belongs to another user of the identity source"),
+        ),
+        (
+            StoreError::AmbiguousAddress("two".to_owned()),
+            Kind::Internal("ambiguous address: two".to_owned()),
+        ),
+    ];
+    for (error, kind) in cases {
+        let sent = proto::StoreError { kind: Some(kind) };
+        assert_eq!(proto::StoreError::from(&error), sent);
+        assert_eq!(StoreError::try_from(sent), Ok(error));
+    }
+}

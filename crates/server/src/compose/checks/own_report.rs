@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::RestartCheck;
 use crate::compose::ProcessContext;
+use crate::compose::clients::Clients;
 use crate::compose::storage::Storage;
 use crate::probes::{Probed, Probes};
 
@@ -47,7 +48,7 @@ impl OwnReport {
     /// Fails if the settings of an external service are invalid.
     pub fn new(
         context: &ProcessContext,
-        storage: Option<&Storage>,
+        (storage, clients): (Option<&Storage>, &Clients),
         listeners: ListenerStatus,
         restart: RestartCheck,
         metrics: Option<Metrics>,
@@ -72,18 +73,13 @@ impl OwnReport {
                 .collect(),
             ..ProcessReport::default()
         };
-        let known = storage.map(|storage| storage.replicas.topology_cache().clone());
         Ok(Self {
             fixed,
             certificates: context.certificates.clone(),
             listeners,
             node: storage.map(|storage| storage.node.clone()),
             free_bytes: Arc::new(move || disk.free_bytes().ok()),
-            probes: Probes::new(
-                settings,
-                storage.and_then(|storage| storage.identities.clone()),
-                known.unwrap_or_default(),
-            )?,
+            probes: Probes::new(settings, clients.clone(), context.known.clone())?,
             probed: Mutex::default(),
             restart,
             metrics,

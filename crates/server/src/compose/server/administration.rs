@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use admin_access::{Authority, Guard, Ports};
-use admin_http::{Api, ApiParts};
+use admin_http::ApiParts;
 use host::exit::Failure;
 use host::tcp_socket::Socket;
 use listener::Security;
@@ -81,7 +81,7 @@ impl Server {
             environment: Arc::new(Machine),
         };
         let options = options::admin::api(&self.context.settings, self.context.name.as_str());
-        let api = Api::new(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
+        let api = admin_http::server(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
         for socket in sockets {
             let (api, security) = (api.clone(), Security::Implicit(Arc::clone(certificates)));
             let (access, name) = (self.access.clone(), self.context.name.clone());

@@ -67,11 +67,11 @@ impl Server {
             storage.blobs.clone(),
         );
         let (stop, tasks) = (self.tasks.stop_token(), &mut self.tasks);
-        let issuer = storage.issuer.clone();
+        let issuer = self.clients.issuers.clone();
         let (content, scripts) = (storage.content.clone(), Arc::clone(&storage.scripts));
         let (watched, reserve) = (replicas.clone(), storage::reserve(&self.context)?);
         tasks.spawn_until_stopped(async move { watched.watch_disk_space(reserve.content).await });
-        if let Some(sources) = storage.identities.clone() {
+        if let Some(sources) = self.clients.sources.clone() {
             tasks.spawn_until_stopped(async move { sources.run_keepalive().await });
         }
         if let Some(issuer) = issuer {

@@ -11,7 +11,7 @@ use mailstore::backend::BackendServer;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::login::{AppPassword, AppPasswordNumber, LoginChange};
 use mailstore::ports::{LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome, SecretChange};
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, ReachedLimit, StoreError};
 use sasl::{
     AppVerifier, Authenticated, Exchange, Failure, Mechanism, PassClaims, PasswordLocation, Secret,
     SourceCheck, Step, UserProfile,
@@ -23,7 +23,7 @@ use super::source_check::{check_profile, identity_query, is_temporary};
 use crate::authenticator::{Authenticator, scram_of};
 use crate::guard::{CheckOutcome, Claimant};
 use crate::login_account::LoginAccount;
-use crate::provisioning::{SOURCE_TIMEOUT, has_address};
+use crate::provisioning::has_address;
 
 /// Minimum interval between updates of an app password's last use.
 const USE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
@@ -240,7 +240,7 @@ impl LoginExchange {
             .await;
         let matches = matches.map_err(|error| {
             tracing::debug!(user = %check.name, %error, "failed to verify password against the identity source");
-            SOURCE_TIMEOUT
+            StoreError::Limit(ReachedLimit::SourceTimeout)
         })?;
         self.has_bound = matches;
         // Already counted if it was also checked as an app password.

@@ -1,14 +1,14 @@
 //! The check of a user's state in their identity source, which every kind of credential passes.
 
-use mailstore::StoreError;
 use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::login::{LoginRule, Protocols};
 use mailstore::ports::{LoginFailure, LoginRequest};
+use mailstore::{ReachedLimit, StoreError};
 use sasl::{IdentityQuery, UserProfile};
 
 use super::admission::refusal;
-use crate::provisioning::{OTHER_OWNER, Provisioner, SOURCE_TIMEOUT, report_other_owner};
+use crate::provisioning::{Provisioner, report_other_owner};
 
 /// Builds the identity source query for a user who logs in.
 pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> IdentityQuery {
@@ -21,7 +21,10 @@ pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> Identity
 
 /// Returns whether an error is a temporary failure of the login, which the router must not retry.
 pub(super) fn is_temporary(error: &StoreError) -> bool {
-    *error == SOURCE_TIMEOUT || *error == OTHER_OWNER
+    matches!(
+        error,
+        StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::OtherOwner)
+    )
 }
 
 /// Applies a source's restrictions. `has_bound` says that the source itself has accepted the password.
@@ -70,8 +73,5 @@ pub(super) async fn check_account(
 /// Returns whether the name in a token or certificate may stand for the user whom a source found by it. A filter such as
 /// `(uid=%n)` ignores the domain, but the holder of `jdoe@example.net` is not `jdoe@example.org`.
 pub(super) fn identifies(name: &Address, profile: &UserProfile) -> bool {
-    fn domain(address: &Address) -> Option<&str> {
-        address.as_str().rsplit_once('@').map(|(_, domain)| domain)
-    }
-    domain(name).is_none() || domain(name) == domain(&profile.address) || profile.aliases.contains(name)
+    name.domain().is_none() || name.domain() == profile.address.domain() || profile.aliases.contains(name)
 }

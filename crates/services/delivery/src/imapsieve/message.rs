@@ -15,7 +15,7 @@ use mailstore::message::{MessageRecord, MessageState, NewMessage};
 use mailstore::ports::{DeliveryEnvelope, StoredBlob};
 use mailstore::query::MailboxRef;
 use mailstore::script::TrackingKey;
-use mailstore::{ErrorKind, MailboxId, Rejection, StoreError, Uid, UidSet};
+use mailstore::{ErrorKind, MailboxId, ReachedLimit, Rejection, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 use replicas::random;
 use sieve::{ImapCause, ImapEvent};
@@ -81,9 +81,10 @@ impl ImapSieve {
     ) -> Result<(Outcome, Duration), StoreError> {
         match self.decide_and_commit(sieve, script_target).await {
             // Content that the scripts have generated does not fit.
-            Err(error) if error == StoreError::UPLOAD_BUDGET || error == Rejection::OverQuota.into() => {
-                Ok((Outcome::Failed(error.to_string()), Duration::ZERO))
-            }
+            Err(
+                error @ (StoreError::Limit(ReachedLimit::UploadBudget)
+                | StoreError::Rejected(Rejection::OverQuota)),
+            ) => Ok((Outcome::Failed(error.to_string()), Duration::ZERO)),
             other => other,
         }
     }

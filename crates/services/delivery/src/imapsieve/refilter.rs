@@ -8,7 +8,7 @@ use mailstore::imapsieve_event::ImapSieveContext;
 use mailstore::login::Protocols;
 use mailstore::ports::Caller;
 use mailstore::query::{AccountInfo, MailboxRef};
-use mailstore::{MailboxId, StoreError, Uid};
+use mailstore::{MailboxId, ReachedLimit, StoreError, Uid};
 use mailstore_engine::read;
 use tokio::time::Instant;
 use topology::FeatureLevel;
@@ -45,7 +45,7 @@ impl ImapSieve {
             };
             let pause = || self.store.script_pause(caller.owner, ScriptWork::Stored);
             if pause().is_some() {
-                return Err(StoreError::SCRIPT_BUDGET);
+                return Err(ReachedLimit::ScriptBudget.into());
             }
             let mut script_set = match sieve.for_filter(owner, &program.filter).await? {
                 Ok(script_set) => script_set,

@@ -11,11 +11,11 @@ use mailstore::outgoing::{DeliverBy, DsnNotify, DsnReturn, OutgoingMail, Outgoin
 use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, StoreError};
-use rpc::LogRate;
 use sieve::{
     Action, Edited, MailboxChoice, Origin, Outcome, Outgoing, OutgoingKind, Redirect, Reject, Store, Target,
     TrackingEntry,
 };
+use tls::LogRate;
 use topology::FeatureLevel;
 
 use super::destination::Destination;

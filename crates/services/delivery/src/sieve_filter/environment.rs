@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use mailstore::address::Address;
+use mailstore::address::{Address, split_address};
 use mailstore::annotation::{Annotation, EntryName};
 use mailstore::domain::DomainName;
 use mailstore::flags::Keyword;
@@ -203,7 +203,7 @@ impl ScriptContext for ScriptEnvironment {
             let own = self
                 .addresses
                 .iter()
-                .filter_map(|address| Some(address.rsplit_once('@')?.0));
+                .filter_map(|address| Some(split_address(address)?.0));
             let mut own = own.chain(self.resolved_user.as_deref());
             // `+` always separates, even in an alias such as `ada+shop`.
             !user.contains('+') && own.any(|own| own.eq_ignore_ascii_case(user))
@@ -296,7 +296,7 @@ impl ScriptContext for ScriptEnvironment {
 
 /// Returns the user that the router found in a recipient address. Without a detail, that is unknown for the owner of a catch-all.
 pub(super) fn resolved_user(recipient: &str, detail: Option<&str>, own: &[String]) -> Option<String> {
-    let (local, _) = recipient.rsplit_once('@')?;
+    let (local, _) = split_address(recipient)?;
     let user = match detail {
         Some(detail) => local.get(..local.len().checked_sub(detail.len() + 1)?)?,
         None if own.iter().any(|address| address.starts_with("*@")) => return None,
@@ -307,8 +307,7 @@ pub(super) fn resolved_user(recipient: &str, detail: Option<&str>, own: &[String
 
 /// Returns the domain of an address, if it has one.
 pub(super) fn domain_of(address: &str) -> Option<String> {
-    let (_, domain) = address.rsplit_once('@')?;
-    Some(domain.to_owned())
+    mailstore::address::domain_of(address).map(str::to_owned)
 }
 
 /// Returns whether an account may send as an address: one in its own domain, or one at which it receives mail. The rest of an

@@ -1,5 +1,7 @@
 //! External lists that operators maintain for scripts (RFC 6134), with one address, domain or other value per line.
 
+use mailstore::address::domain_of;
+
 use std::collections::BTreeMap;
 
 /// The entries of a list.
@@ -25,7 +27,7 @@ impl List {
         // Scripts also look up whole fields (§2.9.3), in which a display name may precede the address.
         let inside = value.strip_suffix('>').and_then(|value| value.rsplit_once('<'));
         let value = inside.map_or(value, |(_, address)| address).to_lowercase();
-        let domain = value.rsplit_once('@').map(|(_, domain)| domain);
+        let domain = domain_of(&value);
         let mut wanted = [Some(value.as_str()), domain].into_iter().flatten();
         let found = wanted.find_map(|wanted| self.lines.get(wanted));
         found.map(String::as_str)

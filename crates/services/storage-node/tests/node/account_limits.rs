@@ -7,7 +7,7 @@ use mailstore::account::QuotaLimits;
 use mailstore::limits::IMPLIED_MESSAGES_MIN;
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::ports::{Administration, DeliveryOutcome};
-use mailstore::{Rejection, StoreError};
+use mailstore::{ReachedLimit, Rejection};
 use simulation::{Session, SimEnvironment, World};
 use storage_node::{AccountLimit, DeliveryFilter};
 
@@ -172,7 +172,7 @@ async fn one_account_cannot_fill_a_node() {
                 break refusal;
             }
         };
-        assert_eq!(refusal, StoreError::UPLOAD_BUDGET, "{quota:?}");
+        assert_eq!(refusal, ReachedLimit::UploadBudget.into(), "{quota:?}");
         site.world.add_account(ADA, PASSWORD).await.expect("an account");
         let other = site.world.session(ADA, PASSWORD).await.expect("a login");
         other.upload(&content).await.expect("there is room for others");
@@ -193,7 +193,7 @@ async fn abandoned_uploads_count() {
     }
     assert_eq!(
         session.upload(&vec![9; 100 * KIB]).await,
-        Err(StoreError::UPLOAD_BUDGET)
+        Err(ReachedLimit::UploadBudget.into())
     );
 }
 

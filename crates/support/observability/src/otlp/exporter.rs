@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
 use opentelemetry_sdk::Resource;
@@ -12,18 +12,27 @@ use opentelemetry_sdk::metrics::Temporality;
 use opentelemetry_sdk::metrics::data::ResourceMetrics;
 use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
-use parking_lot::Mutex;
+use tls::{LogRate, LogThrottle};
 
 use super::transport::Transport;
 
-/// Minimum interval between warnings, for all signals together.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The rate of warnings, for all signals together.
+const WARNING_RATE: LogRate = LogRate::once_per(Duration::from_secs(60));
 
 /// The failed exports of a process.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Failures {
     batches: AtomicU64,
-    warned: Mutex<Option<Instant>>,
+    warnings: LogThrottle<()>,
+}
+
+impl Default for Failures {
+    fn default() -> Self {
+        Self {
+            batches: AtomicU64::new(0),
+            warnings: LogThrottle::new(1),
+        }
+    }
 }
 
 impl Failures {
@@ -36,12 +45,7 @@ impl Failures {
     }
 
     fn may_warn(&self) -> bool {
-        let mut warned = self.warned.lock();
-        let is_due = warned.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
-        if is_due {
-            *warned = Some(Instant::now());
-        }
-        is_due
+        self.warnings.record((), WARNING_RATE).is_some()
     }
 }
 

@@ -184,8 +184,7 @@ section! {
         /// Mailbox that shows users their deleted messages so that they can copy or move them back, such as "Recover".
         /// Empty disables it. A user who already has a mailbox of that name keeps it and does not see this one.
         mailbox: Option<String> = "";
-        /// Whether users may permanently remove messages from that mailbox. If false, an attacker with a stolen
-        /// password cannot empty it.
+        /// Whether users may permanently remove messages from that mailbox by expunging them there.
         purge_by_users: bool = "false";
     }
 }

@@ -6,6 +6,7 @@ use futures::StreamExt;
 use imap_wire::response::FetchWriter;
 use mail_message::SummaryRef;
 use mailstore::message::MessageRecord;
+use mailstore::ports::content::extend_without_nul;
 use mailstore::query::{ContentTicket, FetchedMessage, MessageParts};
 use mailstore::{StoreError, Uid, UidSet};
 
@@ -251,7 +252,7 @@ async fn write_message(
 fn write_buffered(connection: &mut Connection, writer: &mut FetchWriter, item: &SectionItem, value: &[u8]) {
     let out = connection.out();
     writer.body(out, write::body_name(&item.label), value.len() as u64);
-    write::literal_data(out, value);
+    extend_without_nul(out, value);
 }
 
 /// Sends a decoded part or a slice of it, and records where a slice ended.
@@ -289,7 +290,7 @@ pub(super) async fn stream(
                 "content length differs from the announced length".to_owned(),
             )));
         }
-        write::literal_data(connection.out(), &chunk.bytes);
+        extend_without_nul(connection.out(), &chunk.bytes);
         connection.client.transport.checkpoint().await?;
         if chunk.last {
             return Ok(());

@@ -7,6 +7,7 @@ use imap_wire::response::UrlFetchWriter;
 use imap_wire::types::{FetchItem, MessageUrl};
 use mail_message::{SummaryRef, decoded_structure};
 use mailstore::StoreError;
+use mailstore::ports::content::extend_without_nul;
 use mailstore::query::ContentTicket;
 
 use super::content::{abort_response, read_summary, stream};
@@ -160,6 +161,6 @@ async fn send(
         Piece::Absent | Piece::Empty | Piece::Size(_) | Piece::DecodedSize(_) => Vec::new(),
     };
     writer.content(connection.out(), form, value.len() as u64, false);
-    super::write::literal_data(connection.out(), &value);
+    extend_without_nul(connection.out(), &value);
     Ok(())
 }

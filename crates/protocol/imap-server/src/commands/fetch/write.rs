@@ -164,14 +164,6 @@ pub(super) fn summary(
     }
 }
 
-/// Appends content to a literal, which cannot hold NUL (RFC 9051 §4.3.1). Sending 0x80 instead keeps sizes and offsets.
-pub(super) fn literal_data(out: &mut Vec<u8>, data: &[u8]) {
-    match data.contains(&0) {
-        true => out.extend(data.iter().map(|&byte| if byte == 0 { 0x80 } else { byte })),
-        false => out.extend_from_slice(data),
-    }
-}
-
 /// Returns a section's name in the response.
 pub(super) fn body_name(label: &Label) -> BodyName<'_> {
     match label {

@@ -1,6 +1,6 @@
 //! Mail and rights belong to an account, not to its address.
 
-use mailstore::ports::backup::{AMBIGUOUS_ADDRESS, RestoreRequest};
+use mailstore::ports::backup::RestoreRequest;
 use mailstore::ports::{AccountSelector, Administration, Mail};
 use mailstore::undelete::{DeletedQuery, PointInTime};
 use mailstore::{AccountId, Rejection};
@@ -15,7 +15,7 @@ const OTHER: &str = "other@example.org";
 
 async fn assert_refused(site: &Site, request: RestoreRequest, candidates: [AccountId; 2]) {
     let error = site.restore(request).await.expect_err("refused").to_string();
-    assert!(error.contains(AMBIGUOUS_ADDRESS), "{error}");
+    assert!(error.contains("ambiguous address: "), "{error}");
     assert!(
         candidates.iter().all(|id| error.contains(&id.to_string())),
         "{error}"

@@ -1,0 +1,14 @@
+//! Limits on how often something happens.
+//!
+//! [`TokenBucket`] is the arithmetic of every rate limit, and [`Pacer`] delays a transfer with it. `governor` does not fit:
+//! budgets are overdrawn by work that is measured afterwards, and their capacity differs for each account and changes
+//! with its quota.
+//!
+//! Not here: what is limited, and the throttle of log lines, which is in `tls`.
+#![deny(missing_docs)]
+
+mod pacer;
+mod token_bucket;
+
+pub use pacer::Pacer;
+pub use token_bucket::{Cost, TokenBucket};
