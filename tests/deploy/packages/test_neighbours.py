@@ -114,8 +114,8 @@ def test_postfix_verifies_recipients_and_delivers(
 def send_mail(podman: Podman, elsewhere: list[str], subject: str) -> None:
     """Sends accepted and rejected mail from a remote host, with and without authentication."""
 
-    def send(expected: int, recipient: str, *arguments: str) -> None:
-        message = ["--from", "bo@example.com", "--to", recipient, "--header", subject]
+    def send(expected: int, recipient: str, *arguments: str, sender: str = "bo@example.com") -> None:
+        message = ["--from", sender, "--to", recipient, "--header", subject]
         sent = podman.run(*elsewhere, "swaks", "--server", MACHINE, *message, *arguments, check=False)
         assert sent.returncode == expected, sent.stdout
 
@@ -127,7 +127,8 @@ def send_mail(podman: Podman, elsewhere: list[str], subject: str) -> None:
     eventually(lambda: send(0, mail.ADDRESS))
     send(NO_RECIPIENT, "nobody@example.org")
     login = ["--port", "587", "--tls", "--auth", "PLAIN", "--auth-user", mail.ADDRESS, "--auth-password"]
-    send(0, mail.ADDRESS, *login, mail.PASSWORD)
+    send(0, mail.ADDRESS, *login, mail.PASSWORD, sender=mail.ADDRESS)
+    send(NO_RECIPIENT, mail.ADDRESS, *login, mail.PASSWORD)
     send(NO_LOGIN, mail.ADDRESS, *login, "wrong")
     eventually(has_come)
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use cluster_tests::mta_listeners::MtaListeners;
+use cluster_tests::ports::free_address;
 use cluster_tests::postfix::Postfix;
 use cluster_tests::program::ProgramOutput;
 use cluster_tests::server::{ACCOUNTS, Access, PASSWORD};
@@ -357,4 +358,72 @@ fn submission_accepts_imap_password() {
     deployment.server.kill();
     let refused = submit(&access, deployment.postfix.submission, "PLAIN", PASSWORD, "--tls");
     assert!(refused.text().contains("<~* 454 4.7.0"), "{refused}");
+}
+
+#[test]
+fn domain_from_the_api_receives_mail_at_once_and_forged_senders_are_refused() {
+    let api = free_address();
+    let deployment =
+        Deployment::start_with(ServerOptions::default().set("listen", "api", &format!("[\"{api}\"]")));
+    let (access, postfix) = (deployment.access(), &deployment.postfix);
+    let token = deployment
+        .server
+        .admin_ok(&["token", "add", "portal", "--role", "site-admin"]);
+    let request = |method: &str, path: &str, body: &str| {
+        Program::new("curl")
+            .arguments(["--silent", "--show-error", "--fail-with-body", "--insecure"])
+            .arguments([
+                "--oauth2-bearer",
+                token.trim(),
+                "--request",
+                method,
+                "--json",
+                body,
+            ])
+            .arguments([format!("https://{api}/v1/{path}")])
+            .succeed()
+    };
+    let refused = swaks(postfix.smtp, "ada@example.net", "postmaster@acme.example", &[]);
+    assert!(refused.text().contains("Relay access denied"), "{refused}");
+
+    let user = "anna@acme.example";
+    request("POST", "domains", r#"{"name": "acme.example"}"#);
+    request(
+        "POST",
+        "accounts",
+        &format!(r#"{{"address": "{user}", "password": "{PASSWORD}"}}"#),
+    );
+    for alias in ["sales", "*"] {
+        request(
+            "PUT",
+            &format!("accounts/{user}/aliases/{alias}@acme.example"),
+            "{}",
+        );
+    }
+    let taken = swaks(
+        postfix.smtp,
+        "ada@example.net",
+        user,
+        &["--header", "Subject: Welcome"],
+    );
+    assert!(taken.status.success(), "{taken}");
+    arrived(access, user, "Subject: Welcome");
+
+    let login = [
+        "--auth",
+        "PLAIN",
+        "--auth-user",
+        user,
+        "--auth-password",
+        PASSWORD,
+        "--tls",
+    ];
+    for own in [user, "Anna+lists@acme.example", "sales@acme.example", "<>"] {
+        let sent = swaks(postfix.submission, own, &access.user, &login);
+        assert!(sent.status.success(), "{sent}");
+    }
+    for forged in [&access.other_user, "anybody@acme.example", "anna@example.net"] {
+        let refused = swaks(postfix.submission, forged, &access.user, &login);
+        assert!(refused.text().contains("<~* 553 5.7.1"), "{refused}");
+    }
 }

@@ -14,6 +14,7 @@ use mailstore::ports::{
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
+use crate::recipients::Purpose;
 use crate::router::Router;
 use crate::spool::{SpooledUpload, Target};
 
@@ -26,7 +27,7 @@ const INLINE_RECIPIENTS_MAX: usize = 4;
 #[async_trait]
 impl Delivery for Router {
     async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
-        Box::pin(self.resolve_recipient(address, size)).await
+        Box::pin(self.resolve_recipient(address, Purpose::Delivery(size))).await
     }
 
     async fn upload(

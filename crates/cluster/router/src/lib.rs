@@ -27,6 +27,7 @@ mod layout;
 mod leader_check;
 mod logins;
 mod mail;
+mod mta_directory;
 mod offload;
 mod outgoing;
 mod passthrough;

@@ -15,6 +15,11 @@ use crate::router::Router;
 /// A user and detail that nobody has, with which a backend is asked what it accepts.
 const UNUSED: &str = "facteur.probe";
 
+/// Why mail and logins for an unknown domain are deferred.
+pub(crate) const AWAITS_INITIAL_NODE: StoreError = StoreError::unavailable(
+    "the domain is unknown, and a node of `cluster.nodes` has never joined this cluster",
+);
+
 /// One reading of the address as it was sent, and the same reading in the target of its alias domain.
 #[derive(Clone, Copy)]
 struct Candidate<'a> {
@@ -30,12 +35,21 @@ struct Found<'a> {
     by: Candidate<'a>,
 }
 
+/// Why an address is resolved.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    /// Its account has to accept a message of this size.
+    Delivery(u64),
+    /// Only its owner matters. A catch-all owns nothing.
+    Sending,
+}
+
 impl Router {
-    /// Finds the recipient of an address, and checks that they accept a message of this size.
+    /// Finds the recipient of an address.
     pub(crate) async fn resolve_recipient(
         &self,
         sent: &EnvelopeAddress,
-        size: u64,
+        purpose: Purpose,
     ) -> Result<Recipient, RecipientRefusal> {
         let whole = sent.whole();
         if let Some(account) = self.local_account(whole).await? {
@@ -43,7 +57,7 @@ impl Router {
                 sent: whole,
                 target: whole,
             };
-            return self.accept_recipient(Found { account, by }, size).await;
+            return self.accept_recipient(Found { account, by }, purpose).await;
         }
         let target = self.in_target_domain(sent).await?;
         let readings = sent.readings(self.delimiters()).into_iter();
@@ -64,12 +78,15 @@ impl Router {
             None => self.find_in_sources(&longer).await?.or(local),
         };
         if let Some(found) = found {
-            return self.accept_recipient(found, size).await;
+            return self.accept_recipient(found, purpose).await;
+        }
+        if matches!(purpose, Purpose::Sending) {
+            return Err(RecipientRefusal::Unknown);
         }
         // Scripts find the detail after the first delimiter.
         let by = *candidates.last().ok_or(RecipientRefusal::Unknown)?;
         let account = self.find_catch_all([sent, &target]).await?;
-        let recipient = self.accept_recipient(Found { account, by }, size).await?;
+        let recipient = self.accept_recipient(Found { account, by }, purpose).await?;
         Ok(Recipient {
             detail: None,
             ..recipient
@@ -210,29 +227,30 @@ impl Router {
                 return Ok(record.account);
             }
         }
-        Err(self.refuse_unknown(addresses[0]).await)
+        if let Some(any) = addresses[0].catch_all() {
+            self.check_not_awaited(&any).await.map_err(temporary)?;
+        }
+        Err(RecipientRefusal::Unknown)
     }
 
-    /// Rejects an address that nobody has, unless its whole domain may be on a node that has not joined.
-    async fn refuse_unknown(&self, address: &EnvelopeAddress) -> RecipientRefusal {
-        let Some(any) = address.catch_all().filter(|_| self.awaits_initial_node()) else {
-            return RecipientRefusal::Unknown;
-        };
-        match self.domain_of(&any).await {
-            Ok(Some(_)) => RecipientRefusal::Unknown,
-            Ok(None) => temporary(StoreError::unavailable(
-                "the domain is unknown, and a node of `cluster.nodes` has never joined this cluster",
-            )),
-            Err(error) => temporary(error),
+    /// Fails if the whole domain of an unknown address may be on a node that has not joined.
+    pub(crate) async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
+        let is_awaited = self.awaits_initial_node() && address.domain().is_some();
+        match is_awaited && self.domain_of(address).await?.is_none() {
+            true => Err(AWAITS_INITIAL_NODE),
+            false => Ok(()),
         }
     }
 
     async fn accept_recipient(
         &self,
         Found { account, by }: Found<'_>,
-        size: u64,
+        purpose: Purpose,
     ) -> Result<Recipient, RecipientRefusal> {
-        let backend = self.check_recipient(account, size).await;
+        let backend = match purpose {
+            Purpose::Delivery(size) => self.check_recipient(account, size).await,
+            Purpose::Sending => Ok(None),
+        };
         let backend = self.log_refusal(Some(account), backend).inspect_err(log_outage);
         let backend = backend.map_err(|error| refusal(&error))?;
         // A backend does not know the alias domains of this cluster.
@@ -275,7 +293,7 @@ async fn accepts(
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
-fn temporary(error: StoreError) -> RecipientRefusal {
+pub(crate) fn temporary(error: StoreError) -> RecipientRefusal {
     log_outage(&error);
     RecipientRefusal::Temporary
 }

@@ -138,7 +138,7 @@ impl TenantAdministration for Router {
 
 impl Router {
     /// Returns a domain once the index has all accounts. In a new cluster, that takes a moment.
-    async fn indexed_domain(&self, name: &DomainName) -> Result<Option<Domain>, StoreError> {
+    pub(crate) async fn indexed_domain(&self, name: &DomainName) -> Result<Option<Domain>, StoreError> {
         let found = self.at_leader(name.id().slot(), |node| async move {
             match node.domain(name).await? {
                 found if !found.is_supported => Err(NOT_SUPPORTED),

@@ -8,6 +8,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::address::Address;
+use crate::domain::DomainName;
 use crate::error::{Rejection, StoreError};
 use crate::ids::AccountId;
 use crate::time::Timestamp;
@@ -153,6 +154,14 @@ impl DefaultBackends {
                 .map(|(domain, server)| (domain.to_lowercase(), server))
                 .collect(),
         )
+    }
+
+    /// Returns whether a domain has a backend of its own, in any spelling.
+    #[must_use]
+    pub fn names(&self, domain: &DomainName) -> bool {
+        self.0
+            .keys()
+            .any(|listed| DomainName::parse(listed).as_ref() == Some(domain) && listed != WILDCARD_DOMAIN)
     }
 
     /// Returns the default backend for an address.

@@ -5,7 +5,7 @@
 //! - `sasl/` implements Dovecot's authentication protocol, which Postfix and Exim use to authenticate submission. It
 //!   runs the same exchange as an IMAP login, and ends the resulting session immediately.
 //! - `lookups/` implements Postfix's recipient checks: existence, by socketmap or tcp_table, and quota, by policy
-//!   delegation.
+//!   delegation. Two more socketmaps have the hosted domains, and the login that may send as an address.
 //!
 //! The crate neither receives mail (see `lmtp`) nor sends it. MTAs are not authenticated, so listen only where just the
 //! site's own MTAs can connect. A request that cannot be answered closes the connection, which MTAs treat as a

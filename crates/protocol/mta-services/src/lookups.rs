@@ -1,4 +1,5 @@
-//! Postfix's recipient lookups: whether a recipient exists and is within quota.
+//! Postfix's lookups: whether a recipient exists and is within quota, whether a domain is hosted, and who may send as an
+//! address.
 //!
 //! Recipients are resolved as in LMTP, so aliases, subaddresses and catch-all addresses apply here too.
 
@@ -7,14 +8,15 @@ mod request;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mailstore::ports::{Delivery, RecipientRefusal};
+use mailstore::ports::{Delivery, MtaDirectory, RecipientRefusal};
 use opentelemetry::KeyValue;
-use opentelemetry::metrics::{Counter, Meter};
+use opentelemetry::metrics::Counter;
 use tokio::time::timeout;
 
 use crate::channel::{Channel, CloseReason};
 use crate::options::RecipientRules;
-use request::{LookupRequest, RecipientStatus};
+use crate::service::LookupParts;
+use request::{DirectoryQuery, LookupRequest, RecipientStatus};
 
 /// The protocol name in metrics and logs.
 pub(crate) const PROTOCOL: &str = "lookup";
@@ -22,19 +24,22 @@ pub(crate) const PROTOCOL: &str = "lookup";
 /// Maximum size of a request. A policy request carries many attributes of the client and its certificate.
 const REQUEST_BYTES_MAX: usize = 24 * 1024;
 
-/// Serves recipient lookups for MTAs.
+/// Serves lookups for MTAs.
 pub(crate) struct Lookups {
     rules: RecipientRules,
     delivery: Arc<dyn Delivery>,
+    directory: Arc<dyn MtaDirectory>,
+    /// Counts the lookups of recipients.
     answers: Counter<u64>,
 }
 
 impl Lookups {
-    pub(crate) fn new(rules: RecipientRules, delivery: Arc<dyn Delivery>, meter: &Meter) -> Self {
-        let answers = meter.u64_counter("facteur_lookups").build();
+    pub(crate) fn new(rules: RecipientRules, parts: &LookupParts) -> Self {
+        let answers = parts.meter.u64_counter("facteur_lookups").build();
         let lookups = Self {
             rules,
-            delivery,
+            delivery: Arc::clone(&parts.delivery),
+            directory: Arc::clone(&parts.directory),
             answers,
         };
         // Initialize the series to zero, so that the first increase is visible.
@@ -73,10 +78,32 @@ impl Lookups {
             }
             return channel.read_more(channel.options.idle_max).await;
         };
+        if let Some(query) = &request.directory {
+            let (status, value) = match timeout(channel.options.storage_max, self.look_up(query)).await {
+                Ok(Ok(value)) => (RecipientStatus::Exists, value),
+                Ok(Err(RecipientRefusal::Unknown)) => (RecipientStatus::Unknown, String::new()),
+                Ok(Err(_)) => (RecipientStatus::Unavailable, String::new()),
+                Err(_) => (RecipientStatus::TimedOut, String::new()),
+            };
+            channel.send(&status.socketmap_response(&value));
+            return Ok(());
+        }
         let status = self.status(&request, channel.options.storage_max).await;
         self.count(status, 1);
         channel.send(&request.response(status, &self.rules.over_quota));
         Ok(())
+    }
+
+    async fn look_up(&self, query: &DirectoryQuery) -> Result<String, RecipientRefusal> {
+        match query {
+            DirectoryQuery::Domain(Some(name)) if self.directory.hosts_domain(name).await? => {
+                Ok(name.to_string())
+            }
+            DirectoryQuery::Sender(Some(address)) => {
+                Ok(self.directory.sender_login(address).await?.to_string())
+            }
+            DirectoryQuery::Domain(_) | DirectoryQuery::Sender(None) => Err(RecipientRefusal::Unknown),
+        }
     }
 
     async fn status(&self, request: &LookupRequest, storage_max: Duration) -> RecipientStatus {

@@ -7,7 +7,7 @@ use listener::{
     ByteStream, ConnectionMetrics, Connections, Listener, OverloadSignal, Peer, ServeError, Transport,
 };
 use logins::{LoginMetrics, LoginOptions, Logins, StorageLevelSignal};
-use mailstore::ports::{Authentication, Delivery};
+use mailstore::ports::{Authentication, Delivery, MtaDirectory};
 use opentelemetry::metrics::Meter;
 
 use crate::channel::Channel;
@@ -36,6 +36,8 @@ pub struct LoginParts {
 pub struct LookupParts {
     /// Resolves recipients.
     pub delivery: Arc<dyn Delivery>,
+    /// Knows the domains and senders.
+    pub directory: Arc<dyn MtaDirectory>,
     /// The meter for metrics.
     pub meter: Meter,
 }
@@ -83,7 +85,7 @@ impl MtaService {
     /// Creates a lookup service. It serves nothing until it is given a listener or a connection.
     #[must_use]
     pub fn lookups(options: ServiceOptions, rules: RecipientRules, parts: LookupParts) -> Self {
-        let lookups = Lookups::new(rules, parts.delivery, &parts.meter);
+        let lookups = Lookups::new(rules, &parts);
         let service = Shared::new(options, Handler::Recipients(lookups), &parts.meter);
         Self {
             shared: Arc::new(service),

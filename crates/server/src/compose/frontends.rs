@@ -367,6 +367,7 @@ fn lmtp_role(
 
 fn lookup_service(context: &ProcessContext, router: Router, metrics: Option<&Metrics>) -> MtaService {
     let parts = LookupParts {
+        directory: Arc::new(router.clone()),
         delivery: Arc::new(router),
         meter: meter(metrics, "lookup"),
     };

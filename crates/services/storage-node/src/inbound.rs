@@ -1,10 +1,13 @@
 //! The `NodeDelivery` port.
 
 use async_trait::async_trait;
+use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendServer;
-use mailstore::ports::{BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeDelivery};
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::ports::{
+    BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
+};
+use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
 use crate::node::Node;
 
@@ -25,6 +28,14 @@ impl NodeDelivery for Node {
 
     async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError> {
         self.delivery.inbound.delivery_backend(account).await
+    }
+
+    async fn login_address(&self, account: AccountId) -> Result<Address, StoreError> {
+        let account = NodeAdmin::account(self, account).await?.account;
+        match account.state {
+            AccountState::Active | AccountState::Suspended => Ok(account.address),
+            AccountState::Removed { .. } => Err(Rejection::NoSuchAccount.into()),
+        }
     }
 
     async fn upload_to_group(

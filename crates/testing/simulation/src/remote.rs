@@ -236,6 +236,7 @@ forward! {
     fn auto_provision(address: &Address) -> Option<AddressRecord> = call;
     fn check_delivery(account: AccountId, size: u64) -> () = call;
     fn delivery_backend(account: AccountId) -> Option<BackendServer> = call;
+    fn login_address(account: AccountId) -> Address = call;
     fn upload_to_group(group: GroupId, size: u64, recipient: Option<AccountId>) -> Box<dyn BlobUpload> = begin_upload;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome = call;

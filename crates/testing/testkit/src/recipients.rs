@@ -1,8 +1,10 @@
 //! A fake delivery port whose behaviour depends on the recipient's name.
 
 use async_trait::async_trait;
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::ports::{Delivery, DeliveryUpload, Recipient, RecipientRefusal};
+use mailstore::ports::{Delivery, DeliveryUpload, MtaDirectory, Recipient, RecipientRefusal};
 use mailstore::subaddress::Delimiters;
 use mailstore::{AccountId, StoreError};
 
@@ -37,6 +39,22 @@ impl Delivery for FakeRecipients {
 
     async fn upload(&self, _: &[Recipient], _: u64) -> Result<Box<dyn DeliveryUpload>, StoreError> {
         Err(StoreError::unavailable("nothing is stored here"))
+    }
+}
+
+/// Hosts `example.org`, and fails for `away.example`. A recipient may send as itself.
+#[async_trait]
+impl MtaDirectory for FakeRecipients {
+    async fn hosts_domain(&self, name: &DomainName) -> Result<bool, RecipientRefusal> {
+        match name.as_str() {
+            "away.example" => Err(RecipientRefusal::Temporary),
+            other => Ok(other == "example.org"),
+        }
+    }
+
+    async fn sender_login(&self, address: &EnvelopeAddress) -> Result<Address, RecipientRefusal> {
+        let found = self.resolve(address, 0).await?;
+        Address::parse(found.address.as_str()).ok_or(RecipientRefusal::Unknown)
     }
 }
 

@@ -251,6 +251,10 @@ impl NodeDelivery for FakeNode {
         Err(DOWN)
     }
 
+    async fn login_address(&self, _: AccountId) -> Answer<Address> {
+        Err(DOWN)
+    }
+
     async fn upload_to_group(&self, _: GroupId, _: u64, _: Option<AccountId>) -> Answer<Box<dyn BlobUpload>> {
         tokio::time::sleep(STEP).await;
         self.as_leader(Box::new(FakeUpload))

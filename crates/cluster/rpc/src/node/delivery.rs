@@ -19,6 +19,8 @@ calls! {
         = delivery::CHECK_DELIVERY(CheckDeliveryRequest { account, size }) for Delivery via checks;
     fn delivery_backend(account: AccountId) -> Option<BackendServer>
         = delivery::HOME(HomeRequest { account }) for Delivery via bulk;
+    fn login_address(account: AccountId) -> Address
+        = delivery::LOGIN_ADDRESS(LoginAddressRequest { account }) for Delivery via bulk;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome
         = delivery::DELIVER((account, detail, content, envelope)) for Delivery via bulk_calls;
@@ -37,6 +39,7 @@ calls! {
 
 wrappers! {
     HomeResponse { server: Option<String> };
+    LoginAddressResponse { address: String };
 }
 
 impl Wire<proto::DeliverRequest> for (AccountId, Option<String>, DeliveryContent, DeliveryEnvelope) {

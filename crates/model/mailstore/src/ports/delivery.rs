@@ -6,7 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::{BoxStream, StoredBlob};
+use crate::address::Address;
 use crate::backend::BackendServer;
+use crate::domain::DomainName;
 use crate::envelope_address::EnvelopeAddress;
 use crate::error::{Rejection, StoreError};
 use crate::ids::AccountId;
@@ -102,6 +104,23 @@ pub trait Delivery: Send + Sync {
         recipients: &[Recipient],
         size: u64,
     ) -> Result<Box<dyn DeliveryUpload>, StoreError>;
+}
+
+/// What an MTA asks besides whether a recipient exists. Only a process with the `lmtp` role may call it.
+#[async_trait]
+pub trait MtaDirectory: Send + Sync {
+    /// Returns whether mail for a domain is delivered here: it exists, or the settings name a backend for it.
+    ///
+    /// # Errors
+    /// If that is unknown at present.
+    async fn hosts_domain(&self, name: &DomainName) -> Result<bool, RecipientRefusal>;
+
+    /// Returns the login that may send as an address: that of the account which receives its mail, other than by a
+    /// catch-all.
+    ///
+    /// # Errors
+    /// [`RecipientRefusal::Unknown`] if there is none.
+    async fn sender_login(&self, address: &EnvelopeAddress) -> Result<Address, RecipientRefusal>;
 }
 
 /// An upload in progress for several recipients.

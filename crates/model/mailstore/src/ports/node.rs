@@ -109,6 +109,12 @@ pub trait NodeDelivery: Send + Sync {
     /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
     async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError>;
 
+    /// Returns the address with which the owner of an account logs in.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), also for a removed one, or if the node is unavailable.
+    async fn login_address(&self, account: AccountId) -> Result<Address, StoreError>;
+
     /// Starts an upload to a group. If it is for one `recipient` there, the blob may be the message encrypted with their key.
     ///
     /// # Errors

@@ -507,6 +507,10 @@ impl NodeDelivery for Replica {
         Err(NOT_HERE)
     }
 
+    async fn login_address(&self, _: AccountId) -> StoreResult<Address> {
+        Err(NOT_HERE)
+    }
+
     async fn upload_to_group(
         &self,
         _: GroupId,

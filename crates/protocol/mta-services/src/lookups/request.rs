@@ -1,17 +1,15 @@
-//! Recipient lookup requests and responses, in the three protocols that Postfix supports.
+//! Lookup requests and responses, in the three protocols that Postfix supports.
 //!
 //! The protocol is detected from the start of a request: a netstring length for socketmap_table(5), `get` for
 //! tcp_table(5), and an attribute for policy delegation (`SMTPD_POLICY_README`). One listener therefore serves all
 //! three.
 
+use mailstore::domain::DomainName;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::subaddress::Delimiters;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
 
 use crate::channel::CloseReason;
-
-/// The only socketmap name that is served.
-const MAP: &[u8] = b"recipients";
 
 /// Maximum number of digits in a netstring's length.
 const LENGTH_DIGITS_MAX: usize = 6;
@@ -19,14 +17,23 @@ const LENGTH_DIGITS_MAX: usize = 6;
 /// The characters that tcp_table(5) percent-encodes; the library adds all non-ASCII ones.
 const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 
-/// A recipient lookup request.
+/// A lookup request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LookupRequest {
     form: Form,
+    /// Set if it is not about a recipient.
+    pub(crate) directory: Option<DirectoryQuery>,
     /// The recipient; `None` if the key is not a valid address.
     pub(crate) recipient: Option<EnvelopeAddress>,
     /// The message size in bytes, or 0 if the MTA did not give it.
     pub(crate) size: u64,
+}
+
+/// A request for the socketmap `domains` or `senders`. The key is `None` if it is invalid.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum DirectoryQuery {
+    Domain(Option<DomainName>),
+    Sender(Option<EnvelopeAddress>),
 }
 
 /// The protocol in which to respond.
@@ -81,13 +88,8 @@ impl LookupRequest {
             .map(|reading| reading.address().quoted())
             .unwrap_or_default();
         match self.form {
-            Form::Socketmap => netstring(&match status {
-                RecipientStatus::Exists | RecipientStatus::OverQuota => format!("OK {address}"),
-                RecipientStatus::Unknown => "NOTFOUND ".to_owned(),
-                RecipientStatus::Unavailable => "TEMP Mail storage is not available".to_owned(),
-                RecipientStatus::TimedOut => "TIMEOUT Mail storage does not answer".to_owned(),
-            }),
-            Form::OtherMap => netstring("PERM Unknown map; only `recipients` exists"),
+            Form::Socketmap => status.socketmap_response(&address),
+            Form::OtherMap => netstring("PERM Unknown map; use `recipients`, `domains` or `senders`"),
             Form::Table => match status {
                 RecipientStatus::Exists | RecipientStatus::OverQuota => {
                     format!("200 {}\n", utf8_percent_encode(&address, ENCODED))
@@ -111,6 +113,16 @@ impl LookupRequest {
 }
 
 impl RecipientStatus {
+    /// Formats the response to a socketmap request, with the value to send if the key exists.
+    pub(crate) fn socketmap_response(self, value: &str) -> String {
+        netstring(&match self {
+            Self::Exists | Self::OverQuota => format!("OK {value}"),
+            Self::Unknown => "NOTFOUND ".to_owned(),
+            Self::Unavailable => "TEMP Mail storage is not available".to_owned(),
+            Self::TimedOut => "TIMEOUT Mail storage does not answer".to_owned(),
+        })
+    }
+
     /// Returns the metric label value.
     pub(crate) fn label(self) -> &'static str {
         match self {
@@ -143,9 +155,16 @@ fn socketmap(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
     };
     let asked = split(text, b' ').filter(|_| *comma == b',');
     let (map, key) = asked.ok_or(CloseReason::ProtocolViolation)?;
-    let request = match map == MAP {
-        true => LookupRequest::new(Form::Socketmap, key),
-        false => LookupRequest::new(Form::OtherMap, b""),
+    let text = std::str::from_utf8(key).ok();
+    let directory = |query| LookupRequest {
+        directory: Some(query),
+        ..LookupRequest::new(Form::Socketmap, b"")
+    };
+    let request = match map {
+        b"recipients" => LookupRequest::new(Form::Socketmap, key),
+        b"domains" => directory(DirectoryQuery::Domain(text.and_then(DomainName::for_new_domain))),
+        b"senders" => directory(DirectoryQuery::Sender(text.and_then(EnvelopeAddress::parse))),
+        _ => LookupRequest::new(Form::OtherMap, b""),
     };
     Ok(Some((request, remaining)))
 }
@@ -184,6 +203,7 @@ impl LookupRequest {
         let key = std::str::from_utf8(key).ok();
         Self {
             form,
+            directory: None,
             recipient: key.and_then(EnvelopeAddress::parse),
             size: 0,
         }

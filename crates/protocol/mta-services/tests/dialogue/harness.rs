@@ -44,6 +44,7 @@ pub fn lookups() -> MtaService {
     };
     let parts = LookupParts {
         delivery: Arc::new(FakeRecipients),
+        directory: Arc::new(FakeRecipients),
         meter: opentelemetry::global::meter("mta"),
     };
     MtaService::lookups(ServiceOptions::default(), rules, parts)

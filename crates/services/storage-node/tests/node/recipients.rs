@@ -10,8 +10,8 @@ use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::{
-    AccountSelector, Administration, BackendDelivery, BackendMail, DeliveryOutcome, RecipientRefusal,
-    TenantAdministration,
+    AccountSelector, Administration, BackendDelivery, BackendMail, DeliveryOutcome, MtaDirectory,
+    RecipientRefusal, TenantAdministration,
 };
 use mailstore::subaddress::Delimiters;
 use router::Router;
@@ -239,5 +239,53 @@ async fn filing_by_detail_can_be_switched_off() {
         activate(&mut session, "keep;").await;
         deliver(&router, &recipient, &mail("x", "z"), &envelope(&world, 2)).await;
         assert_eq!(uids_in(&session, mailbox).await, [1, 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_owner_of_an_address_may_send_as_it() {
+    for (remote, of_jane) in [
+        (Remote::Nowhere, Ok("mary")),
+        (Remote::Source, Ok("mary-jane")),
+        (Remote::Backend, Ok("mary-jane")),
+        (Remote::SourceDown, Err(RecipientRefusal::Temporary)),
+    ] {
+        let world = site(remote, None).await;
+        let router = router_of(&world, remote, delimiters());
+        alias(&router, "rest@a.example", "*@a.example").await;
+        let check = async |sender: &str, expected: Result<&str, RecipientRefusal>| {
+            let sender = EnvelopeAddress::parse(sender).expect("an address");
+            let login = world.with_maintenance(router.sender_login(&sender)).await;
+            let expected = expected.map(|user| address(&format!("{user}@a.example")));
+            assert_eq!(login, expected, "{sender:?}, {remote:?}");
+        };
+        check("Mary@a.example", Ok("mary")).await;
+        check("mary-ann@a.example", Ok("sales")).await;
+        check("mary-jane@a.example", of_jane).await;
+        if remote == Remote::Nowhere {
+            check("mary+lists@b.example", Ok("mary")).await;
+            check("anybody@a.example", Err(RecipientRefusal::Unknown)).await;
+            check("mary@c.example", Err(RecipientRefusal::Unknown)).await;
+            let sales = by_address("sales@a.example");
+            router.account_remove(&sales, None).await.expect("removed");
+            check("mary-ann@a.example", Err(RecipientRefusal::Unknown)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn domain_is_hosted_while_it_exists_or_has_its_own_backend() {
+    let world = site(Remote::Nowhere, None).await;
+    let old = BackendServer::parse("old.example").expect("a server");
+    let backends = ["Bücher.example", "*"].map(|domain| (domain.to_owned(), old.clone()));
+    let router = world
+        .router()
+        .with_default_backends(DefaultBackends::new(backends));
+    for name in ["a.example", "b.example", "xn--bcher-kva.example"] {
+        assert_eq!(router.hosts_domain(&domain(name)).await, Ok(true), "{name}");
+    }
+    router.domain_remove(&domain("b.example")).await.expect("removed");
+    for name in ["b.example", "c.example", "mail.a.example"] {
+        assert_eq!(router.hosts_domain(&domain(name)).await, Ok(false), "{name}");
     }
 }

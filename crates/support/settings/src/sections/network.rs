@@ -33,9 +33,9 @@ section! {
         /// Group, by name or number, that may connect to the LMTP, `lookup` and `sasl` Unix sockets, such as Postfix's.
         /// The server's user must be a member. The server's own group if empty.
         lmtp_socket_group: Option<String> = "";
-        /// Addresses for Postfix's recipient lookups: whether a recipient exists (socketmap_table(5), tcp_table(5)) and
-        /// is within quota (`check_policy_service`). Served by the lmtp role. It is unauthenticated: keep it on a
-        /// private network.
+        /// Addresses for Postfix's lookups: whether a recipient exists (socketmap_table(5), tcp_table(5)) and is within
+        /// quota (`check_policy_service`), the hosted domains, and who may send as an address. Served by the lmtp role. It
+        /// is unauthenticated: keep it on a private network.
         lookup: Vec<SocketAddr> = "";
         /// Path of a Unix socket for recipient lookups.
         lookup_socket: Option<PathBuf> = "";

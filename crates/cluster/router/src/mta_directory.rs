@@ -1,0 +1,41 @@
+//! Tells MTAs which domains are hosted, and who may send as an address.
+
+use async_trait::async_trait;
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
+use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::ports::{MtaDirectory, RecipientRefusal};
+use mailstore::{Rejection, StoreError};
+
+use crate::recipients::{AWAITS_INITIAL_NODE, Purpose, temporary};
+use crate::router::Router;
+
+#[async_trait]
+impl MtaDirectory for Router {
+    async fn hosts_domain(&self, name: &DomainName) -> Result<bool, RecipientRefusal> {
+        if self.backends().default_backends.names(name) {
+            return Ok(true);
+        }
+        match self.indexed_domain(name).await.map_err(temporary)? {
+            Some(_) => Ok(true),
+            None if self.awaits_initial_node() => Err(temporary(AWAITS_INITIAL_NODE)),
+            None => Ok(false),
+        }
+    }
+
+    async fn sender_login(&self, address: &EnvelopeAddress) -> Result<Address, RecipientRefusal> {
+        let owner = Box::pin(self.resolve_recipient(address, Purpose::Sending)).await?;
+        if owner.backend.is_some() {
+            // The user has no account here yet.
+            return Address::prepared(owner.address.as_str()).ok_or(RecipientRefusal::Unknown);
+        }
+        let account = owner.account;
+        match self
+            .at_leader(account, |node| async move { node.login_address(account).await })
+            .await
+        {
+            Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Err(RecipientRefusal::Unknown),
+            login => login.map_err(temporary),
+        }
+    }
+}
