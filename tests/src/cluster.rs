@@ -92,6 +92,12 @@ impl Cluster {
         };
         cluster.settle();
         if let Some(node) = cluster.nodes.first() {
+            // Until every node has announced itself, unknown domains are refused only temporarily.
+            wait::until("the version of every node", || {
+                let members = node.administer(&["cluster", "members", "--output", "json"], "");
+                let members: Vec<serde_json::Value> = serde_json::from_str(&members.text()).ok()?;
+                members.iter().all(|member| member["version"] != "").then_some(())
+            });
             node.add_accounts();
         }
         cluster

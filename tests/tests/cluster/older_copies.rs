@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster_tests::cluster::Cluster;
 use cluster_tests::{Imap, Program, Scratch, Server, lmtp, mail, wait};
+use rustix::process::Signal;
 
 use super::disaster::small;
 
@@ -154,13 +155,19 @@ fn snapshots_of_all_volumes_are_recovered_from_the_newest() {
 fn second_cluster_bounces_no_mail_and_leaves_the_first_intact() {
     let mut cluster = Cluster::start_with(3, small);
     let messages = append(&cluster, "first", 3);
+    cluster.proxies[0].reconfigure(|options| options.set("cluster", "leaderless_timeout", "\"5s\""));
+    cluster.proxies[0].restart();
+    assert_eq!(stored(&cluster), messages);
     cluster.settle();
     cluster.nodes.iter_mut().for_each(Server::kill);
     let mut survivor = cluster.nodes.remove(2);
     for node in &cluster.nodes {
         std::fs::remove_dir_all(node.data()).expect("removed");
     }
+    // A call from the proxy would keep them from bootstrapping.
+    cluster.proxies[0].signal(Signal::STOP);
     cluster.revive_nodes();
+    cluster.proxies[0].signal(Signal::CONT);
     let refusal = "refused a process of another cluster";
     let has_refused = |node: &Server| node.output().contains(refusal).then_some(());
     wait::until("the proxy to be refused", || {
@@ -177,8 +184,15 @@ fn second_cluster_bounces_no_mail_and_leaves_the_first_intact() {
     // A restarted proxy knows no better than to follow the second cluster.
     survivor.restart_without_waiting();
     wait::until("the survivor to refuse the others", || has_refused(&survivor));
+    await_problem(&cluster.nodes[0], "Replace or empty no node");
+    await_problem(&survivor, "Keep this node's data");
     cluster.proxies[0].stop();
     survivor.stop();
+    cluster.proxies[0].restart();
+    assert_deferred(&cluster);
+    let login = Imap::try_login(cluster.access(), &cluster.access().user).map(drop);
+    assert!(format!("{login:?}").contains("UNAVAILABLE"), "{login:?}");
+    cluster.nodes[0].admin_ok(&["node", "replace", "node-3", "--yes", "--force"]);
     cluster.proxies[0].restart();
     assert_deferred(&cluster);
 
@@ -192,4 +206,19 @@ fn second_cluster_bounces_no_mail_and_leaves_the_first_intact() {
     cluster.proxies[0].restart();
     cluster.await_health();
     assert_eq!(stored(&cluster), messages);
+}
+
+#[test]
+fn empty_majority_does_not_bootstrap_while_a_proxy_knows_a_cluster() {
+    let mut cluster = Cluster::start_with(3, small);
+    cluster.nodes.iter_mut().for_each(Server::kill);
+    for node in &mut cluster.nodes[..2] {
+        std::fs::remove_dir_all(node.data()).expect("removed");
+        node.restart_without_waiting();
+    }
+    for node in &cluster.nodes[..2] {
+        wait::until("the node to wait", || {
+            node.output().contains("a cluster has existed").then_some(())
+        });
+    }
 }

@@ -28,8 +28,16 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let context = ProcessContext::of(settings, data, build)?;
     let placement = last_node::placement(&context.data, &configured)?;
     check_complete(&placement)?;
+    warn_of_awaited_nodes(&context);
     confirm(&placement, recover)?;
     let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement)))?;
+    if renewed == 0 {
+        return output::print(&format!(
+            "{} is now a single-node cluster, but it has no accounts. If another node holds the mail, do not start this one, which \
+             would bounce that mail: empty its data directory, and recover the other node.\n",
+            context.name.as_str()
+        ));
+    }
     output::print(&format!(
         "{} is now a single-node cluster with {}. Stop the other storage nodes, then start it as usual.\nNever \
          restart them with their old data. New nodes must start with empty data directories, and with this node in \
@@ -37,6 +45,18 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
         context.name.as_str(),
         counted(renewed, "account")
     ))
+}
+
+/// Warns if this node may belong to a second cluster, which empty nodes have bootstrapped.
+fn warn_of_awaited_nodes(context: &ProcessContext) {
+    // A recovery does not depend on this file.
+    let known = replicas::persisted_topology(&*context.data.disk()).ok().flatten();
+    for node in known.iter().flat_map(|known| known.awaited_nodes()) {
+        output::print_error(&format!(
+            "warning: {} never joined this node's cluster. If it has data, it belongs to an earlier cluster: recover that node instead",
+            node.name
+        ));
+    }
 }
 
 /// Refuses to abandon groups that only other nodes have.

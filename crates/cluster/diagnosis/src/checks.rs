@@ -16,7 +16,8 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 15] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 16] = [
+        nodes::other_cluster,
         consistency::disagreements,
         nodes::leaderless_groups,
         consistency::diverged_replicas,

@@ -6,7 +6,7 @@ use mailstore::ids::NodeId;
 use rpc::{BackupHealth, CertificateView, LastBackup, NodeReport, ProcessReport, ServiceReport};
 use topology::{FeatureLevel, NodeState};
 
-use crate::{Check, CheckState, ClusterState, Diagnosis, status_page};
+use crate::{Check, CheckState, ClusterState, Diagnosis, Problem, status_page};
 
 fn process(name: &str, role: &str) -> ProcessReport {
     ProcessReport {
@@ -250,4 +250,33 @@ fn voter_that_the_topology_lacks_is_a_problem() {
     let text = "group 1: Raft and the topology disagree (voters without a replica: node-3)";
     let texts = Vec::from_iter(diagnosis.problems.iter().map(|problem| &*problem.text));
     assert!(texts.contains(&text), "{texts:?}");
+}
+
+#[test]
+fn node_of_another_cluster_is_never_to_be_replaced() {
+    for (is_second, advice) in [
+        (true, "Replace or empty no node"),
+        (false, "Keep this node's data"),
+    ] {
+        let diagnosis = after(|state, processes| {
+            third(state).reachable = false;
+            let node = state.topology.nodes.get_mut(&NodeId(3)).expect("a node");
+            node.disk.take_if(|_| is_second);
+            processes.truncate(2);
+            processes[0].foreign_callers = vec!["node-3".to_owned(), "mail-1".to_owned()];
+        });
+        let first = &diagnosis.problems[0];
+        assert_eq!(
+            first.text,
+            "processes of another cluster are calling: mail-1, node-3"
+        );
+        assert!(first.fix.advice.contains(advice), "{first:?}");
+        for Problem { fix, .. } in &diagnosis.problems {
+            let all = format!("{} {}", fix.advice, fix.command);
+            assert!(
+                !all.contains("node replace") && !all.contains("systemctl"),
+                "{all}"
+            );
+        }
+    }
 }

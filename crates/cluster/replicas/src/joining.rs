@@ -1,8 +1,9 @@
 //! Decides whether a storage node without replicas joins an existing cluster or bootstraps a new one.
 //!
 //! An empty data directory may mean a lost disk. Such a node must not resume its old replicas, whose votes and logs it
-//! has forgotten. So it asks all reachable nodes whether a cluster exists, and only bootstraps together with a majority
-//! of the listed nodes that have none either. A node that only has seeds bootstraps only on an operator's command; the
+//! has forgotten. So it asks all reachable nodes whether a cluster exists, and only bootstraps together with the listed
+//! nodes that have none either: all, or after a delay a majority, unless something shows that a cluster has existed.
+//! A node that only has seeds bootstraps only on an operator's command; the
 //! others then join it.
 
 #[cfg(test)]
@@ -21,6 +22,7 @@ use mailstore::ids::NodeId;
 use mailstore::ports::BoxStream;
 use router::{TopologyAccess, TopologyNodes};
 use rpc::{NodeDescription, Services, Submission, TopologyHandler};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use topology::{Announcement, Command, CommandApplied, Epoch, Rejection, Topology, codec};
 
@@ -30,6 +32,8 @@ use crate::replicas::{Placement, StartError};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Delay before each request to replace a lost disk, for which the leader asks every node.
 const REPLACE_INTERVAL: Duration = Duration::from_secs(3);
+/// How long an empty majority waits for the other nodes, or for a call from a proxy of an existing cluster.
+const MAJORITY_DELAY: Duration = Duration::from_secs(5);
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -47,8 +51,8 @@ pub struct JoiningNode<'a> {
     report: &'a (dyn Fn(&str) + Sync),
     /// Whether it asks to replace a node of its name that had another disk.
     replaces_lost_disk: bool,
-    /// Whether it has begun to join a cluster before this start.
-    has_seen_cluster: bool,
+    /// Returns whether there is a sign of an existing cluster.
+    has_seen_cluster: &'a (dyn Fn() -> bool + Sync),
 }
 
 /// What a node without replicas should do.
@@ -78,7 +82,7 @@ impl<'a> JoiningNode<'a> {
             bootstrap_requested: Arc::default(),
             report: &|_| {},
             replaces_lost_disk: false,
-            has_seen_cluster: false,
+            has_seen_cluster: &|| false,
         }
     }
 
@@ -97,9 +101,9 @@ impl<'a> JoiningNode<'a> {
         }
     }
 
-    /// States whether the node has begun to join a cluster before this start.
+    /// Sets the test for a sign of an existing cluster: the node has begun to join one before, or a proxy has called.
     #[must_use]
-    pub fn having_seen_cluster(self, has_seen_cluster: bool) -> Self {
+    pub fn having_seen_cluster(self, has_seen_cluster: &'a (dyn Fn() -> bool + Sync)) -> Self {
         Self {
             has_seen_cluster,
             ..self
@@ -128,7 +132,7 @@ impl<'a> JoiningNode<'a> {
                     "this node is not in `cluster.nodes`; it will join their cluster"
                 );
             }
-            let mut is_logged = false;
+            let (mut is_logged, mut majority_since) = (false, None);
             loop {
                 let descriptions = self.poll_seeds().await;
                 let known = descriptions
@@ -156,13 +160,19 @@ impl<'a> JoiningNode<'a> {
                         );
                     }
                 } else if let Some(listed) = &self.listed
-                    && self.may_bootstrap(listed, &descriptions)
+                    && self.may_bootstrap(listed, &descriptions, &mut majority_since)
                 {
                     return JoinDecision::Bootstrap(Box::new(listed.clone()));
                 } else if self.has_only_seeds {
                     (self.report)(
                         "no cluster found at `cluster.seeds`; `facteur cluster init` bootstraps a new one",
                     );
+                } else if (self.has_seen_cluster)() {
+                    let reason = "the data directory is empty, but a cluster has existed; waiting for the nodes that have its data";
+                    (self.report)(reason);
+                    if !std::mem::replace(&mut is_logged, true) {
+                        tracing::warn!("{reason}");
+                    }
                 } else {
                     (self.report)(
                         "the data directory is empty; waiting for the other nodes of `cluster.nodes`",
@@ -174,21 +184,28 @@ impl<'a> JoiningNode<'a> {
     }
 
     /// Returns whether this node may bootstrap, given that no other node knows a cluster.
-    fn may_bootstrap(&self, listed: &Placement, descriptions: &[NodeDescription]) -> bool {
+    fn may_bootstrap(
+        &self,
+        listed: &Placement,
+        descriptions: &[NodeDescription],
+        majority_since: &mut Option<Instant>,
+    ) -> bool {
         if self.has_only_seeds {
             return self.bootstrap_requested.load(Ordering::Relaxed);
         }
         let others = descriptions
             .iter()
             .filter(|other| bootstraps_with(other, &self.name));
-        match self.replaces_lost_disk || self.has_seen_cluster {
-            // An empty majority may have lost its volumes, while a node that does not respond holds the mail.
-            true => {
-                let names: Vec<_> = others.map(|other| &other.name).chain([&self.name]).collect();
-                listed.nodes.values().all(|node| names.contains(&&node.name))
-            }
-            false => 2 * (others.count() + 1) > listed.nodes.len(),
+        let names: Vec<_> = others.map(|other| &other.name).chain([&self.name]).collect();
+        if listed.nodes.values().all(|node| names.contains(&&node.name)) {
+            return true;
         }
+        // An empty majority may have lost its volumes, while a node that does not respond holds the mail.
+        if self.replaces_lost_disk || (self.has_seen_cluster)() || 2 * names.len() <= listed.nodes.len() {
+            *majority_since = None;
+            return false;
+        }
+        majority_since.get_or_insert_with(Instant::now).elapsed() >= MAJORITY_DELAY
     }
 
     /// Returns one response per reachable node.

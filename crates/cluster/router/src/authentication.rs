@@ -8,7 +8,8 @@ use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendServer, passthrough_account_id};
 use mailstore::ids::Slot;
 use mailstore::ports::{
-    Authentication, BoxStream, Caller, LoginRequest, SaslExchange, SaslOutcome, SessionNotice, StorageNode,
+    Authentication, BoxStream, Caller, LoginFailure, LoginRequest, SaslExchange, SaslOutcome, SessionNotice,
+    StorageNode,
 };
 use mailstore::{AccountId, StoreError};
 use tokio::time::Instant;
@@ -183,6 +184,12 @@ impl SaslExchange for RetryingExchange {
                 additional: additional.or(final_data),
             }),
             SaslOutcome::Handoff { .. } => Err(StoreError::Internal("too many login redirects".into())),
+            SaslOutcome::Failure(failure @ LoginFailure::Credentials) if self.params.account.is_none() => {
+                if let Some(user) = Address::prepared(&self.params.request.user) {
+                    self.params.router.check_not_awaited(&user).await?;
+                }
+                Ok(SaslOutcome::Failure(failure))
+            }
             other => Ok(other),
         }
     }

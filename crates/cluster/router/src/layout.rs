@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mailstore::ports::content::{Packer, Packing};
 use mailstore::{GroupId, Slot};
-use topology::{FeatureLevel, Node, NodeState, SlotMap, Topology};
+use topology::{FeatureLevel, SlotMap, Topology};
 
 /// The layout of a cluster: its slot map, and the nodes that hold a replica of each group.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,7 +89,6 @@ impl Layout {
     #[must_use]
     pub fn of(topology: &Topology) -> Self {
         let preferred = topology.preferred_leaders();
-        let has_never_joined = |node: &Node| node.disk.is_none() && node.state != NodeState::Lost;
         let groups = topology.groups.iter().filter(|(id, _)| id.0 != 0);
         let replicas = groups.map(|(id, group)| {
             let first = preferred.get(id).and_then(|replica| group.replicas.get(replica));
@@ -103,9 +102,7 @@ impl Layout {
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
             accepts_packed: topology.feature_level >= FeatureLevel::BORDERS,
-            awaits_initial_node: topology.founding_level >= FeatureLevel::BORDERS
-                && topology.nodes.len() > 1
-                && topology.nodes.values().any(has_never_joined),
+            awaits_initial_node: topology.awaited_nodes().next().is_some(),
             redirects: BTreeMap::new(),
         }
     }
@@ -133,8 +130,7 @@ impl Layout {
         Packer::new(self.accepts_packed.then_some(Packing::DecodedBase64))
     }
 
-    /// Returns whether an initial node has never joined. It may hold the mail of an earlier cluster, whose other nodes
-    /// have lost their disks and bootstrapped this one.
+    /// See [`Topology::awaited_nodes`].
     pub(crate) fn awaits_initial_node(&self) -> bool {
         self.awaits_initial_node
     }

@@ -1389,6 +1389,9 @@ pub struct ProcessReport {
     /// What the node that collects the reports has found out about those that sent none.
     #[prost(message, repeated, tag = "17")]
     pub absences: ::prost::alloc::vec::Vec<Absence>,
+    /// The processes of other clusters that have recently called it.
+    #[prost(string, repeated, tag = "18")]
+    pub foreign_callers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Why a storage node takes no part although a process runs at its address.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1582,6 +1585,16 @@ pub struct HomeResponse {
     pub server: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoginAddressRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoginAddressResponse {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliverRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub account: ::prost::bytes::Bytes,
@@ -1612,6 +1625,10 @@ pub mod delivery {
     pub const HOME: Method<super::HomeRequest, super::HomeResponse> = Method::new(
         "/facteur.node.v1.Delivery/Home",
     );
+    pub const LOGIN_ADDRESS: Method<
+        super::LoginAddressRequest,
+        super::LoginAddressResponse,
+    > = Method::new("/facteur.node.v1.Delivery/LoginAddress");
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubmitDirectoryRequest {

@@ -54,6 +54,8 @@ pub struct ProcessReport {
     pub metrics: Option<String>,
     /// What the node that collects the reports has found out about those that sent none.
     pub absences: Vec<Absence>,
+    /// The processes of other clusters that have recently called it.
+    pub foreign_callers: Vec<String>,
 }
 
 /// Why a storage node takes no part although a process runs at its address.
@@ -179,6 +181,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
+        foreign_callers,
     };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };
     Absence => Absence { node, is_blank, handshake };

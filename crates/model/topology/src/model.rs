@@ -244,6 +244,16 @@ impl Topology {
         }
     }
 
+    /// Returns the nodes that the cluster was bootstrapped with, but that have never joined it. One may hold the mail of an
+    /// earlier cluster, whose other nodes have lost their disks and bootstrapped this one.
+    pub fn awaited_nodes(&self) -> impl Iterator<Item = &Node> {
+        // Earlier versions served such a cluster like any other.
+        let applies = self.founding_level >= FeatureLevel::BORDERS && self.nodes.len() > 1;
+        self.nodes
+            .values()
+            .filter(move |node| applies && node.disk.is_none())
+    }
+
     /// Returns the next group id, or `None` at the limit.
     #[must_use]
     pub fn next_group(&self) -> Option<GroupId> {

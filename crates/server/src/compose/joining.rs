@@ -5,7 +5,7 @@ use data_dir::disk_identity;
 use host::exit::{Exit, Failure, OrExit};
 use replicas::{JoinDecision, JoiningNode, Placement, StartError};
 use router::{TopologyAccess, TopologyNodes};
-use rpc::ReplaceableServices;
+use rpc::{Members, ReplaceableServices};
 use settings::Settings;
 use topology::{Announcement, ClusterId, DiskId, Topology};
 
@@ -56,11 +56,14 @@ pub async fn start(
         (disk, _) if context.topology.is_networked() => {
             let only_seeds = context.topology.has_only_seeds();
             let report = |reason: &str| progress.set_blocker(Some(reason));
+            let cluster = context.address_book.cluster();
+            let has_seen_cluster = || disk.is_some() || cluster.has_heard_of_one();
             let joining = JoiningNode::new(context.name.as_str(), listed, only_seeds, (access, nodes))
                 .reporting_to(&report)
-                .having_seen_cluster(disk.is_some())
+                .having_seen_cluster(&has_seen_cluster)
                 .replacing_lost_disk(context.settings.cluster.replace_lost_volume && host::pod().is_some());
-            offers.iter().for_each(|offer| offer.replace(joining.services()));
+            let services = joining.services().for_members(Members::of(cluster.clone(), None));
+            offers.iter().for_each(|offer| offer.replace(services.clone()));
             let beginning = joining.discover_cluster().await;
             let disk = make_disk(disk)?;
             let placement = match beginning {

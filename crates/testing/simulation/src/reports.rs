@@ -13,7 +13,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         address: String::new(),
         zone: String::new(),
         state: NodeState::Active,
-        disk: None,
+        disk: Some(topology::DiskId([1; 16])),
         feature_level_max: level,
         version: String::new(),
     };

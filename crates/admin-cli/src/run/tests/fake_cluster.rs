@@ -46,7 +46,7 @@ fn node(number: u64) -> (NodeId, Node) {
         address: format!("node-{number}:7700"),
         zone: "rack-a".into(),
         state: NodeState::Active,
-        disk: None,
+        disk: Some(topology::DiskId([1; 16])),
         feature_level_max: FeatureLevel(5),
         version: "0.1.0".into(),
     };

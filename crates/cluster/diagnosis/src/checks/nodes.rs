@@ -1,6 +1,9 @@
 //! Groups without a leader, and storage nodes that are absent or configured differently.
 
+use std::collections::BTreeSet;
+
 use mailstore::GroupId;
+use mailstore::ids::NodeId;
 use rpc::Absence;
 use topology::NodeState;
 
@@ -9,6 +12,37 @@ use crate::format_groups;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 use crate::wording::span;
+
+/// Returns the names of the processes that belong to another cluster.
+pub(super) fn foreign(cluster: &Diagnosis) -> BTreeSet<&str> {
+    let callers = cluster
+        .processes
+        .iter()
+        .flat_map(|process| &process.foreign_callers);
+    callers.map(String::as_str).collect()
+}
+
+pub(super) fn other_cluster(cluster: &Diagnosis) -> Vec<Problem> {
+    let (topology, names) = (&cluster.state.topology, Vec::from_iter(foreign(cluster)));
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let advice = if topology.awaited_nodes().next().is_some() {
+        "This cluster was bootstrapped without one of its nodes, which may hold the mail of an earlier one. Replace or empty no \
+         node, and restart no proxy; follow \"Two clusters\" in the manual."
+    } else if names.iter().any(|name| topology.node_named(name).is_some()) {
+        "Nodes that lost their disks have bootstrapped a second cluster. Keep this node's data, and follow \"Two clusters\" in the \
+         manual."
+    } else {
+        "If this cluster has replaced that one on purpose, restart those processes."
+    };
+    let text = format!("processes of another cluster are calling: {}", names.join(", "));
+    vec![Problem::new(
+        Check::Nodes,
+        &text,
+        Fix::new(advice, "facteur cluster members"),
+    )]
+}
 
 pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, groups) = (&cluster.state, &cluster.state.topology.groups);
@@ -36,20 +70,10 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
 pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, nodes) = (&cluster.state, &cluster.state.topology.nodes);
     let has_leaders = state.topology.groups.keys().all(|id| state.leader(*id).is_some());
-    let replace_disk = |lost| {
-        let mut groups = state.topology.replicas_on(lost);
-        match groups.any(|(group, _)| state.destinations(group).next().is_some()) {
-            true => Fix::new(
-                "Its replicas are rebuilt on other nodes automatically.",
-                "facteur layout watch",
-            ),
-            false => Fix::new(
-                "Start it with an empty data directory, or add another node.",
-                "facteur node add",
-            ),
-        }
-    };
-    let unreachable = state.silent().into_iter().map(|(node, silent)| {
+    let foreign = foreign(cluster);
+    let silent = state.silent().into_iter();
+    let silent = silent.filter(|(node, _)| !foreign.contains(state.name(*node).as_str()));
+    let unreachable = silent.map(|(node, silent)| {
         let (name, silent) = (state.name(node), span(silent));
         let is_lost = nodes.get(&node).is_some_and(|node| node.state == NodeState::Lost);
         if !is_lost && state.reports.get(&node).is_some_and(|report| report.is_outdated) {
@@ -72,7 +96,10 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
             None => {}
         }
         let mut advice = "Start it, or repair the network to it.".to_owned();
-        if has_leaders
+        if state.topology.awaited_nodes().any(|awaited| awaited.name == name) {
+            advice +=
+                " It has never joined this cluster; if it has data, follow \"Two clusters\" in the manual.";
+        } else if has_leaders
             && state
                 .reports
                 .get(&node)
@@ -84,22 +111,39 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
             );
         }
         let fix = match is_lost {
-            true => replace_disk(node),
+            true => replace_disk(cluster, node),
             false => cluster.node_process(node).start(advice),
         };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
-    let lost = nodes.iter().filter(|(_, node)| node.state == NodeState::Lost);
+    let lost = nodes
+        .iter()
+        .filter(|(_, node)| node.state == NodeState::Lost && !foreign.contains(node.name.as_str()));
     let lost = lost.map(|(id, node)| {
         (
             format!("{} is lost and not replaced yet", node.name),
-            replace_disk(*id),
+            replace_disk(cluster, *id),
         )
     });
     let found = unreachable.chain(lost);
     found
         .map(|(text, fix)| Problem::new(Check::Nodes, &text, fix))
         .collect()
+}
+
+/// Returns the fix for a node that was declared lost.
+fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
+    let mut groups = cluster.state.topology.replicas_on(lost);
+    match groups.any(|(group, _)| cluster.state.destinations(group).next().is_some()) {
+        true => Fix::new(
+            "Its replicas are rebuilt on other nodes automatically.",
+            "facteur layout watch",
+        ),
+        false => Fix::new(
+            "Start it with an empty data directory, or add another node.",
+            "facteur node add",
+        ),
+    }
 }
 
 /// Describes a node that runs, but has lost its data.

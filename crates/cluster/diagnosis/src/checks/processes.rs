@@ -15,7 +15,9 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
     let mut problems = Vec::new();
     // Without the report of any node, nothing is known about proxies.
     let has_reports = !cluster.processes.is_empty();
-    if !cluster.has_running_proxy() && has_reports && cluster.state.topology.feature_level >= REPORTS {
+    // A proxy may be running for another cluster, which has the mail.
+    let is_missing = !cluster.has_running_proxy() && super::nodes::foreign(cluster).is_empty();
+    if is_missing && has_reports && cluster.state.topology.feature_level >= REPORTS {
         let advice = "Start a process with the role `proxy`. If one is running, upgrade it to this version, and check \
                       that it reaches the storage nodes.";
         let command = match cluster.processes.iter().any(|process| process.pod.is_some()) {

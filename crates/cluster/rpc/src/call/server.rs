@@ -236,8 +236,7 @@ impl StreamingService<Bytes> for Route {
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Handled {
         let (headers, mut extensions, frames) = request.into_parts();
-        let admitted = self.access.admit(&extensions);
-        let peer = match admitted.and_then(|peer| peer.check_cluster(&headers).map(|()| peer)) {
+        let peer = match self.access.admit(&extensions, &headers) {
             Ok(peer) => peer,
             Err(status) => return Box::pin(future::err(status)),
         };

@@ -4,6 +4,7 @@
 //! So a process names its cluster in every call, and a storage node refuses the calls of any other.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use mailstore::{ClusterId, StoreError};
@@ -17,6 +18,7 @@ const HEADER: &str = "facteur-cluster";
 pub struct OwnCluster {
     look_up: Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>,
     id: Arc<OnceLock<AsciiMetadataValue>>,
+    has_heard_of_one: Arc<AtomicBool>,
 }
 
 impl OwnCluster {
@@ -25,7 +27,14 @@ impl OwnCluster {
         Self {
             look_up: Arc::new(look_up),
             id: Arc::default(),
+            has_heard_of_one: Arc::default(),
         }
+    }
+
+    /// Returns whether a process of some cluster has called while this one knew of none.
+    #[must_use]
+    pub fn has_heard_of_one(&self) -> bool {
+        self.has_heard_of_one.load(Ordering::Relaxed)
     }
 
     fn id(&self) -> Option<&AsciiMetadataValue> {
@@ -44,7 +53,11 @@ impl OwnCluster {
 
     /// Fails if an incoming call names another cluster.
     pub(super) fn check(&self, headers: &MetadataMap) -> Result<(), StoreError> {
-        let Some((own, sent)) = self.id().zip(headers.get(HEADER)) else {
+        let Some(sent) = headers.get(HEADER) else {
+            return Ok(());
+        };
+        let Some(own) = self.id() else {
+            self.has_heard_of_one.store(true, Ordering::Relaxed);
             return Ok(());
         };
         if own == sent {

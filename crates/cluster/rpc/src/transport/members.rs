@@ -1,14 +1,19 @@
 //! Cluster membership checks for storage nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use mailstore::StoreError;
 use parking_lot::{Mutex, RwLock};
 use tls::Role;
+use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
 use super::OwnCluster;
+
+/// How long a process of another cluster is reported after its last call. A running one calls every few seconds.
+const FOREIGN_MEMORY: Duration = Duration::from_secs(20);
 
 /// The storage nodes in the topology. A certificate alone does not prove membership: a removed node's certificate stays
 /// valid until it expires. Cheap to clone; clones share state.
@@ -23,8 +28,8 @@ pub struct Members {
     /// The process's cluster connections; `None` if it has no peers.
     cluster: Option<Arc<tls::ClusterTls>>,
     own_cluster: OwnCluster,
-    /// Processes of other clusters that have already been logged.
-    foreign: Arc<Mutex<BTreeSet<Arc<str>>>>,
+    /// When processes of other clusters have last called.
+    foreign: Arc<Mutex<BTreeMap<Arc<str>, Instant>>>,
 }
 
 impl Members {
@@ -82,13 +87,22 @@ impl Members {
     ) -> Result<(), StoreError> {
         self.own_cluster.check(headers).inspect_err(|error| {
             let caller = caller();
-            if self.foreign.lock().insert(Arc::clone(&caller)) {
+            let last = self.foreign.lock().insert(Arc::clone(&caller), Instant::now());
+            if last.is_none_or(|last| last.elapsed() >= FOREIGN_MEMORY) {
                 tracing::error!(
                     %caller, %error,
                     "refused a process of another cluster; see \"Two clusters\" in the manual before you replace any node"
                 );
             }
         })
+    }
+
+    /// Returns the names of the processes of other clusters that have called recently.
+    #[must_use]
+    pub fn foreign_callers(&self) -> Vec<String> {
+        let mut foreign = self.foreign.lock();
+        foreign.retain(|_, last| last.elapsed() < FOREIGN_MEMORY);
+        foreign.keys().map(ToString::to_string).collect()
     }
 
     /// Logs, once per node, that a non-member attempted something other than joining.
@@ -104,8 +118,6 @@ impl Members {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::super::testing::{accept, call, process};

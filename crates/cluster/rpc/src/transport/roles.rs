@@ -42,13 +42,19 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    /// Returns the process that sent a request with these extensions, if the rule admits it.
-    pub(crate) fn admit(self, request: &Extensions) -> Result<Peer, Status> {
+    /// Returns the process that sent a request with these extensions and headers, if it is of this cluster and the rule
+    /// admits it.
+    pub(crate) fn admit(self, request: &Extensions, headers: &MetadataMap) -> Result<Peer, Status> {
         let identity = request.get::<Option<Identity>>().cloned().flatten();
         let peer = Peer {
             identity: identity.ok_or_else(|| Status::unauthenticated("connection has no identity"))?,
             members: request.get().cloned(),
         };
+        if let Some(members) = &peer.members {
+            members
+                .check_cluster(headers, || peer.name())
+                .map_err(|error| status(&error))?;
+        }
         self.check(&peer).map(|()| peer)
     }
 
@@ -161,15 +167,6 @@ impl Peer {
         self.members.as_ref()?.excluded_at(self.storage_node()?)
     }
 
-    /// Fails if a call with these headers comes from another cluster.
-    pub(crate) fn check_cluster(&self, headers: &MetadataMap) -> Result<(), Status> {
-        let checked = self
-            .members
-            .as_ref()
-            .map(|members| members.check_cluster(headers, || self.name()));
-        checked.unwrap_or(Ok(())).map_err(|error| status(&error))
-    }
-
     fn require_membership(&self) -> Result<(), Status> {
         let Some((name, members)) = self.non_member().zip(self.members.as_ref()) else {
             return Ok(());
@@ -194,13 +191,20 @@ mod tests {
     fn check(access: Access, allowed: &[&str]) {
         for name in ["proxy", "storage", "lmtp", "admin"] {
             let request = request_of(&format!("facteur://{name}/node-1"));
-            assert_eq!(access.admit(&request).is_ok(), allowed.contains(&name), "{name}");
+            assert_eq!(
+                access.admit(&request, &MetadataMap::new()).is_ok(),
+                allowed.contains(&name),
+                "{name}"
+            );
         }
         let mut local = Extensions::new();
         local.insert(Some(Identity::Local(None)));
-        assert_eq!(access.admit(&local).is_ok(), allowed.contains(&"local"));
+        assert_eq!(
+            access.admit(&local, &MetadataMap::new()).is_ok(),
+            allowed.contains(&"local")
+        );
         assert!(
-            access.admit(&Extensions::new()).is_err(),
+            access.admit(&Extensions::new(), &MetadataMap::new()).is_err(),
             "a connection without identity"
         );
     }
@@ -226,7 +230,7 @@ mod tests {
         let admit = |access: Access, identity| {
             let mut request = request_of(identity);
             request.insert(members.clone());
-            access.admit(&request)
+            access.admit(&request, &MetadataMap::new())
         };
         let (member, gone) = ("facteur://storage/node-1", "facteur://storage/node-2");
         assert!(admit(Access::Admin, gone).is_ok(), "before the members are known");

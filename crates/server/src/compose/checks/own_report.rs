@@ -9,7 +9,7 @@ use host::exit::{Exit, Failure};
 use host::listener_status::ListenerStatus;
 use observability::{Metrics, State};
 use pki::Certificates;
-use rpc::{LastBackup, OffloadReport, ProcessReport, ServiceReport};
+use rpc::{LastBackup, Members, OffloadReport, ProcessReport, ServiceReport};
 use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -32,6 +32,7 @@ pub struct OwnReport {
     certificates: Certificates,
     listeners: ListenerStatus,
     node: Option<Node>,
+    members: Members,
     free_bytes: Arc<dyn Fn() -> Option<u64> + Send + Sync>,
     probes: Probes,
     restart: RestartCheck,
@@ -78,6 +79,7 @@ impl OwnReport {
             certificates: context.certificates.clone(),
             listeners,
             node: storage.map(|storage| storage.node.clone()),
+            members: storage.map(|storage| storage.members.clone()).unwrap_or_default(),
             free_bytes: Arc::new(move || disk.free_bytes().ok()),
             probes: Probes::new(settings, clients.clone(), context.known.clone())?,
             probed: Mutex::default(),
@@ -102,6 +104,7 @@ impl OwnReport {
             last_backup: self.backup_stats().map(|stats| last_backup(&stats)),
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
+            foreign_callers: self.members.foreign_callers(),
             ..self.fixed.clone()
         }
     }
