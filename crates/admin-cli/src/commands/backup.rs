@@ -17,7 +17,6 @@ use mailstore::time::Timestamp;
 use mailstore::{ClusterId, StoreError};
 use serde_json::{Value, json};
 
-use super::backup::error::backup_error;
 use crate::arguments::CommonArguments;
 use crate::arguments::addresses::{AccountArgument, parse_account};
 use crate::arguments::size::human;
@@ -27,6 +26,7 @@ use crate::output::status_line::StatusLine;
 use crate::output::table::{Align, Column, TableWriter};
 use crate::output::views::time;
 use crate::output::{Format, cell, json};
+use error::backup_error;
 use source::{ClusterArgument, GroupsArgument, PointInTimeArgument};
 
 /// Arguments of `backup`.

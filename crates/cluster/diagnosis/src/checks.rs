@@ -5,6 +5,7 @@ mod certificates;
 mod consistency;
 mod disks;
 mod domains;
+mod isolation;
 mod nodes;
 mod offload;
 pub(crate) mod processes;
@@ -16,8 +17,9 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 16] = [
-        nodes::other_cluster,
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 17] = [
+        isolation::other_cluster,
+        isolation::rejected_certificate,
         consistency::disagreements,
         nodes::leaderless_groups,
         consistency::diverged_replicas,

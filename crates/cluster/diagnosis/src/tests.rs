@@ -280,3 +280,34 @@ fn node_of_another_cluster_is_never_to_be_replaced() {
         }
     }
 }
+
+#[test]
+fn node_that_all_others_refuse_blames_its_own_certificate() {
+    let diagnosis = after(|state, processes| {
+        processes.truncate(1);
+        for number in [2, 3] {
+            state.reports.get_mut(&NodeId(number)).expect("a node").reachable = false;
+            processes[0].absences.push(rpc::Absence {
+                node: format!("node-{number}"),
+                is_blank: false,
+                handshake: Some("unknown issuer".to_owned()),
+            });
+        }
+    });
+    let texts: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
+    assert_eq!(
+        texts[0],
+        "the TLS handshakes of node-1 with all other nodes fail: unknown issuer"
+    );
+    assert!(
+        diagnosis.problems[0].fix.command.contains("storage node-1"),
+        "{:?}",
+        diagnosis.problems
+    );
+    assert!(
+        !texts
+            .iter()
+            .any(|text| text.contains("handshake with") || text.contains("no proxy")),
+        "{texts:?}"
+    );
+}

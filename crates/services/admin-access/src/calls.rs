@@ -48,7 +48,8 @@ mailstore::administration_calls!(guarded {
     alias_remove(alias) = logged(Provision, Held(alias));
     // A shorter retention would destroy mail at once.
     account_remove(account, retention)
-        = logged(if retention.is_some() { Site } else { Provision }, Account(account)).with_any(retention.map(|retention| format!("retention {retention:?}")));
+        = logged(if retention.is_some() { Site } else { Provision }, Account(account))
+            .with_any(retention.map(|retention| format!("retention {retention:?}")));
     account_restore(account) = logged(Provision, Account(account));
     account_change_backend(account, change) = logged(Site, Account(account)).with(format!("{change:?}"));
     account_set_limits(account, limits) = logged(Provision, Account(account)).with(describe_limits(limits));

@@ -1,48 +1,16 @@
 //! Groups without a leader, and storage nodes that are absent or configured differently.
 
-use std::collections::BTreeSet;
-
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use rpc::Absence;
 use topology::NodeState;
 
+use super::isolation::{foreign, locked_out};
 use crate::fix::{Fix, word};
 use crate::format_groups;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 use crate::wording::span;
-
-/// Returns the names of the processes that belong to another cluster.
-pub(super) fn foreign(cluster: &Diagnosis) -> BTreeSet<&str> {
-    let callers = cluster
-        .processes
-        .iter()
-        .flat_map(|process| &process.foreign_callers);
-    callers.map(String::as_str).collect()
-}
-
-pub(super) fn other_cluster(cluster: &Diagnosis) -> Vec<Problem> {
-    let (topology, names) = (&cluster.state.topology, Vec::from_iter(foreign(cluster)));
-    if names.is_empty() {
-        return Vec::new();
-    }
-    let advice = if topology.awaited_nodes().next().is_some() {
-        "This cluster was bootstrapped without one of its nodes, which may hold the mail of an earlier one. Replace or empty no \
-         node, and restart no proxy; follow \"Two clusters\" in the manual."
-    } else if names.iter().any(|name| topology.node_named(name).is_some()) {
-        "Nodes that lost their disks have bootstrapped a second cluster. Keep this node's data, and follow \"Two clusters\" in the \
-         manual."
-    } else {
-        "If this cluster has replaced that one on purpose, restart those processes."
-    };
-    let text = format!("processes of another cluster are calling: {}", names.join(", "));
-    vec![Problem::new(
-        Check::Nodes,
-        &text,
-        Fix::new(advice, "facteur cluster members"),
-    )]
-}
 
 pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, groups) = (&cluster.state, &cluster.state.topology.groups);
@@ -68,6 +36,9 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
 }
 
 pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
+    if locked_out(cluster).is_some() {
+        return Vec::new();
+    }
     let (state, nodes) = (&cluster.state, &cluster.state.topology.nodes);
     let has_leaders = state.topology.groups.keys().all(|id| state.leader(*id).is_some());
     let foreign = foreign(cluster);

@@ -3,6 +3,7 @@
 use mailstore::ids::NodeId;
 use topology::{FeatureLevel, NodeState};
 
+use super::isolation::{foreign, locked_out};
 use crate::fix::{Fix, Process};
 use crate::problem::{Check, Problem};
 use crate::verdict::{Diagnosis, is_running};
@@ -15,8 +16,9 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
     let mut problems = Vec::new();
     // Without the report of any node, nothing is known about proxies.
     let has_reports = !cluster.processes.is_empty();
-    // A proxy may be running for another cluster, which has the mail.
-    let is_missing = !cluster.has_running_proxy() && super::nodes::foreign(cluster).is_empty();
+    // A proxy may be running for another cluster, or be unable to reach this node.
+    let is_isolated = !foreign(cluster).is_empty() || locked_out(cluster).is_some();
+    let is_missing = !cluster.has_running_proxy() && !is_isolated;
     if is_missing && has_reports && cluster.state.topology.feature_level >= REPORTS {
         let advice = "Start a process with the role `proxy`. If one is running, upgrade it to this version, and check \
                       that it reaches the storage nodes.";

@@ -1,0 +1,72 @@
+//! Running processes that refuse each other. The other rules would take them for absent, and advise wrongly.
+
+use std::collections::BTreeSet;
+
+use rpc::ProcessReport;
+use topology::NodeState;
+
+use crate::fix::{Fix, Process};
+use crate::problem::{Check, Problem};
+use crate::verdict::Diagnosis;
+
+/// Returns the names of the processes that belong to another cluster.
+pub(super) fn foreign(cluster: &Diagnosis) -> BTreeSet<&str> {
+    let callers = cluster
+        .processes
+        .iter()
+        .flat_map(|process| &process.foreign_callers);
+    callers.map(String::as_str).collect()
+}
+
+pub(super) fn other_cluster(cluster: &Diagnosis) -> Vec<Problem> {
+    let (topology, names) = (&cluster.state.topology, Vec::from_iter(foreign(cluster)));
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let advice = if topology.awaited_nodes().next().is_some() {
+        "This cluster was bootstrapped without one of its nodes, which may hold the mail of an earlier one. Replace or empty no \
+         node, and restart no proxy; follow \"Two clusters\" in the manual."
+    } else if names.iter().any(|name| topology.node_named(name).is_some()) {
+        "Nodes that lost their disks have bootstrapped a second cluster. Keep this node's data, and follow \"Two clusters\" in the \
+         manual."
+    } else {
+        "If this cluster has replaced that one on purpose, restart those processes."
+    };
+    let text = format!("processes of another cluster are calling: {}", names.join(", "));
+    vec![Problem::new(
+        Check::Nodes,
+        &text,
+        Fix::new(advice, "facteur cluster members"),
+    )]
+}
+
+/// Returns the node that collected the reports if its handshakes with all the others fail, and the cause of one. With
+/// only one other node, either could be at fault.
+pub(super) fn locked_out(cluster: &Diagnosis) -> Option<(&ProcessReport, &str)> {
+    let nodes = cluster.state.topology.nodes.values();
+    let others = nodes
+        .filter(|node| node.state != NodeState::Lost)
+        .count()
+        .saturating_sub(1);
+    cluster.processes.iter().find_map(|process| {
+        let causes = process
+            .absences
+            .iter()
+            .filter_map(|absence| absence.handshake.as_deref());
+        let causes: Vec<&str> = causes.collect();
+        let cause = causes.first().filter(|_| others > 1 && causes.len() == others)?;
+        Some((process, *cause))
+    })
+}
+
+pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
+    Vec::from_iter(locked_out(cluster).map(|(report, cause)| {
+        let (name, advice) = (
+            &report.name,
+            "Its `ca.pem` must be the cluster's too. Then restart it.",
+        );
+        let fix = super::certificates::reissue(&Process::from(report), ("storage", name), advice);
+        let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
+        Problem::new(Check::Nodes, &text, fix)
+    }))
+}
