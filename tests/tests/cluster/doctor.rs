@@ -102,7 +102,11 @@ fn stopped_nodes_and_proxies_are_found() {
     three.restart();
     first.restart();
     await_health(three);
-    assert!(two.admin_ok(&["doctor"]).ends_with("All is well.\n"));
+    // Leaders may still be changing.
+    wait::until("the doctor of the resumed node", || {
+        let verdict = two.administer(&["doctor"], "");
+        (verdict.status.success() && verdict.text().ends_with("All is well.\n")).then_some(())
+    });
 }
 
 #[test]

@@ -234,10 +234,17 @@ impl<'a> JoiningNode<'a> {
     ) -> BoxFuture<'b, Result<Placement, StartError>> {
         Box::pin(async move {
             let command = Command::Announce(announcement.clone());
-            let (mut last_rejection, mut has_failed) = (None, false);
+            let (mut last_rejection, mut has_failed, mut replaces_disk) = (None, false, false);
             loop {
                 match self.access.submit(&command).await {
                     Ok(Ok(done)) => {
+                        // Not where it is requested, because the response to that may be lost.
+                        if replaces_disk {
+                            tracing::warn!(
+                                node = self.name,
+                                "the volume was lost; rejoining as a new node, whose replicas are rebuilt"
+                            );
+                        }
                         let node = done.node.ok_or(StartError::NoNodeId)?;
                         return self.placement(node, done.epoch).await;
                     }
@@ -245,6 +252,7 @@ impl<'a> JoiningNode<'a> {
                     Ok(Err(rejection)) => {
                         let mut reason = self.explain(rejection);
                         if rejection == Rejection::OtherDisk && self.replaces_lost_disk {
+                            replaces_disk = true;
                             match self.replace_disk().await {
                                 Ok(()) => continue,
                                 Err(cause) => {
@@ -276,13 +284,7 @@ impl<'a> JoiningNode<'a> {
         let former = known.as_ref().and_then(|known| known.node_named(&self.name));
         let (node, _) = former.ok_or("it is not in the topology")?;
         match self.access.submit(&Command::ReplaceDisk(node)).await {
-            Ok(Ok(_)) => {
-                tracing::warn!(
-                    node = self.name,
-                    "the volume was lost; rejoining as a new node, whose replicas are rebuilt"
-                );
-                Ok(())
-            }
+            Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err("it is drained, cordoned or being removed".to_owned()),
             Err(StoreError::Limit(refusal)) => Err(refusal.to_string()),
             Err(error) => Err(error.to_string()),
