@@ -44,8 +44,14 @@ fn renewal(subject: &str, process: &Process, end: &CertificateView) -> Fix {
     }
 }
 
+/// Returns the fix for a storage node whose handshakes fail.
+pub(super) fn reissue_rejected(node: &Process) -> Fix {
+    let then = "Its `ca.pem` must be the cluster's too. Then restart it.";
+    reissue(node, ("storage", &node.name), then)
+}
+
 /// Returns how to get a process a current certificate from the cluster's CA. Typed in the wrong place, the command fails.
-pub(super) fn reissue(process: &Process, (role, subject): (&str, &str), then: &str) -> Fix {
+fn reissue(process: &Process, (role, subject): (&str, &str), then: &str) -> Fix {
     match process.pod {
         Some(_) => at_ca(
             &format!(

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rpc::ProcessReport;
 use topology::NodeState;
 
+use super::certificates::reissue_rejected;
 use crate::fix::{Fix, Process};
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
@@ -61,11 +62,7 @@ pub(super) fn locked_out(cluster: &Diagnosis) -> Option<(&ProcessReport, &str)> 
 
 pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
     Vec::from_iter(locked_out(cluster).map(|(report, cause)| {
-        let (name, advice) = (
-            &report.name,
-            "Its `ca.pem` must be the cluster's too. Then restart it.",
-        );
-        let fix = super::certificates::reissue(&Process::from(report), ("storage", name), advice);
+        let (name, fix) = (&report.name, reissue_rejected(&Process::from(report)));
         let text = format!("the TLS handshakes of {name} with all other nodes fail: {cause}");
         Problem::new(Check::Nodes, &text, fix)
     }))

@@ -5,6 +5,7 @@ use mailstore::ids::NodeId;
 use rpc::Absence;
 use topology::NodeState;
 
+use super::certificates::reissue_rejected;
 use super::isolation::{foreign, locked_out};
 use crate::fix::{Fix, word};
 use crate::format_groups;
@@ -56,12 +57,8 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
                 handshake: Some(reason),
                 ..
             }) => {
-                let advice = "Its `ca.pem` must be the cluster's too. Then restart it.";
                 let text = format!("the TLS handshake with {name} fails: {reason}");
-                return (
-                    text,
-                    super::certificates::reissue(&cluster.node_process(node), ("storage", &name), advice),
-                );
+                return (text, reissue_rejected(&cluster.node_process(node)));
             }
             Some(_) => return blank(&name, has_leaders),
             None => {}
