@@ -17,10 +17,12 @@ mod copy_move;
 mod domain;
 mod eviction;
 mod expunge;
+mod forwarding;
 mod group_header;
 mod imapsieve_event;
 mod import;
 mod keywords;
+mod links;
 mod login;
 mod mailbox;
 mod messages;
@@ -43,17 +45,21 @@ mod trash;
 mod uidls;
 mod undelete;
 mod virtual_mailbox;
+mod webhook;
 mod workspace;
 
 use crate::rows::{MemoryRows, ReadRows, Rows, RowsError};
+use mailstore::account::NewAccount;
 use mailstore::command::{AccountCommand, Command, Entry, MessageCommand, Subject};
 use mailstore::domain::DomainError;
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::event::Event;
+use mailstore::forwarding::ForwardingCommand;
 use mailstore::ids::AccountId;
 use mailstore::limits::QUOTA_WARNING_HYSTERESIS_PERCENT;
 use mailstore::policy::EntryPolicy;
 use mailstore::reply::Reply;
+use webhook::journal::{self, Journal};
 use workspace::{Changes, Workspace};
 
 /// Why an entry could not be applied.
@@ -171,6 +177,13 @@ fn apply_to_account(
         (None, Command::Account(AccountCommand::Create(account))) => {
             account::workspace_for(rows, (id, account), entry.time)
         }
+        (
+            None,
+            Command::Account(AccountCommand::Forwarding(ForwardingCommand::MakeTeam {
+                creates: Some(address),
+                ..
+            })),
+        ) => account::workspace_for(rows, (id, &NewAccount::bare(address.clone())), entry.time),
         (None, _) => return Ok(None),
     };
     if index <= work.counters.index {
@@ -236,11 +249,18 @@ fn run_with_policy(
     work.has_policy = policy.is_some();
     work.has_wide_limits = policy.is_some_and(|policy| policy.has_wide_limits);
     work.origin = policy.and_then(|policy| policy.origin);
+    work.journal = Journal::begin(
+        work,
+        command,
+        policy.map(|policy| policy.events).unwrap_or_default(),
+    );
     let assigned = work.counters.special_uses;
     let reply = run(work, command)?;
     if let Some(policy) = policy {
         special_names::rebind(work, &policy.special_names, assigned)?;
     }
+    let events = journal::events(work)?;
+    webhook::enqueue(work, events)?;
     Ok(reply)
 }
 

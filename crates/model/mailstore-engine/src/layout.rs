@@ -15,6 +15,8 @@
 //! | address | an address record | address commands |
 //! | domain | a domain's settings and counts | domain commands |
 //! | member, *account* | the storage quota of one of its accounts | changes of that account |
+//! | alias link, *hash* | an alias in the domain | administration |
+//! | removed link, *account* | a removed account of the domain | administration |
 //! | aliases | the account's aliases | administration |
 //! | transfer, *number* | a queued transfer to another account | transfers |
 //! | outcome, *number* | its temporarily retained outcome | transfers |
@@ -34,11 +36,15 @@
 //! | imported, *id*, *range* | which of 4,096 UIDs were imported | imports |
 //! | uidls, *id*, *block* | the imported POP3 unique-ids of 64 UIDs | imports |
 //! | outgoing, *number* | an entry of the outgoing queue | deliveries, send attempts |
-//! | due, *time*, *number* | index of those by next attempt | deliveries, send attempts |
+//! | due, *time*, *number* | index of those by next attempt, one for each route | deliveries, send attempts |
 //! | IMAPSIEVE event, *number* | messages that scripts have yet to process | client changes, scripts |
 //! | deleted, *time*, *id* | the properties of a deleted mailbox | DELETE, restore |
 //! | login rules | the allowed login protocols and networks | administration |
 //! | app passwords | each with its credentials and last use | administration, the first login of a day |
+//! | last login | its time | the first login of a day |
+//! | forwarding | the forward and vacation reply, or a team's targets | administration |
+//! | webhook queue | the counters of the queued events | every entry that queues one |
+//! | webhook event, *number* | an event that the receiver has not acknowledged | its change, acknowledgements |
 //! | body keys | the keys that encrypt message bodies | the first message after the newest key has aged |
 //! | pack counters | the newest pack number, and a version of the live packs | pack commands |
 //! | pack, *id* | the state and contents of a pack of offloaded bodies | pack commands |

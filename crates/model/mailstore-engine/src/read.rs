@@ -9,6 +9,7 @@ mod blobs;
 mod changes;
 mod domain;
 mod expiry;
+mod forwarding;
 mod imapsieve_event;
 mod import;
 mod login;
@@ -24,6 +25,7 @@ mod transfer;
 mod undelete;
 mod urlauth;
 mod virtual_mailbox;
+mod webhook;
 
 pub(crate) use account::aliases;
 pub use account::{
@@ -33,20 +35,23 @@ pub use account::{
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
-pub use domain::{domain, domain_members, named_domains};
+pub use domain::{domain, domain_links, domain_members, named_domains};
 pub use expiry::expired_mailboxes;
 pub(crate) use expiry::{first_messages, saved_before};
+pub use forwarding::{forwarding, team_targets};
 pub(crate) use imapsieve_event::has_other_imapsieve_script;
 pub use imapsieve_event::{has_imapsieve_events, imapsieve_script, next_imapsieve_event};
 pub use import::{import_status, imported, imported_from_elsewhere, uidls};
 pub(crate) use import::{is_in_use, is_mailbox_in_use, origins_of};
 pub(crate) use login::app_passwords_row;
-pub use login::{app_passwords, login_rules};
+pub use login::{app_passwords, last_login, login_rules};
 pub use messages::{messages, states, with_records};
 pub use offload::{
     accepts_packs, has_stale_expunged, local_blobs, offload_candidates, pack, pack_counters, packs,
 };
-pub use outgoing::{has_outgoing, next_outgoing, outgoing_after, outgoing_queue};
+pub use outgoing::{
+    has_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count, outgoing_queue,
+};
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub use requests::recorded;
 pub use rights::{
@@ -60,6 +65,8 @@ pub(crate) use undelete::{deleted_mailbox_rows, origins};
 pub use urlauth::{access_key_of, urlauth_target};
 pub(crate) use virtual_mailbox::shown_of;
 pub use virtual_mailbox::{refresh_plan, saved_search};
+pub(crate) use webhook::each_event;
+pub use webhook::{event_queue, events_after, has_events};
 
 use mailstore::error::TableError;
 

@@ -345,6 +345,8 @@ pub struct Domain {
     pub policy_version: u64,
     #[prost(bool, tag = "8")]
     pub policy_pending: bool,
+    #[prost(uint64, tag = "9")]
+    pub teams: u64,
 }
 /// An account's copy of the settings of its domain.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -365,7 +367,7 @@ pub struct SetDomainPolicy {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DomainCommand {
-    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "domain_command::Kind", tags = "1, 2, 3, 4, 5, 6")]
     pub kind: ::core::option::Option<domain_command::Kind>,
 }
 /// Nested message and enum types in `DomainCommand`.
@@ -383,6 +385,8 @@ pub mod domain_command {
         /// From feature level 11 on.
         #[prost(message, tag = "5")]
         Create(super::DomainCreation),
+        #[prost(message, tag = "6")]
+        ChangeLinks(super::LinkChange),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -395,7 +399,7 @@ pub struct DomainCreation {
 /// A change of an account that depends on who makes it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BorderCommand {
-    #[prost(oneof = "border_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "border_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub kind: ::core::option::Option<border_command::Kind>,
 }
 /// Nested message and enum types in `BorderCommand`.
@@ -422,6 +426,10 @@ pub mod border_command {
         FinishRename(super::RenameFinish),
         #[prost(string, tag = "9")]
         Settle(::prost::alloc::string::String),
+        #[prost(message, tag = "10")]
+        EndRetention(super::Unit),
+        #[prost(message, tag = "11")]
+        SwitchProtocols(super::ProtocolSwitch),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -461,6 +469,8 @@ pub struct Member {
     pub account: ::prost::bytes::Bytes,
     #[prost(uint64, optional, tag = "2")]
     pub storage_bytes: ::core::option::Option<u64>,
+    #[prost(bool, tag = "3")]
+    pub team: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MemberChange {
@@ -484,6 +494,103 @@ pub mod member_change {
         #[prost(uint64, tag = "6")]
         UnchangedSince(u64),
     }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProtocolSwitch {
+    #[prost(uint32, tag = "1")]
+    pub on: u32,
+    #[prost(uint32, tag = "2")]
+    pub off: u32,
+    #[prost(bool, tag = "3")]
+    pub by_customer: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainLink {
+    #[prost(oneof = "domain_link::Kind", tags = "1, 2")]
+    pub kind: ::core::option::Option<domain_link::Kind>,
+}
+/// Nested message and enum types in `DomainLink`.
+pub mod domain_link {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(string, tag = "1")]
+        Alias(::prost::alloc::string::String),
+        #[prost(bytes, tag = "2")]
+        RemovedAccount(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LinkChange {
+    #[prost(message, repeated, tag = "1")]
+    pub added: ::prost::alloc::vec::Vec<DomainLink>,
+    #[prost(message, repeated, tag = "2")]
+    pub dropped: ::prost::alloc::vec::Vec<DomainLink>,
+    #[prost(uint64, tag = "3")]
+    pub unchanged_since: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Forwarding {
+    #[prost(message, optional, tag = "1")]
+    pub forward: ::core::option::Option<Forward>,
+    #[prost(message, optional, tag = "2")]
+    pub vacation: ::core::option::Option<Vacation>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Forward {
+    #[prost(string, repeated, tag = "1")]
+    pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub keeps_copy: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Vacation {
+    #[prost(string, optional, tag = "1")]
+    pub subject: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "3")]
+    pub start: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "4")]
+    pub end: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForwardingCommand {
+    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5")]
+    pub kind: ::core::option::Option<forwarding_command::Kind>,
+}
+/// Nested message and enum types in `ForwardingCommand`.
+pub mod forwarding_command {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        SetForward(super::Forward),
+        #[prost(message, tag = "2")]
+        SetVacation(super::Vacation),
+        #[prost(message, tag = "3")]
+        EndVacation(super::Unit),
+        #[prost(message, tag = "4")]
+        MakeTeam(super::Team),
+        #[prost(message, tag = "5")]
+        ChangeTargets(super::TargetChange),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Team {
+    #[prost(string, repeated, tag = "1")]
+    pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub from_source: bool,
+    #[prost(string, optional, tag = "3")]
+    pub creates: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TargetChange {
+    #[prost(bool, tag = "1")]
+    pub replaces: bool,
+    #[prost(string, repeated, tag = "2")]
+    pub added: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A pack ID has 16 bytes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -700,7 +807,7 @@ pub struct Event {
     /// Set with account_changed.
     #[prost(uint64, tag = "9")]
     pub credentials_version: u64,
-    #[prost(oneof = "event::Kind", tags = "2, 3, 4, 5, 6, 7, 8, 10, 11")]
+    #[prost(oneof = "event::Kind", tags = "2, 3, 4, 5, 6, 7, 8, 10, 11, 12")]
     pub kind: ::core::option::Option<event::Kind>,
 }
 /// Nested message and enum types in `Event`.
@@ -727,6 +834,8 @@ pub mod event {
         OutgoingAdded(super::Unit),
         #[prost(message, tag = "11")]
         OccasionNoted(super::Unit),
+        #[prost(message, tag = "12")]
+        WebhookQueued(super::Unit),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -847,6 +956,13 @@ pub enum Rejection {
     SetBySource = 283,
     TemporaryPassword = 284,
     BeingRenamed = 285,
+    TooManyTargets = 290,
+    NoTargets = 291,
+    CircularTargets = 292,
+    IsTeam = 293,
+    NotTeam = 294,
+    NoSmarthost = 295,
+    RedirectsOff = 296,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -921,6 +1037,13 @@ impl Rejection {
             Self::SetBySource => "REJECTION_SET_BY_SOURCE",
             Self::TemporaryPassword => "REJECTION_TEMPORARY_PASSWORD",
             Self::BeingRenamed => "REJECTION_BEING_RENAMED",
+            Self::TooManyTargets => "REJECTION_TOO_MANY_TARGETS",
+            Self::NoTargets => "REJECTION_NO_TARGETS",
+            Self::CircularTargets => "REJECTION_CIRCULAR_TARGETS",
+            Self::IsTeam => "REJECTION_IS_TEAM",
+            Self::NotTeam => "REJECTION_NOT_TEAM",
+            Self::NoSmarthost => "REJECTION_NO_SMARTHOST",
+            Self::RedirectsOff => "REJECTION_REDIRECTS_OFF",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -992,6 +1115,13 @@ impl Rejection {
             "REJECTION_SET_BY_SOURCE" => Some(Self::SetBySource),
             "REJECTION_TEMPORARY_PASSWORD" => Some(Self::TemporaryPassword),
             "REJECTION_BEING_RENAMED" => Some(Self::BeingRenamed),
+            "REJECTION_TOO_MANY_TARGETS" => Some(Self::TooManyTargets),
+            "REJECTION_NO_TARGETS" => Some(Self::NoTargets),
+            "REJECTION_CIRCULAR_TARGETS" => Some(Self::CircularTargets),
+            "REJECTION_IS_TEAM" => Some(Self::IsTeam),
+            "REJECTION_NOT_TEAM" => Some(Self::NotTeam),
+            "REJECTION_NO_SMARTHOST" => Some(Self::NoSmarthost),
+            "REJECTION_REDIRECTS_OFF" => Some(Self::RedirectsOff),
             _ => None,
         }
     }
@@ -1230,6 +1360,9 @@ pub struct DeliveryEnvelope {
     pub names_account_once: bool,
     #[prost(string, tag = "4")]
     pub recipient: ::prost::alloc::string::String,
+    /// Set if copies may also arrive through a team address: the key of the message, or empty if it follows from the content.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub message_key: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delivered {
@@ -1507,6 +1640,9 @@ pub struct OutgoingMail {
     /// From feature level 7 on. Absent for reports, and for mail that was queued below that level.
     #[prost(message, optional, tag = "60")]
     pub fallback: ::core::option::Option<Fallback>,
+    /// From feature level 11 on.
+    #[prost(message, optional, tag = "61")]
+    pub team_copy: ::core::option::Option<TeamCopy>,
     #[prost(oneof = "outgoing_mail::Content", tags = "7, 8")]
     pub content: ::core::option::Option<outgoing_mail::Content>,
 }
@@ -1558,6 +1694,9 @@ pub struct OutgoingRecipient {
     pub reports: ::core::option::Option<u32>,
     #[prost(string, optional, tag = "3")]
     pub original: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a deferred copy of a team address, the account that had the address at the first attempt.
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    pub account: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliverBy {
@@ -1615,6 +1754,12 @@ pub struct QueuedMail {
     pub due: u64,
     #[prost(string, optional, tag = "9")]
     pub answer: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TeamCopy {
+    /// The key of the message until the recipients are sorted; absent for those that the smarthost serves.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub local_key: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// How much of a message a DSN returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1792,6 +1937,12 @@ pub struct AccountInfo {
     pub suspended_by_domain: bool,
     #[prost(string, optional, tag = "281")]
     pub unsettled_address: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "282")]
+    pub last_login: ::core::option::Option<u64>,
+    #[prost(bool, tag = "283")]
+    pub at_source: bool,
+    #[prost(message, optional, tag = "284")]
+    pub forwarding: ::core::option::Option<Forwarding>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SearchProgram {
@@ -2431,6 +2582,75 @@ pub mod transfer_state {
         Settled(super::TransferOutcome),
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WebhookCommand {
+    #[prost(oneof = "webhook_command::Kind", tags = "1, 2")]
+    pub kind: ::core::option::Option<webhook_command::Kind>,
+}
+/// Nested message and enum types in `WebhookCommand`.
+pub mod webhook_command {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// The number of the last event that the receiver has.
+        #[prost(uint64, tag = "1")]
+        Acknowledge(u64),
+        /// The time before which events are dropped.
+        #[prost(uint64, tag = "2")]
+        Expire(u64),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WebhookEvent {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// RFC 5423.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub time: u64,
+    #[prost(string, tag = "4")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "5")]
+    pub mailbox: ::core::option::Option<WebhookMailbox>,
+    #[prost(message, optional, tag = "6")]
+    pub uids: ::core::option::Option<UidSet>,
+    #[prost(message, optional, tag = "7")]
+    pub flags: ::core::option::Option<NamedFlags>,
+    #[prost(string, optional, tag = "8")]
+    pub old_name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "9")]
+    pub limits: ::core::option::Option<QuotaLimits>,
+    #[prost(message, optional, tag = "10")]
+    pub usage: ::core::option::Option<QuotaUsage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WebhookMailbox {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub uid_validity: u32,
+    #[prost(uint32, tag = "4")]
+    pub messages: u32,
+    #[prost(uint32, tag = "5")]
+    pub unseen: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WebhookQueue {
+    #[prost(uint64, tag = "1")]
+    pub newest: u64,
+    #[prost(uint32, tag = "2")]
+    pub waiting: u32,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub lost: u64,
+    #[prost(uint64, tag = "5")]
+    pub lost_through: u64,
+    #[prost(uint64, tag = "6")]
+    pub lost_time: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Entry {
     /// The format version. A reader rejects versions that it does not know.
@@ -2463,6 +2683,9 @@ pub struct EntryPolicy {
     /// Set from feature level 11 on. Selects that level's limits.
     #[prost(bool, tag = "3")]
     pub has_wide_limits: bool,
+    /// The kinds of webhook events to queue, one bit each.
+    #[prost(uint32, tag = "4")]
+    pub events: u32,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2518,7 +2741,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -2661,6 +2884,10 @@ pub mod command {
         AddressTakeOver(super::AddressTakeOver),
         #[prost(message, tag = "282")]
         AccountPack(super::PackCommand),
+        #[prost(message, tag = "283")]
+        AccountForwarding(super::ForwardingCommand),
+        #[prost(message, tag = "284")]
+        AccountWebhook(super::WebhookCommand),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2716,7 +2943,7 @@ pub struct NewMailbox {
 /// A change of login rules or app passwords.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoginChange {
-    #[prost(oneof = "login_change::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "login_change::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<login_change::Kind>,
 }
 /// Nested message and enum types in `LoginChange`.
@@ -2732,6 +2959,9 @@ pub mod login_change {
         NoteAppPassword(u32),
         #[prost(uint32, tag = "4")]
         RemoveAppPassword(u32),
+        /// From feature level 11 on: the time of a login.
+        #[prost(uint64, tag = "5")]
+        RecordLogin(u64),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3666,6 +3896,8 @@ pub struct MemberRow {
     /// When the row was written.
     #[prost(uint64, tag = "2")]
     pub changed: u64,
+    #[prost(bool, tag = "3")]
+    pub team: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MailboxRow {
@@ -3948,4 +4180,16 @@ pub struct DeletedMailboxRow {
     /// The id of its successor, if it has been restored.
     #[prost(uint32, optional, tag = "7")]
     pub restored: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkRow {
+    #[prost(message, optional, tag = "1")]
+    pub link: ::core::option::Option<DomainLink>,
+    #[prost(uint64, tag = "2")]
+    pub changed: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastLoginRow {
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
 }

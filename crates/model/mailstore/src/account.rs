@@ -170,6 +170,12 @@ pub struct Restoration {
 }
 
 impl Account {
+    /// Returns whether it is a [team address](crate::forwarding).
+    #[must_use]
+    pub fn is_team(&self) -> bool {
+        self.marks.has(AccountMarks::TEAM)
+    }
+
     /// Returns whether a restore of the account is still in progress.
     #[must_use]
     pub fn is_being_restored(&self) -> bool {
@@ -200,4 +206,17 @@ pub struct NewAccount {
     pub limits: QuotaLimits,
     /// Mailboxes to create and subscribe in addition to INBOX, regardless of the mailbox quota.
     pub mailboxes: Vec<(MailboxName, SpecialUse)>,
+}
+
+impl NewAccount {
+    /// Returns an account with INBOX alone, and without credentials or limits.
+    #[must_use]
+    pub fn bare(address: Address) -> Self {
+        Self {
+            address,
+            credentials: Credentials::default(),
+            limits: QuotaLimits::default(),
+            mailboxes: Vec::new(),
+        }
+    }
 }

@@ -9,6 +9,7 @@ use crate::account::Credentials;
 use crate::address::Address;
 use crate::domain::DomainId;
 use crate::error::StoreError;
+use crate::login::{ProtocolSwitch, Protocols};
 use crate::time::Timestamp;
 
 /// On whose behalf an administrative call is made.
@@ -38,6 +39,22 @@ impl AccountMarks {
     pub const TEMPORARY_PASSWORD: Self = Self(4);
     /// It was removed, and then its domain was. It has lost its address, and only the site sees it.
     pub const FORMER: Self = Self(8);
+    /// It is a [team address](crate::forwarding).
+    pub const TEAM: Self = Self(16);
+    /// It is a team address whose targets an identity source determines.
+    pub const TEAM_FROM_SOURCE: Self = Self(32);
+
+    /// Returns the marks which say that a customer has switched these protocols off, and may switch them on.
+    #[must_use]
+    pub fn switched_off_by_customer(protocols: Protocols) -> Self {
+        Self(u32::from(protocols.bits()) << 8)
+    }
+
+    /// Returns the protocols that have such a mark.
+    #[must_use]
+    pub fn protocols_of_customer(self) -> Protocols {
+        Protocols::from_bits(self.0.to_le_bytes()[1])
+    }
 
     /// Returns whether the set has a mark.
     #[must_use]
@@ -90,6 +107,15 @@ pub enum BorderCommand {
     },
     /// Records that an unsettled address no longer leads to it, which cancels an announced rename.
     Settle(Address),
+    /// The site makes a removed account due for its purge. From then on it cannot be restored.
+    EndRetention,
+    /// Switches protocols on and off. If that changes anything, all sessions end.
+    SwitchProtocols {
+        /// The change.
+        switch: ProtocolSwitch,
+        /// Whether a customer makes it, who cannot switch on what the site has switched off.
+        is_by_customer: bool,
+    },
 }
 
 /// What an identity source determines for an account, and would set again after a change.
@@ -107,7 +133,9 @@ pub struct SourceValues {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum BorderError {
     /// A customer tried to undo or evade a suspension or removal.
-    #[error("the site has suspended or removed the account or its domain, and only the site can undo that")]
+    #[error(
+        "the site has suspended, restricted or removed the account or its domain, and only the site can undo that"
+    )]
     ImposedBySite,
     /// A rename would take more than the account into another domain.
     #[error(

@@ -17,6 +17,7 @@ mod entry;
 #[doc(hidden)]
 pub mod field;
 mod filter;
+mod forwarding;
 mod imapsieve_event;
 mod import;
 mod login;
@@ -42,6 +43,7 @@ pub mod transfer;
 mod undelete;
 mod urlauth;
 mod virtual_mailbox;
+mod webhook;
 
 use bytes::{Buf, Bytes};
 use prost::Message as _;
@@ -55,6 +57,7 @@ use crate::error::{DecodeError, Rejection, StoreError};
 use crate::event::Event;
 use crate::filter::{FilterProgram, FilterResult};
 use crate::ids::RequestId;
+use crate::links::Link;
 use crate::outgoing::QueuedMail;
 use crate::ports;
 use crate::query;
@@ -75,6 +78,7 @@ pub use field::required;
 pub mod proto {
     #![allow(
         clippy::all,
+        clippy::too_many_lines,
         missing_docs,
         reason = "generated from proto/facteur/mailstore/v1"
     )]
@@ -153,6 +157,7 @@ forms! {
         query::AccountInfo => AccountInfo;
     encode_address_record decode_address_record "an address record" AddressRecord => AddressRecord;
     encode_domain decode_domain "a domain" Domain => Domain;
+    encode_link decode_link "a link of a domain" Link => DomainLink;
     encode_search_program decode_search_program "a search" SearchProgram => SearchProgram;
     encode_search_result decode_search_result "the result of a search" SearchResult => SearchResult;
     encode_filter_program decode_filter_program "a FILTER request" FilterProgram => FilterProgram;

@@ -18,6 +18,7 @@ use crate::border::BorderCommand;
 use crate::domain::{DomainCommand, DomainId, DomainPolicy};
 use crate::fallback::Fallback;
 use crate::flags::{FlagOperation, NamedFlags};
+use crate::forwarding::ForwardingCommand;
 use crate::ids::{AccountId, BlobId, MailboxId, ModSeq, RequestId, Slot, Uid};
 use crate::imapsieve_event::ImapSieveCommand;
 use crate::import::{ImportCommand, Uidl};
@@ -37,6 +38,7 @@ use crate::uid_set::UidSet;
 use crate::undelete::UndeleteCommand;
 use crate::urlauth::{AccessKey, AccessKeyChange};
 use crate::virtual_mailbox::RefreshResult;
+use crate::webhook::WebhookCommand;
 
 /// One committed command, as stored in the Raft log.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -289,6 +291,10 @@ pub enum AccountCommand {
     Border(BorderCommand),
     /// Changes the packs of offloaded bodies.
     Pack(PackCommand),
+    /// Changes the forward, the vacation reply or the targets of a team address.
+    Forwarding(ForwardingCommand),
+    /// Removes events from the queue of the webhook.
+    Webhook(WebhookCommand),
 }
 
 /// Commands on the mailbox tree.

@@ -5,9 +5,10 @@
 
 use std::fmt;
 
-use crate::account::{Account, AccountState, QuotaLimits};
+use crate::account::{Account, AccountState, QuotaLimits, QuotaUsage};
 use crate::address::{Address, split_address};
 use crate::ids::{AccountId, BlobId, Slot};
+use crate::links::LinkChange;
 use crate::sharing::SharingPolicy;
 use crate::time::Timestamp;
 
@@ -207,6 +208,8 @@ pub struct Domain {
     pub configured: Option<Timestamp>,
     /// The number of accounts.
     pub accounts: u64,
+    /// The number of team addresses, which no other count includes. [`DomainSettings::accounts_max`] limits it separately.
+    pub teams: u64,
     /// The number of accounts without a storage quota.
     pub unlimited_accounts: u64,
     /// The sum of the other accounts' storage quotas, in bytes.
@@ -226,11 +229,18 @@ impl Domain {
             settings: DomainSettings::default(),
             configured: None,
             accounts: 0,
+            teams: 0,
             unlimited_accounts: 0,
             assigned_bytes: 0,
             policy_version: created.0,
             is_policy_pending: false,
         }
+    }
+
+    /// Returns whether it has accounts or team addresses.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        self.accounts > 0 || self.teams > 0
     }
 
     /// Returns the settings that are copied into its accounts.
@@ -240,6 +250,32 @@ impl Domain {
             version: self.policy_version,
             is_suspended: self.settings.is_suspended,
             sharing: self.settings.sharing,
+        }
+    }
+}
+
+/// What the accounts of a domain use.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct DomainUsage {
+    /// The number of accounts.
+    pub accounts: u64,
+    /// Their quota usage.
+    pub usage: QuotaUsage,
+}
+
+impl DomainUsage {
+    /// Returns the sum with one more account.
+    #[must_use]
+    pub fn plus(self, account: &Account) -> Self {
+        Self {
+            accounts: self.accounts + 1,
+            usage: QuotaUsage {
+                storage_bytes: self
+                    .usage
+                    .storage_bytes
+                    .saturating_add(account.usage.storage_bytes),
+                messages: self.usage.messages.saturating_add(account.usage.messages),
+            },
         }
     }
 }
@@ -270,16 +306,25 @@ pub struct Member {
     pub account: AccountId,
     /// Its storage quota in bytes, or its usage if that is larger; `None` for unlimited.
     pub storage_bytes: Option<u64>,
+    /// Whether it is a team address.
+    pub is_team: bool,
 }
 
 impl Member {
+    /// Returns the entry that an account would have with these limits.
+    #[must_use]
+    pub fn with_limits(account: &Account, limits: QuotaLimits) -> Self {
+        Self {
+            account: account.id,
+            storage_bytes: limits.covering(&account.usage).storage_bytes,
+            is_team: account.is_team(),
+        }
+    }
+
     /// Returns the domain whose index should have this account, and the entry there.
     #[must_use]
     pub fn of(account: &Account) -> Option<(DomainName, Self)> {
-        let member = Self {
-            account: account.id,
-            storage_bytes: account.limits.covering(&account.usage).storage_bytes,
-        };
+        let member = Self::with_limits(account, account.limits);
         let is_removed = matches!(account.state, AccountState::Removed { .. });
         DomainName::of(&account.address)
             .filter(|_| !is_removed)
@@ -300,6 +345,8 @@ pub enum DomainCommand {
     ChangeMembers(MemberChange),
     /// Records that every account has this version of the policy, or a later one.
     MarkPolicyApplied(u64),
+    /// Changes the index of aliases and removed accounts.
+    ChangeLinks(LinkChange),
 }
 
 /// A change to the index of a domain.
@@ -335,6 +382,8 @@ pub struct DomainLookup {
     pub is_complete: bool,
     /// Whether every node supports the [borders](crate::border).
     pub keeps_borders: bool,
+    /// Whether the [links](crate::links) from before that have been indexed.
+    pub has_links: bool,
     /// The domain, if it exists.
     pub domain: Option<Domain>,
 }
@@ -349,7 +398,7 @@ pub enum DomainError {
     #[error("the domain already exists")]
     Exists,
     /// It cannot be removed or become an alias.
-    #[error("the domain has accounts or alias domains")]
+    #[error("the domain has accounts, team addresses or alias domains")]
     InUse,
     /// An alias domain has no accounts, and no aliases of its own.
     #[error("the domain is an alias of another")]

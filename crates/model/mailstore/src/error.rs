@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::border::BorderError;
 use crate::domain::DomainError;
+use crate::forwarding::ForwardingError;
 use crate::ids::GroupId;
 use crate::login::AppPasswordError;
 use crate::name::NameError;
@@ -168,6 +169,9 @@ pub enum Rejection {
     /// The change would cross a border between customers, or undo what the site has imposed.
     #[error(transparent)]
     Border(#[from] BorderError),
+    /// A change of a team address, a forward or a vacation reply is refused.
+    #[error(transparent)]
+    Forwarding(#[from] ForwardingError),
 }
 
 /// Why a call through a port failed.
@@ -353,6 +357,7 @@ impl Rejection {
             | Self::ImpliedMessageLimit
             | Self::Domain(_)
             | Self::Border(_)
+            | Self::Forwarding(_)
             | Self::TooManyKeywords
             | Self::TooManyMailboxes
             | Self::TooManyMessages

@@ -50,6 +50,11 @@ pub enum Event {
         /// The account that holds the messages.
         account: AccountId,
     },
+    /// Events for the webhook were queued.
+    WebhookQueued {
+        /// The account.
+        account: AccountId,
+    },
     /// The group now owns the slot, or accepts writes to it again.
     SlotOwned {
         /// The slot.

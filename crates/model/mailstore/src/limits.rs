@@ -106,3 +106,11 @@ pub const IMAPSIEVE_EVENTS_MAX: u32 = 10_000;
 pub const OUTGOING_BYTES_MAX: usize = 128 * 1024;
 /// Percentage points by which usage must drop after a quota warning before the same warning is sent again.
 pub const QUOTA_WARNING_HYSTERESIS_PERCENT: u8 = 5;
+/// Maximum number of targets of a team address.
+pub const TEAM_TARGETS_MAX: usize = 1_000;
+/// Maximum number of targets of an account's forward.
+pub const FORWARD_TARGETS_MAX: usize = 10;
+/// Maximum number of queued webhook events per account. Beyond it, the oldest are dropped.
+pub const WEBHOOK_EVENTS_MAX: u32 = 10_000;
+/// Maximum total size of those events, in bytes. Only events with many scattered UIDs reach it.
+pub const WEBHOOK_BYTES_MAX: u64 = 8 * 1024 * 1024;

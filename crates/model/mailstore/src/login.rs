@@ -16,6 +16,8 @@ pub struct Protocols(u8);
 impl Protocols {
     /// All protocols, including those that later versions add.
     pub const ALL: Self = Self(u8::MAX);
+    /// No protocol.
+    pub const NONE: Self = Self(0);
     /// The protocol names, indexed by bit.
     pub const NAMES: [&'static str; 4] = ["imap", "pop3", "managesieve", Self::SUBMISSION];
     /// The name of the protocol by which users send mail.
@@ -67,6 +69,15 @@ fn bit(name: &str) -> Option<u8> {
         .iter()
         .position(|known| known.eq_ignore_ascii_case(name))?;
     Some(1 << index)
+}
+
+/// A change of some protocols of an account. The others stay as they are, also under concurrent changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ProtocolSwitch {
+    /// The protocols to allow.
+    pub on: Protocols,
+    /// The protocols to forbid.
+    pub off: Protocols,
 }
 
 /// The protocols and networks from which the owner of an account may log in.
@@ -186,6 +197,8 @@ pub enum LoginChange {
     RecordAppPasswordUse(AppPasswordNumber),
     /// Removes an app password.
     RemoveAppPassword(AppPasswordNumber),
+    /// Records a login of the owner at this time, unless a later one is known.
+    RecordLogin(Timestamp),
 }
 
 /// Why an app password operation failed.

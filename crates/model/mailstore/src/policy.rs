@@ -4,6 +4,7 @@ use crate::command::{Command, MailboxCommand};
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
 use crate::undelete::{Deletion, UndeleteCommand};
+use crate::webhook::EventKinds;
 
 /// The policy of an entry. Leaders add it from feature level 8 on, so its presence also selects that level's rules:
 ///
@@ -20,6 +21,8 @@ pub struct EntryPolicy {
     /// Whether the limits of feature level 11 apply: deleted drafts are evicted before other deleted mail, and a COPY to another
     /// account may have [more messages](crate::limits::TRANSFER_COPY_MESSAGES_MAX).
     pub has_wide_limits: bool,
+    /// The events that the entry queues for the webhook; none below feature level 11.
+    pub events: EventKinds,
 }
 
 /// Who caused an entry.
@@ -55,6 +58,7 @@ impl EntryPolicy {
             special_names,
             origin,
             has_wide_limits: self.has_wide_limits,
+            events: self.events,
         }
     }
 }

@@ -8,6 +8,7 @@ mod declare;
 mod delivery;
 pub mod export;
 mod external_credential;
+pub mod forwarding;
 pub mod import;
 mod mail;
 mod node;
@@ -24,10 +25,11 @@ pub use admin::{
 pub use content::{BlobUpload, Packer, Piece, StoredBlob, push_content, store_content};
 pub use delivery::{
     BackendDelivery, BackendMail, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
-    DeliveryUpload, MtaDirectory, Recipient, RecipientRefusal,
+    DeliveryUpload, MessageKey, MtaDirectory, Overlap, Recipient, RecipientRefusal,
 };
 pub use export::{Export, ExportQuery, ExportedMessage};
 pub use external_credential::{AccessTokenFault, ClientCertificate};
+pub use forwarding::ForwardingAdministration;
 pub use import::{AccountExtras, Import, ImportedAnnotation, ImportedGrant, MessageWithContent, in_batches};
 pub use mail::{BoxStream, Mail};
 pub use node::{NodeAdmin, NodeDelivery, NodeLogin, SecretOwner, StorageNode};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::account::{Account, QuotaLimits, QuotaUsage};
 use crate::address::Address;
 use crate::domain::DomainPolicy;
+use crate::forwarding::Forwarding;
 use crate::ids::{AccountId, BlobId, MailboxId, ModSeq, Uid};
 use crate::import::Uidl;
 use crate::login::{AppPassword, LoginRules};
@@ -12,6 +13,7 @@ use crate::mailbox::Mailbox;
 use crate::message::{MessageRecord, MessageState};
 use crate::name::MailboxName;
 use crate::source_key::SourceKey;
+use crate::time::Timestamp;
 use crate::uid_set::UidSet;
 use bytes::Bytes;
 
@@ -224,4 +226,10 @@ pub struct AccountInfo {
     pub is_suspended_by_domain: bool,
     /// The new or the old address of an unfinished rename. It is not the account's, but may lead to it.
     pub unsettled_address: Option<Address>,
+    /// The last login of its owner, accurate to a day; `None` if none is recorded.
+    pub last_login: Option<Timestamp>,
+    /// Whether an identity source holds its password, or the targets of a team address.
+    pub is_from_source: bool,
+    /// Its forward and vacation reply.
+    pub forwarding: Forwarding,
 }

@@ -38,6 +38,8 @@ pub struct RunOptions {
     pub stores_max: usize,
     /// Maximum number of redirect addresses.
     pub redirects_max: usize,
+    /// Whether `vacation` does nothing once an earlier script has run it.
+    pub has_one_vacation: bool,
     /// Maximum number of notifications.
     pub notifies_max: usize,
     /// Maximum number of includes.
@@ -92,6 +94,7 @@ impl Default for RunOptions {
             steps_max: 5_000_000,
             stores_max: 32,
             redirects_max: 8,
+            has_one_vacation: false,
             notifies_max: 4,
             includes_max: 64,
             include_depth_max: 10,

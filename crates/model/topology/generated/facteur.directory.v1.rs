@@ -42,6 +42,9 @@ pub struct Directory {
     /// From feature level 11 on.
     #[prost(message, optional, tag = "16")]
     pub bucket_claim: ::core::option::Option<BucketClaim>,
+    /// Whether the aliases and removed accounts from before feature level 11 are indexed by domain.
+    #[prost(bool, tag = "17")]
+    pub has_domain_links: bool,
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
@@ -111,7 +114,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -182,6 +185,10 @@ pub mod command {
         /// Declares this node lost without blocking its name. Written from feature level 11 on.
         #[prost(uint64, tag = "27")]
         ReplaceDisk(u64),
+        #[prost(bool, tag = "28")]
+        MarkDomainsLinked(bool),
+        #[prost(message, tag = "29")]
+        IssueApiToken(super::IssuedToken),
     }
 }
 /// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.
@@ -335,6 +342,15 @@ pub struct ApiToken {
     #[prost(uint64, tag = "6")]
     pub expires: u64,
 }
+/// A token that the holder of another one creates.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssuedToken {
+    /// The hash of that other token.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub issuer: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub token: ::core::option::Option<ApiToken>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NodeState {
@@ -438,6 +454,8 @@ pub enum Rejection {
     TooManyTokens = 18,
     NoSuchMove = 20,
     MoveDecided = 21,
+    BeyondIssuer = 22,
+    TooManyIssued = 23,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -467,6 +485,8 @@ impl Rejection {
             Self::TooManyTokens => "REJECTION_TOO_MANY_TOKENS",
             Self::NoSuchMove => "REJECTION_NO_SUCH_MOVE",
             Self::MoveDecided => "REJECTION_MOVE_DECIDED",
+            Self::BeyondIssuer => "REJECTION_BEYOND_ISSUER",
+            Self::TooManyIssued => "REJECTION_TOO_MANY_ISSUED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -493,6 +513,8 @@ impl Rejection {
             "REJECTION_TOO_MANY_TOKENS" => Some(Self::TooManyTokens),
             "REJECTION_NO_SUCH_MOVE" => Some(Self::NoSuchMove),
             "REJECTION_MOVE_DECIDED" => Some(Self::MoveDecided),
+            "REJECTION_BEYOND_ISSUER" => Some(Self::BeyondIssuer),
+            "REJECTION_TOO_MANY_ISSUED" => Some(Self::TooManyIssued),
             _ => None,
         }
     }

@@ -15,6 +15,12 @@ pub const API_TOKENS_MAX: usize = 10_000;
 
 /// Maximum length of a token's name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
+/// Follows the name of the issuer in the name of an issued token. No other name has it.
+const ISSUED_BY: char = ':';
+/// Maximum number of tokens in a chain of issuers.
+const CHAIN_TOKENS_MAX: usize = 4;
+/// Maximum number of tokens that descend from a customer's, for each of its domains. They count as for [`API_TOKENS_MAX`].
+const ISSUED_PER_DOMAIN_MAX: usize = 20;
 
 /// What an administrator may do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +58,7 @@ pub struct ApiTokenHash(pub [u8; 32]);
 /// One token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiToken {
-    /// The name that identifies its holder in the audit log.
+    /// The name that identifies its holder in the audit log. That of an issued token begins with its issuer's.
     pub name: String,
     /// The hash of its secret.
     pub hash: ApiTokenHash,
@@ -74,19 +80,95 @@ impl ApiToken {
         (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
     }
 
-    fn is_valid(&self) -> bool {
+    /// Returns the name of the token that this one issues as `name`.
+    #[must_use]
+    pub fn name_for_issued(&self, name: &str) -> String {
+        format!("{}{ISSUED_BY}{name}", self.name)
+    }
+
+    /// Returns the name of the token that issued this one, if any did.
+    #[must_use]
+    pub fn issuer(&self) -> Option<&str> {
+        self.name.rsplit_once(ISSUED_BY).map(|(issuer, _)| issuer)
+    }
+
+    /// Returns whether this is the token with that name, or descends from it.
+    #[must_use]
+    pub fn stems_from(&self, name: &str) -> bool {
+        self.name
+            .strip_prefix(name)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(ISSUED_BY))
+    }
+
+    /// Returns whether this token may issue that one: only administrators issue, and never beyond their own domains and life.
+    #[must_use]
+    pub fn covers(&self, issued: &Self) -> bool {
+        let has_scope = match self.role {
+            AdminRole::SiteAdmin => true,
+            AdminRole::DomainAdmin => !issued.domains.is_empty() && issued.domains.is_subset(&self.domains),
+            AdminRole::HelpDesk | AdminRole::ReadOnly => false,
+        };
+        has_scope && issued.expires <= self.expires
+    }
+
+    /// Returns what the token counts towards the limits.
+    fn entries(&self) -> usize {
+        self.domains.len().max(1)
+    }
+
+    fn is_valid(&self, issuer: Option<&str>) -> bool {
+        let own_name = self.name.rsplit(ISSUED_BY).next().unwrap_or_default();
         let has_valid_scope = match self.role {
             AdminRole::SiteAdmin => self.domains.is_empty(),
             AdminRole::DomainAdmin => !self.domains.is_empty(),
             AdminRole::HelpDesk | AdminRole::ReadOnly => true,
         };
-        has_valid_scope && Self::is_valid_name(&self.name) && self.created < self.expires
+        has_valid_scope
+            && self.issuer() == issuer
+            && Self::is_valid_name(own_name)
+            && self.created < self.expires
     }
 }
 
 impl Topology {
     pub(crate) fn add_api_token(&mut self, token: ApiToken) -> Result<(), Rejection> {
-        if !token.is_valid() {
+        self.insert_api_token(token, None)
+    }
+
+    pub(crate) fn issue_api_token(&mut self, issuer: ApiTokenHash, token: ApiToken) -> Result<(), Rejection> {
+        let issuer = self
+            .api_tokens
+            .get(&issuer)
+            .ok_or(Rejection::NoSuchToken)?
+            .clone();
+        if !issuer.covers(&token) {
+            return Err(Rejection::BeyondIssuer);
+        }
+        // Programs issue short-lived tokens, which would otherwise fill the topology.
+        Arc::make_mut(&mut self.api_tokens)
+            .retain(|_, known| known.issuer().is_none() || known.expires > token.created);
+        self.insert_api_token(token, Some(&issuer.name))?;
+        let chain: Vec<_> = self
+            .api_tokens
+            .values()
+            .filter(|known| issuer.stems_from(&known.name))
+            .collect();
+        let is_full = |customer: &&ApiToken| {
+            let issued = self
+                .api_tokens
+                .values()
+                .filter(|known| known.stems_from(&customer.name));
+            let entries: usize = issued.map(ApiToken::entries).sum();
+            !customer.domains.is_empty() && entries > (ISSUED_PER_DOMAIN_MAX + 1) * customer.entries()
+        };
+        match chain.len() >= CHAIN_TOKENS_MAX || chain.iter().any(is_full) {
+            true => Err(Rejection::TooManyIssued),
+            false => Ok(()),
+        }
+    }
+
+    fn insert_api_token(&mut self, token: ApiToken, issuer: Option<&str>) -> Result<(), Rejection> {
+        if !token.is_valid(issuer) {
             return Err(Rejection::Invalid);
         }
         match self.api_tokens.get(&token.hash) {
@@ -96,12 +178,12 @@ impl Topology {
         }
         let tokens = Arc::make_mut(&mut self.api_tokens);
         // An expired token stays listed, so that its holder learns why it fails, until its name is needed.
-        tokens.retain(|_, known| known.name != token.name || known.expires > token.created);
+        tokens.retain(|_, known| !known.stems_from(&token.name) || known.expires > token.created);
         if tokens.values().any(|known| known.name == token.name) {
             return Err(Rejection::TokenExists);
         }
         tokens.insert(token.hash, token);
-        let entries: usize = tokens.values().map(|known| known.domains.len().max(1)).sum();
+        let entries: usize = tokens.values().map(ApiToken::entries).sum();
         match entries <= API_TOKENS_MAX {
             true => Ok(()),
             false => Err(Rejection::TooManyTokens),
@@ -116,7 +198,7 @@ impl Topology {
 
     pub(crate) fn revoke_api_token(&mut self, name: &str) -> Result<(), Rejection> {
         let before = self.api_tokens.len();
-        Arc::make_mut(&mut self.api_tokens).retain(|_, known| known.name != name);
+        Arc::make_mut(&mut self.api_tokens).retain(|_, known| !known.stems_from(name));
         match self.api_tokens.len() < before {
             true => Ok(()),
             false => Err(Rejection::NoSuchToken),

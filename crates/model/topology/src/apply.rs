@@ -101,6 +101,8 @@ impl Topology {
             Command::ForceSingleNode(last) => self.force_single_node(last)?,
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
             Command::MarkDomainsIndexed => self.has_domain_index = true,
+            Command::MarkDomainsLinked => self.has_domain_links = true,
+            Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,
             Command::RenewBucketClaim { found, new } => self.bucket_claim.renew(found, new),
             Command::Recall(step) => self.step_recall(step)?,

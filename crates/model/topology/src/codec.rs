@@ -13,7 +13,7 @@ use mailstore::slots::{MoveId, SlotSet};
 use mailstore::{GroupId, Slot};
 use prost::Message as _;
 
-use crate::api_tokens::AdminRole;
+use crate::api_tokens::{AdminRole, ApiTokenHash};
 use crate::command::{Announcement, Command, CommandApplied, Rejection};
 use crate::model::{
     Change, ChangeReason, ClusterId, DiskId, Epoch, FeatureLevel, Group, Node, NodeState, Topology,
@@ -130,6 +130,7 @@ impl From<&Topology> for proto::Directory {
             lacks_scram: topology.lacks_scram,
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
+            has_domain_links: topology.has_domain_links,
             api_tokens: topology.api_tokens.values().map(Into::into).collect(),
             bucket_claim: bucket_claim::write(&topology.bucket_claim),
             kept_out: topology.blocked_nodes.iter().cloned().collect(),
@@ -223,6 +224,7 @@ impl TryFrom<proto::Directory> for Topology {
             lacks_scram: wire.lacks_scram,
             founding_level: FeatureLevel(wire.founding_level),
             has_domain_index: wire.has_domain_index,
+            has_domain_links: wire.has_domain_links,
             api_tokens: api_tokens::read_all(wire.api_tokens)?,
             bucket_claim: bucket_claim::read(wire.bucket_claim.unwrap_or_default())?,
             blocked_nodes: wire.kept_out.into_iter().collect(),
@@ -356,6 +358,11 @@ impl From<&Command> for proto::Command {
             Command::Begin => Kind::Begin(true),
             Command::ForceSingleNode(last) => Kind::OutliveOthers(last.0),
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
+            Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
+            Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {
+                issuer: issuer.0.to_vec().into(),
+                token: Some(token.into()),
+            }),
             Command::SetLacksScram(lacks_scram) => Kind::SetLacksScram(*lacks_scram),
             Command::AddApiToken(token) => Kind::AddApiToken(token.into()),
             Command::RenewBucketClaim { found, new } => {
@@ -404,6 +411,15 @@ impl TryFrom<proto::Command> for Command {
             Kind::AbandonSlotMove(moving) => Self::AbandonSlotMove(MoveId(moving)),
             Kind::CloseSlotMove(moving) => Self::CloseSlotMove(MoveId(moving)),
             Kind::MarkDomainsIndexed(_) => Self::MarkDomainsIndexed,
+            Kind::MarkDomainsLinked(_) => Self::MarkDomainsLinked,
+            Kind::IssueApiToken(issued) => Self::IssueApiToken(
+                ApiTokenHash(
+                    issued.issuer[..]
+                        .try_into()
+                        .map_err(|_| DecodeError::Field("issuer"))?,
+                ),
+                issued.token.ok_or(DecodeError::Field("token"))?.try_into()?,
+            ),
             Kind::SetLacksScram(lacks_scram) => Self::SetLacksScram(lacks_scram),
             Kind::RaiseFeatureLevel(level) => Self::RaiseFeatureLevel(FeatureLevel(level)),
             Kind::Begin(_) => Self::Begin,
@@ -508,6 +524,8 @@ same_members!(
     MoveDecided,
     TokenExists,
     NoSuchToken,
-    TooManyTokens
+    TooManyTokens,
+    BeyondIssuer,
+    TooManyIssued
 );
 same_members!(AdminRole, "role", SiteAdmin, DomainAdmin, HelpDesk, ReadOnly);

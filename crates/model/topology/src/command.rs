@@ -5,7 +5,7 @@ use mailstore::domain::DomainName;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::{MoveId, SlotSet};
 
-use crate::api_tokens::ApiToken;
+use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 
@@ -74,9 +74,13 @@ pub enum Command {
     SetLacksScram(bool),
     /// Sets [`Topology::has_domain_index`].
     MarkDomainsIndexed,
+    /// Sets [`Topology::has_domain_links`].
+    MarkDomainsLinked,
+    /// Adds a token on behalf of the one with this hash, which must [cover](ApiToken::covers) it.
+    IssueApiToken(ApiTokenHash, ApiToken),
     /// Adds a token for the REST API.
     AddApiToken(ApiToken),
-    /// Removes the token with this name.
+    /// Removes the token with this name, and all that descend from it.
     RevokeApiToken(String),
     /// Takes a domain away from all tokens, and removes those that have no other.
     RevokeDomain(DomainName),
@@ -102,6 +106,8 @@ impl Command {
             Self::SetLacksScram(_) => FeatureLevel::POLICIES,
             Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
             Self::RevokeDomain(_)
+            | Self::MarkDomainsLinked
+            | Self::IssueApiToken(..)
             | Self::RenewBucketClaim { .. }
             | Self::Recall(_)
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
@@ -216,6 +222,12 @@ pub enum Rejection {
     /// The limit of [`crate::API_TOKENS_MAX`] is reached.
     #[error("too many tokens; revoke those that have expired or are unused")]
     TooManyTokens,
+    /// A token would have a right, a domain or a lifetime that its issuer lacks.
+    #[error("a token cannot have more rights, other domains or a longer life than its issuer")]
+    BeyondIssuer,
+    /// A customer's tokens have reached their limit, or the chain of issuers its maximum length.
+    #[error("too many issued tokens: a customer can have 20 for each domain, and a chain of issuers 4")]
+    TooManyIssued,
 }
 
 /// The reply to a successful command.

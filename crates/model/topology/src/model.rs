@@ -99,6 +99,8 @@ pub struct Topology {
     pub founding_level: FeatureLevel,
     /// Whether the accounts from before [`FeatureLevel::TENANTS`] are in the indexes of their domains.
     pub has_domain_index: bool,
+    /// Whether the aliases and removed accounts from before [`FeatureLevel::BORDERS`] have been indexed by domain.
+    pub has_domain_links: bool,
     /// The tokens of the REST API. Shared, because the topology is copied for every change.
     pub api_tokens: Arc<BTreeMap<ApiTokenHash, ApiToken>>,
     /// The claim to the bucket of offloaded mail.

@@ -46,6 +46,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         lacks_scram: false,
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
+        has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
     }

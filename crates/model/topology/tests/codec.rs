@@ -73,6 +73,7 @@ fn topology() -> Topology {
         lacks_scram: false,
         founding_level: FeatureLevel(0),
         has_domain_index: false,
+        has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: topology::BucketClaim {
             found: Some(topology::ClaimToken([1; 24])),

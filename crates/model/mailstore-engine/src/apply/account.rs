@@ -1,7 +1,7 @@
 //! Commands on account-level state.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, border, login, mailbox, offload, rights};
+use super::{Abort, border, forwarding, login, mailbox, offload, rights, webhook};
 use crate::layout::row::{Counters, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys, key};
 use crate::read;
@@ -21,6 +21,11 @@ use mailstore::name::MailboxName;
 use mailstore::reply::Reply;
 use mailstore::time::Timestamp;
 use mailstore::transfer::TransferNumber;
+
+/// The state of an account whose purge has begun.
+pub(super) const PAST_RESTORE: AccountState = AccountState::Removed {
+    purge_after: Timestamp(0),
+};
 
 /// Returns the workspace of a new account without mailboxes. Its UIDVALIDITY counter starts at the creation time, so a
 /// later account with the same name assigns greater values.
@@ -81,6 +86,7 @@ fn empty_counters(time: Timestamp) -> Counters {
 }
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<Reply, Abort> {
+    forwarding::check_not_for_logins(work, command)?;
     let before = work.profile.clone();
     match command {
         AccountCommand::Create(account) if work.is_new() => create_initial_mailboxes(work, account)?,
@@ -121,6 +127,13 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::DropShares(user) => rights::drop_shares(work, *user)?,
         AccountCommand::Pack(command) => offload::run(work, command)?,
         AccountCommand::Border(command) => border::run(work, command)?,
+        AccountCommand::Forwarding(command) => {
+            if work.is_new() {
+                create_initial_mailboxes(work, &NewAccount::bare(before.address.clone()))?;
+            }
+            forwarding::run(work, command)?;
+        }
+        AccountCommand::Webhook(command) => webhook::run(work, *command)?,
     }
     let ends_sessions = work.profile.credentials != before.credentials
         || work.profile.state != before.state
@@ -245,7 +258,8 @@ pub(super) fn remove(work: &mut Workspace<'_>, purge_after: Timestamp) -> Result
 }
 
 pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
-    let is_purged = read::pack_counters(work.stored())?.is_purged;
+    let is_purged = read::pack_counters(work.stored())?.is_purged
+        || (work.has_wide_limits && work.profile.state == PAST_RESTORE);
     let profile = &mut work.profile;
     if !matches!(profile.state, AccountState::Removed { .. }) || is_purged {
         return Err(Rejection::AccountState.into());
@@ -261,8 +275,9 @@ pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
 fn purge(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let counters = &work.counters;
     let is_busy = counters.transfers > 0 || counters.sharing_notices > 0 || counters.outgoing > 0;
-    if is_busy || counters.sharers > 0 {
-        // Queued transfers, notices and mail must be sent first, and accounts that share mailboxes with this one must
+    let has_events = !work.journal.kinds.is_empty() && read::event_queue(work.stored())?.waiting > 0;
+    if is_busy || has_events || counters.sharers > 0 {
+        // Queued transfers, notices, events and mail must be sent first, and accounts that share mailboxes with this one must
         // have removed it from their ACLs.
         return Err(Rejection::AccountState.into());
     }

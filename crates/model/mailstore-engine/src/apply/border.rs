@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::workspace::Workspace;
-use super::{Abort, account, rights};
+use super::{Abort, account, login, rights};
 use crate::layout::{aliases as rows_of_aliases, key};
 use crate::read;
 use mailstore::account::{AccountState, Credentials};
@@ -60,6 +60,12 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
             profile.unsettled_address = Some(to.clone());
         }
         BorderCommand::FinishRename { to, aliases } => finish_rename(work, to, aliases)?,
+        BorderCommand::EndRetention if is_removed => profile.state = account::PAST_RESTORE,
+        BorderCommand::EndRetention => return Err(Rejection::AccountState.into()),
+        BorderCommand::SwitchProtocols {
+            switch,
+            is_by_customer,
+        } => login::switch(work, *switch, *is_by_customer)?,
         BorderCommand::Settle(address) => drop(profile.unsettled_address.take_if(|other| other == address)),
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Abort, Applied, ApplyError};
+use super::{Abort, Applied, ApplyError, links};
 use crate::layout::domain::{DomainRow, MemberRow};
 use crate::layout::key;
 use crate::rows::Rows;
@@ -63,10 +63,12 @@ fn changed(
             let domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
             Ok(Some(configure(domain, change, time)?))
         }
-        (DomainCommand::Remove, Some(domain)) if domain.accounts > 0 => {
+        (DomainCommand::Remove, Some(domain)) if domain.has_members() => {
             Err(Rejection::from(DomainError::InUse).into())
         }
-        (DomainCommand::Remove, _) => Ok(None),
+        (DomainCommand::Remove, _) => links::clear(rows).map(|()| None),
+        (DomainCommand::ChangeLinks(_), None) => Ok(None),
+        (DomainCommand::ChangeLinks(change), known) => links::change(rows, change, time).map(|()| known),
         (DomainCommand::ChangeMembers(change), None) if change.admitted.is_empty() => Ok(None),
         (DomainCommand::ChangeMembers(change), known) => {
             let mut domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
@@ -83,12 +85,12 @@ fn changed(
 fn configure(mut domain: Domain, change: &DomainChange, time: Timestamp) -> Result<Domain, Rejection> {
     let (policy, was_alias) = (domain.policy(), domain.settings.alias_of.is_some());
     change.apply_to(&mut domain.settings);
-    if domain.settings.alias_of.is_some() && !was_alias && domain.accounts > 0 {
+    if domain.settings.alias_of.is_some() && !was_alias && domain.has_members() {
         return Err(DomainError::InUse.into());
     }
     if !domain.policy().has_same_effect(policy) {
         domain.policy_version = policy.version.saturating_add(1).max(time.0);
-        domain.is_policy_pending = domain.accounts > 0;
+        domain.is_policy_pending = domain.has_members();
     }
     domain.configured = domain.configured.max(Some(time));
     Ok(domain)
@@ -104,6 +106,7 @@ fn change_members(
     let admitted = change.admitted.iter().map(|member| {
         let row = MemberRow {
             storage_bytes: member.storage_bytes,
+            is_team: member.is_team,
             changed: time,
         };
         (member.account, Some(row))
@@ -138,13 +141,15 @@ fn change_members(
 
 fn count(domain: &mut Domain, old: Option<MemberRow>, new: Option<MemberRow>) {
     let amounts = |row: Option<MemberRow>| {
-        let bytes = row.map(|row| row.storage_bytes);
+        let bytes = row.filter(|row| !row.is_team).map(|row| row.storage_bytes);
         (
-            u64::from(row.is_some()),
+            u64::from(bytes.is_some()),
             u64::from(bytes == Some(None)),
             u128::from(bytes.flatten().unwrap_or(0)),
         )
     };
+    let teams = |row: Option<MemberRow>| u64::from(row.is_some_and(|row| row.is_team));
+    domain.teams = domain.teams.saturating_sub(teams(old)).saturating_add(teams(new));
     let (old, new) = (amounts(old), amounts(new));
     domain.accounts = domain.accounts.saturating_sub(old.0).saturating_add(new.0);
     domain.unlimited_accounts = domain
@@ -159,12 +164,18 @@ fn check_limits(domain: &Domain, old: Option<MemberRow>, new: MemberRow) -> Resu
     let settings = &domain.settings;
     let size = |row: MemberRow| row.storage_bytes.map_or(u128::MAX, u128::from);
     let is_too_much = |max| new.storage_bytes.is_none() || domain.assigned_bytes > u128::from(max);
+    let of_its_kind = if new.is_team {
+        domain.teams
+    } else {
+        domain.accounts
+    };
     match old {
         None if settings.alias_of.is_some() => Err(DomainError::IsAlias),
         None if settings.is_suspended => Err(DomainError::Suspended),
-        None if settings.accounts_max.is_some_and(|max| domain.accounts > max) => {
+        None if settings.accounts_max.is_some_and(|max| of_its_kind > max) => {
             Err(DomainError::TooManyAccounts)
         }
+        _ if new.is_team => Ok(()),
         Some(old) if size(new) <= size(old) => Ok(()),
         _ if settings.assigned_bytes_max.is_some_and(is_too_much) => Err(DomainError::TooMuchAssigned),
         _ => Ok(()),

@@ -3,17 +3,24 @@
 use super::Abort;
 use super::workspace::Workspace;
 use crate::layout::key;
-use crate::layout::login::{AppPasswords, encode_rules};
+use crate::layout::login::{AppPasswords, encode_last_login, encode_rules};
 use crate::read;
 use mailstore::Rejection;
+use mailstore::border::{AccountMarks, BorderError};
 use mailstore::limits::APP_PASSWORDS_MAX;
 use mailstore::login::{
     AppPassword, AppPasswordError, AppPasswordNumber, LoginChange, LoginRules, NewAppPassword,
+    ProtocolSwitch, Protocols,
 };
 
 pub(super) fn change(work: &mut Workspace<'_>, change: &LoginChange) -> Result<(), Abort> {
     match change {
         LoginChange::SetRules(rules) => set_rules(work, rules),
+        LoginChange::RecordLogin(time) => {
+            let last = read::last_login(work.stored())?.map_or(*time, |last| last.max(*time));
+            work.put(key::LAST_LOGIN.to_vec(), encode_last_login(last));
+            Ok(())
+        }
         LoginChange::AddAppPassword(new) => add(work, new),
         LoginChange::RecordAppPasswordUse(number) => {
             let now = work.counters.log_time;
@@ -25,7 +32,31 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &LoginChange) -> Result<(
     }
 }
 
+/// Switches protocols. One that is off stays with whoever switched it off, unless the site does so again.
+pub(super) fn switch(
+    work: &mut Workspace<'_>,
+    switch: ProtocolSwitch,
+    is_by_customer: bool,
+) -> Result<(), Abort> {
+    let mut rules = read::login_rules(work.stored())?;
+    let (allowed, on, off) = (rules.protocols.bits(), switch.on.bits(), switch.off.bits());
+    let marks = &mut work.profile.marks;
+    if is_by_customer && on & !allowed & !marks.protocols_of_customer().bits() != 0 {
+        return Err(Rejection::from(BorderError::ImposedBySite).into());
+    }
+    let changes_hands = Protocols::from_bits(if is_by_customer { off & allowed } else { off });
+    marks.set(
+        AccountMarks::switched_off_by_customer(changes_hands),
+        is_by_customer,
+    );
+    rules.protocols = Protocols::from_bits((allowed | on) & !off);
+    set_rules(work, &rules)
+}
+
 fn set_rules(work: &mut Workspace<'_>, rules: &LoginRules) -> Result<(), Abort> {
+    work.profile
+        .marks
+        .set(AccountMarks::switched_off_by_customer(rules.protocols), false);
     if read::login_rules(work.stored())? != *rules {
         work.put(key::LOGIN_RULES.to_vec(), encode_rules(rules));
         // End all sessions; clients that are still allowed reconnect automatically.

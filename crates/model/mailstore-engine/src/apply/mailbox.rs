@@ -104,6 +104,7 @@ fn make_one(
         ..empty((id, name), uid_validity, (modseq, created))
     }));
     rights::inherit(work, name, id)?;
+    work.journal.created(id);
     let subscribed = work.name(name)?.subscribed;
     let mailbox = Some(id);
     work.set_name(name.clone(), NameRow { mailbox, subscribed });
@@ -155,7 +156,7 @@ pub(super) fn delete(work: &mut Workspace<'_>, name: &MailboxName) -> Result<Rep
     if id == MailboxId::DELETED {
         return Err(Rejection::VirtualMailbox.into());
     }
-    let mailbox = &work.mailbox(id)?.mailbox;
+    let mailbox = work.mailbox(id)?.mailbox.clone();
     let uses = mailbox.special_use;
     let (messages, bytes) = match mailbox.is_virtual {
         // They are counted in their source mailboxes.
@@ -169,6 +170,7 @@ pub(super) fn delete(work: &mut Workspace<'_>, name: &MailboxName) -> Result<Rep
     annotation::release(work, id)?;
     rights::release(work, id)?;
     work.remove_mailbox(id);
+    work.journal.deleted(mailbox);
     work.set_name(name.clone(), NameRow { mailbox: None, ..row });
     work.notify(WorkEvent::Deleted(id));
     work.notify(WorkEvent::Tree);
@@ -248,10 +250,11 @@ fn rename(work: &mut Workspace<'_>, from: &MailboxName, to: &MailboxName) -> Res
         let row = work.name(name)?;
         work.set_name(name.clone(), NameRow { mailbox: None, ..row });
     }
-    for (name, id) in &moved {
-        let rest = name.as_str().strip_prefix(from.as_str()).unwrap_or_default();
+    for (old, id) in &moved {
+        let rest = old.as_str().strip_prefix(from.as_str()).unwrap_or_default();
         let name = MailboxName::parse(&format!("{to}{rest}")).map_err(Rejection::Name)?;
         give_name(work, &name, *id)?;
+        work.journal.renamed(*id, old.clone());
     }
     make_parents(work, to, modseq)?;
     work.notify(WorkEvent::Tree);
@@ -281,6 +284,7 @@ fn move_inbox(work: &mut Workspace<'_>, to: &MailboxName) -> Result<Reply, Abort
 fn rename_inbox(work: &mut Workspace<'_>, to: &MailboxName) -> Result<Reply, Abort> {
     let (old, _) = duplicate_inbox(work, to)?;
     give_name(work, to, old)?;
+    work.journal.renamed(old, MailboxName::inbox());
     Ok(Reply::Done)
 }
 

@@ -164,6 +164,11 @@ impl Workspace<'_> {
             count_flags(mailbox, *old, Count::Less)?;
             count_flags(mailbox, new.flags, Count::More)?;
         }
+        let changes = before
+            .iter()
+            .zip(states)
+            .map(|(old, new)| (new.uid, *old, new.flags));
+        self.journal.reflagged(id, changes);
         imapsieve_event::queue_flag_changes(self, id, before.into_iter().zip(states))
     }
 
@@ -177,6 +182,7 @@ impl Workspace<'_> {
         let (first, last) = self.allocate_uids(id, messages.len())?;
         let uids = UidSet::range(first, last);
         self.add_with_uids(id, uids.iter().zip(messages), modseq)?;
+        self.journal.added(id, &uids);
         imapsieve_event::queue_added(self, id, &uids)?;
         Ok(uids)
     }
@@ -257,6 +263,7 @@ impl Workspace<'_> {
             mailbox.size_bytes = mailbox.size_bytes.checked_sub(size).ok_or(COUNTS)?;
             count_flags(mailbox, state.flags, Count::Less)?;
         }
+        self.journal.removed(id, uids);
         self.log_removed(id, &removed, modseq)?;
         self.touch(id, modseq)
     }

@@ -115,7 +115,7 @@ fn put(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     work.counters.outgoing += 1;
     work.put(key::outgoing(outgoing.number), rows_of_mail::encode(outgoing));
     work.put(
-        key::outgoing_due(outgoing.due, outgoing.number),
+        key::outgoing_due(outgoing.mail.route(), outgoing.due, outgoing.number),
         raw_value::encode(&[]),
     );
 }
@@ -123,5 +123,9 @@ fn put(work: &mut Workspace<'_>, outgoing: &Outgoing) {
 fn remove(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     work.counters.outgoing = work.counters.outgoing.saturating_sub(1);
     work.delete(key::outgoing(outgoing.number));
-    work.delete(key::outgoing_due(outgoing.due, outgoing.number));
+    work.delete(key::outgoing_due(
+        outgoing.mail.route(),
+        outgoing.due,
+        outgoing.number,
+    ));
 }

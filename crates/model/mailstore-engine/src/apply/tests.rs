@@ -21,6 +21,7 @@ mod tracking;
 mod transfer;
 mod undelete;
 mod virtual_mailbox;
+mod webhook;
 
 use super::*;
 use crate::read;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::imapsieve_event::Trigger;
 use super::keywords::KeywordUsage;
+use super::webhook::journal::Journal;
 use crate::layout::fixed::FixedBlock;
 use crate::layout::hot::HotBlock;
 use crate::layout::key::{self, KeyRange};
@@ -58,6 +59,8 @@ pub(super) struct Workspace<'a> {
     pub(super) drops_keywords: bool,
     /// The keywords that must keep their places during this entry.
     pub(super) keyword_usage: BTreeMap<MailboxId, KeywordUsage>,
+    /// What the command does, for the webhook.
+    pub(super) journal: Journal,
     purged: bool,
 }
 
@@ -71,6 +74,7 @@ pub(super) enum WorkEvent {
     TransferBegun,
     OutgoingAdded,
     ImapSieveEventQueued,
+    WebhookQueued,
 }
 
 /// Buffered writes in order. Range deletions are applied before single rows.
@@ -148,6 +152,7 @@ impl<'a> Workspace<'a> {
             origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),
+            journal: Journal::default(),
             purged: false,
         }
     }
@@ -377,6 +382,7 @@ impl<'a> Workspace<'a> {
                 credentials_version: self.profile.credentials_version,
             },
             WorkEvent::TransferBegun => Event::TransferBegun { account },
+            WorkEvent::WebhookQueued => Event::WebhookQueued { account },
             WorkEvent::OutgoingAdded => Event::OutgoingAdded { account },
             WorkEvent::ImapSieveEventQueued => Event::ImapSieveEventQueued { account },
         };

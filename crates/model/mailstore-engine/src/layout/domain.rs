@@ -6,6 +6,7 @@ use super::row::{read, write};
 use mailstore::codec::{proto, required};
 use mailstore::domain::Domain;
 use mailstore::error::DecodeError;
+use mailstore::links::Link;
 use mailstore::time::Timestamp;
 
 /// A domain, and the entry that last changed it.
@@ -39,6 +40,7 @@ impl DomainRow {
 #[derive(Clone, Copy)]
 pub(crate) struct MemberRow {
     pub(crate) storage_bytes: Option<u64>,
+    pub(crate) is_team: bool,
     pub(crate) changed: Timestamp,
 }
 
@@ -46,6 +48,7 @@ impl MemberRow {
     pub(crate) fn encode(self) -> Bytes {
         write(&proto::MemberRow {
             storage_bytes: self.storage_bytes,
+            team: self.is_team,
             changed: self.changed.0,
         })
     }
@@ -54,6 +57,30 @@ impl MemberRow {
         let row: proto::MemberRow = read(bytes)?;
         Ok(Self {
             storage_bytes: row.storage_bytes,
+            is_team: row.team,
+            changed: Timestamp(row.changed),
+        })
+    }
+}
+
+/// An alias or a removed account in the index of its domain.
+pub(crate) struct LinkRow {
+    pub(crate) link: Link,
+    pub(crate) changed: Timestamp,
+}
+
+impl LinkRow {
+    pub(crate) fn encode(&self) -> Bytes {
+        write(&proto::LinkRow {
+            link: Some((&self.link).into()),
+            changed: self.changed.0,
+        })
+    }
+
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::LinkRow = read(bytes)?;
+        Ok(Self {
+            link: required(row.link, "link")?,
             changed: Timestamp(row.changed),
         })
     }

@@ -2,10 +2,12 @@
 
 mod import;
 pub(crate) mod kind;
+mod link;
 mod offload;
 mod request;
 mod script;
 mod undelete;
+mod webhook;
 
 use std::ops::Range;
 
@@ -19,6 +21,7 @@ pub(crate) use import::{
     UID_MAP_UIDS, all_imported, import_origins, imported, origin, origin_in, rows_of_origin, uid_map, uidls,
     uidls_between,
 };
+pub(crate) use link::{link, links_after};
 pub(crate) use offload::{PACK_COUNTERS, all_but_packs, all_packs, pack, pack_in};
 pub(crate) use request::{all_requests, request, request_minute_in};
 pub(crate) use script::{
@@ -26,6 +29,7 @@ pub(crate) use script::{
     outgoing_due, outgoing_due_in, script, tracking, tracking_expiry, tracking_expiry_in,
 };
 pub(crate) use undelete::{deleted_mailbox, deleted_mailboxes, deleted_messages, origins};
+pub(crate) use webhook::{WEBHOOK_QUEUE, webhook_event, webhook_events_after};
 
 /// A range of keys: start included, end excluded.
 pub(crate) type KeyRange = Range<Vec<u8>>;
@@ -40,6 +44,8 @@ pub(crate) const SCRIPTS: &[u8] = &[kind::SCRIPTS];
 pub(crate) const ALIASES: &[u8] = &[kind::ALIASES];
 pub(crate) const LOGIN_RULES: &[u8] = &[kind::LOGIN_RULES];
 pub(crate) const APP_PASSWORDS: &[u8] = &[kind::APP_PASSWORDS];
+pub(crate) const LAST_LOGIN: &[u8] = &[kind::LAST_LOGIN];
+pub(crate) const FORWARDING: &[u8] = &[kind::FORWARDING];
 pub(crate) const BODY_KEYS: &[u8] = &[kind::BODY_KEYS];
 
 /// All rows of a subject.

@@ -7,6 +7,7 @@ use mailstore::codec::field::{all, each};
 use mailstore::codec::proto;
 use mailstore::error::DecodeError;
 use mailstore::login::{AppPassword, LoginRules};
+use mailstore::time::Timestamp;
 
 pub(crate) fn encode_rules(rules: &LoginRules) -> Bytes {
     write(&proto::LoginRules::from(rules))
@@ -39,4 +40,12 @@ impl AppPasswords {
             passwords: each(row.passwords)?,
         })
     }
+}
+
+pub(crate) fn encode_last_login(time: Timestamp) -> Bytes {
+    write(&proto::LastLoginRow { time: time.0 })
+}
+
+pub(crate) fn decode_last_login(bytes: &Bytes) -> Result<Timestamp, DecodeError> {
+    read::<proto::LastLoginRow>(bytes).map(|row| Timestamp(row.time))
 }

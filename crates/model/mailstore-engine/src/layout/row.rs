@@ -20,7 +20,7 @@ use mailstore::transfer::TransferNumber;
 
 const VERSION: u8 = 1;
 
-pub(super) fn write(row: &impl Message) -> Bytes {
+pub(crate) fn write(row: &impl Message) -> Bytes {
     let mut bytes = BytesMut::with_capacity(1 + row.encoded_len());
     bytes.put_u8(VERSION);
     // Growing a buffer in memory cannot fail.
@@ -28,7 +28,7 @@ pub(super) fn write(row: &impl Message) -> Bytes {
     bytes.freeze()
 }
 
-pub(super) fn read<P: Message + Default>(bytes: &Bytes) -> Result<P, DecodeError> {
+pub(crate) fn read<P: Message + Default>(bytes: &Bytes) -> Result<P, DecodeError> {
     match bytes.first() {
         Some(&VERSION) => {
             P::decode(bytes.slice(1..)).map_err(|error| DecodeError::Malformed(error.to_string()))

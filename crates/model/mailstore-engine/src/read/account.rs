@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{ReadError, app_passwords, login_rules};
+use super::{ReadError, app_passwords, forwarding, last_login, login_rules};
 use crate::layout::domain::DomainRow;
 use crate::layout::row::{AddressRow, Counters, NameRow, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys as rows_of_keys, key, slots};
 use crate::rows::ReadRows;
-use mailstore::account::{Account, AccountState};
+use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::{Address, AddressRecord};
 use mailstore::body_key::BodyKey;
+use mailstore::border::AccountMarks;
 use mailstore::error::{DecodeError, Rejection};
 use mailstore::ids::MailboxId;
 use mailstore::name::MailboxName;
@@ -53,6 +54,8 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         return Ok(None);
     };
     let source_key = profile.credentials.source_key();
+    let is_from_source = profile.credentials.0.starts_with(&[Credentials::AT_SOURCE])
+        || profile.marks.has(AccountMarks::TEAM_FROM_SOURCE);
     let profile = Profile {
         credentials: Default::default(),
         ..profile
@@ -71,6 +74,9 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
         login_rules: login_rules(rows)?,
         app_passwords,
         source_key,
+        last_login: last_login(rows)?,
+        is_from_source,
+        forwarding: forwarding(rows)?,
     }))
 }
 

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use super::account::profile_and_counters;
 use super::changes::scan;
 use super::{ReadError, aliases, all_grants};
-use crate::layout::domain::{DomainRow, MemberRow};
+use crate::layout::domain::{DomainRow, LinkRow, MemberRow};
 use crate::layout::key;
 use crate::rows::ReadRows;
 use mailstore::border::AccountMarks;
 use mailstore::domain::{Domain, DomainName, Member};
 use mailstore::ids::AccountId;
+use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::rights::{Grantee, Rights};
 
 /// Returns the domain; `None` when there is none.
@@ -32,13 +33,33 @@ pub fn domain(rows: &dyn ReadRows) -> Result<Option<Domain>, ReadError> {
 pub fn domain_members(rows: &dyn ReadRows, first: AccountId, limit: usize) -> Result<Vec<Member>, ReadError> {
     let mut members = Vec::new();
     scan(rows, &key::members_from(first), &mut |key, row| {
+        let row = MemberRow::decode(row)?;
         members.push(Member {
             account: key::account_in(key)?,
-            storage_bytes: MemberRow::decode(row)?.storage_bytes,
+            storage_bytes: row.storage_bytes,
+            is_team: row.is_team,
         });
         Ok(members.len() < limit)
     })?;
     Ok(members)
+}
+
+/// Returns up to `limit` of the domain's links of one kind, but at least one if it has any.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn domain_links(
+    rows: &dyn ReadRows,
+    kind: LinkKind,
+    after: Option<LinkKey>,
+    limit: usize,
+) -> Result<Vec<Link>, ReadError> {
+    let mut links = Vec::new();
+    scan(rows, &key::links_after(kind, after), &mut |_, row| {
+        links.push(LinkRow::decode(row)?.link);
+        Ok(links.len() < limit)
+    })?;
+    Ok(links)
 }
 
 /// Returns the domains that an account names without being their member: by an alias, by a grant, or as a removed account.

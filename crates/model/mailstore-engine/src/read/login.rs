@@ -2,9 +2,10 @@
 
 use super::ReadError;
 use crate::layout::key;
-use crate::layout::login::{AppPasswords, decode_rules};
+use crate::layout::login::{AppPasswords, decode_last_login, decode_rules};
 use crate::rows::ReadRows;
 use mailstore::login::{AppPassword, LoginRules};
+use mailstore::time::Timestamp;
 
 /// Returns the login rules of an account.
 ///
@@ -28,4 +29,13 @@ pub(crate) fn app_passwords_row(rows: &dyn ReadRows) -> Result<AppPasswords, Rea
     let row = rows.get(key::APP_PASSWORDS)?;
     let row = row.map(|row| AppPasswords::decode(&row)).transpose()?;
     Ok(row.unwrap_or_default())
+}
+
+/// Returns the time of the last recorded login.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn last_login(rows: &dyn ReadRows) -> Result<Option<Timestamp>, ReadError> {
+    let row = rows.get(key::LAST_LOGIN)?;
+    Ok(row.map(|row| decode_last_login(&row)).transpose()?)
 }

@@ -11,7 +11,7 @@ use mailstore::import::{ImportCommand, ImportedMailbox, ImportedMessage, Uidl};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::name::MailboxName;
-use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient};
+use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient, Route};
 use mailstore::ports::DeliveryContent;
 use mailstore::query::MailboxRef;
 use mailstore::rights::{GrantChange, Grantee, Rights, SharingNotice};
@@ -90,6 +90,7 @@ fn script_commands() -> [Command; 3] {
         address: address.into(),
         reports: None,
         original: None,
+        account: None,
     };
     let mail = OutgoingMail {
         sender: "a@example.org".into(),
@@ -101,6 +102,7 @@ fn script_commands() -> [Command; 3] {
         content: DeliveryContent::Inline(Bytes::from_static(b"text")),
         notify_owner: false,
         fallback: None,
+        team_copy: None,
     };
     let tracking = TrackingRecord {
         key: TRACKING_KEY,
@@ -125,7 +127,7 @@ fn script_commands() -> [Command; 3] {
 
 /// Returns the command that settles the first recipient of queued mail, if the rows are still readable.
 fn settle(rows: &MemoryRows) -> Option<Command> {
-    let next = read::next_outgoing(rows).ok()??;
+    let next = read::next_outgoing(rows, Route::Smarthost).ok()??;
     let recipients = next.mail.recipients.into_iter().take(1);
     Some(Command::Outgoing(OutgoingCommand::Settle {
         number: next.number,
@@ -396,7 +398,7 @@ fn read_everything(rows: &MemoryRows) {
     let _ = read::scripts(rows);
     let _ = read::active_script(rows);
     let _ = read::is_tracked(rows, TRACKING_KEY, Timestamp(1));
-    let _ = read::next_outgoing(rows);
+    let _ = read::next_outgoing(rows, Route::Smarthost);
     let _ = read::refresh_plan(rows, VIRTUAL, RefreshKind::Polling);
     let _ = read::uidls(rows, MailboxId(1), &everything());
     let _ = read::deleted(rows, Some(&inbox()), (Timestamp(0), Timestamp(u64::MAX)));

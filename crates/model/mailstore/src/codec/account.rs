@@ -60,6 +60,8 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
             })
         }
         AccountCommand::Pack(command) => Kind::AccountPack(command.into()),
+        AccountCommand::Forwarding(command) => Kind::AccountForwarding(command.into()),
+        AccountCommand::Webhook(command) => Kind::AccountWebhook(command.into()),
         AccountCommand::Border(command) => Kind::AccountBorder(command.into()),
         AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),
     }
@@ -296,6 +298,9 @@ impl From<&AccountInfo> for proto::AccountInfo {
             domain_policy: Some((&info.domain_policy).into()),
             suspended_by_domain: info.is_suspended_by_domain,
             unsettled_address: info.unsettled_address.as_ref().map(ToString::to_string),
+            last_login: info.last_login.map(|time| time.0),
+            at_source: info.is_from_source,
+            forwarding: Some((&info.forwarding).into()),
         }
     }
 }
@@ -315,6 +320,9 @@ impl TryFrom<proto::AccountInfo> for AccountInfo {
             domain_policy: optional(info.domain_policy)?.unwrap_or_default(),
             is_suspended_by_domain: info.suspended_by_domain,
             unsettled_address: info.unsettled_address.as_deref().map(address).transpose()?,
+            last_login: info.last_login.map(Timestamp),
+            is_from_source: info.at_source,
+            forwarding: optional(info.forwarding)?.unwrap_or_default(),
         })
     }
 }

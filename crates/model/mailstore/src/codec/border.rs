@@ -2,11 +2,13 @@
 
 use super::domain::domain_id;
 use super::field::{account_id, address, addresses, bytes_of, texts};
+use super::login::protocols;
 use super::proto;
 use crate::account::Credentials;
 use crate::border::BorderCommand;
 use crate::command::AddressCommand;
 use crate::error::DecodeError;
+use crate::login::ProtocolSwitch;
 use crate::time::Timestamp;
 use proto::border_command::Kind;
 
@@ -33,6 +35,15 @@ impl From<&BorderCommand> for proto::BorderCommand {
                 aliases: texts(aliases),
             }),
             BorderCommand::Settle(address) => Kind::Settle(address.to_string()),
+            BorderCommand::EndRetention => Kind::EndRetention(proto::Unit {}),
+            BorderCommand::SwitchProtocols {
+                switch,
+                is_by_customer,
+            } => Kind::SwitchProtocols(proto::ProtocolSwitch {
+                on: switch.on.bits().into(),
+                off: switch.off.bits().into(),
+                by_customer: *is_by_customer,
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -65,6 +76,14 @@ impl TryFrom<proto::BorderCommand> for BorderCommand {
                     aliases: addresses(&finish.aliases)?,
                 },
                 Kind::Settle(text) => Self::Settle(address(&text)?),
+                Kind::EndRetention(_) => Self::EndRetention,
+                Kind::SwitchProtocols(switch) => Self::SwitchProtocols {
+                    switch: ProtocolSwitch {
+                        on: protocols(switch.on)?,
+                        off: protocols(switch.off)?,
+                    },
+                    is_by_customer: switch.by_customer,
+                },
             },
         )
     }

@@ -8,7 +8,7 @@ use crate::error::{DecodeError, Rejection};
 use crate::fallback::{Fallback, FallbackCopy, ScriptLine};
 use crate::ids::BlobId;
 use crate::message::NewMessage;
-use crate::ports::{DeliveryEnvelope, DeliveryOutcome, StoredBlob};
+use crate::ports::{DeliveryEnvelope, DeliveryOutcome, MessageKey, Overlap, StoredBlob};
 use crate::script::{ScriptName, TrackingKey};
 
 impl From<&NewDelivery> for proto::Deliver {
@@ -155,6 +155,11 @@ impl From<&DeliveryEnvelope> for proto::DeliveryEnvelope {
             transaction: bytes_of(&envelope.transaction),
             names_account_once: envelope.is_sole_recipient_of_account,
             recipient: envelope.recipient.clone(),
+            message_key: match envelope.overlap {
+                Overlap::None => None,
+                Overlap::BesideTeam => Some(bytes_of(&[])),
+                Overlap::FromTeam(key) => Some(bytes_of(&key.0)),
+            },
         }
     }
 }
@@ -168,6 +173,11 @@ impl TryFrom<proto::DeliveryEnvelope> for DeliveryEnvelope {
             transaction: fixed(&envelope.transaction, "transaction")?,
             is_sole_recipient_of_account: envelope.names_account_once,
             recipient: envelope.recipient,
+            overlap: match envelope.message_key.as_deref() {
+                None => Overlap::None,
+                Some([]) => Overlap::BesideTeam,
+                Some(key) => Overlap::FromTeam(MessageKey(fixed(key, "message key")?)),
+            },
         })
     }
 }

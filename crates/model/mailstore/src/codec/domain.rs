@@ -1,6 +1,6 @@
 //! Domains and commands on them.
 
-use super::field::{account_id, all, bytes_of, each, fixed, required};
+use super::field::{account_id, address, all, bytes_of, each, fixed, required};
 use super::proto;
 use crate::command::AccountCommand;
 use crate::domain::{
@@ -8,6 +8,7 @@ use crate::domain::{
     Member, MemberChange, MemberCheck,
 };
 use crate::error::DecodeError;
+use crate::links::{Link, LinkChange};
 use crate::sharing::SharingPolicy;
 use crate::time::Timestamp;
 use proto::domain_command::Kind;
@@ -62,6 +63,7 @@ impl From<&Domain> for proto::Domain {
             settings: Some((&domain.settings).into()),
             configured: domain.configured.map(|time| time.0),
             accounts: domain.accounts,
+            teams: domain.teams,
             unlimited_accounts: domain.unlimited_accounts,
             assigned_bytes: bytes_of(&domain.assigned_bytes.to_be_bytes()),
             policy_version: domain.policy_version,
@@ -79,6 +81,7 @@ impl TryFrom<proto::Domain> for Domain {
             settings: required(domain.settings, "settings")?,
             configured: domain.configured.map(Timestamp),
             accounts: domain.accounts,
+            teams: domain.teams,
             unlimited_accounts: domain.unlimited_accounts,
             assigned_bytes: u128::from_be_bytes(fixed(&domain.assigned_bytes, "assigned_bytes")?),
             policy_version: domain.policy_version,
@@ -124,6 +127,7 @@ impl From<&Member> for proto::Member {
     fn from(member: &Member) -> Self {
         Self {
             account: bytes_of(&member.account.0),
+            team: member.is_team,
             storage_bytes: member.storage_bytes,
         }
     }
@@ -135,6 +139,7 @@ impl TryFrom<proto::Member> for Member {
     fn try_from(member: proto::Member) -> Result<Self, DecodeError> {
         Ok(Self {
             account: account_id(&member.account)?,
+            is_team: member.team,
             storage_bytes: member.storage_bytes,
         })
     }
@@ -191,6 +196,11 @@ impl From<&DomainCommand> for proto::DomainCommand {
                 }),
             }),
             DomainCommand::MarkPolicyApplied(version) => Kind::MarkPolicyApplied(*version),
+            DomainCommand::ChangeLinks(change) => Kind::ChangeLinks(proto::LinkChange {
+                added: all(&change.added),
+                dropped: all(&change.dropped),
+                unchanged_since: change.unchanged_since.0,
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -222,7 +232,33 @@ impl TryFrom<proto::DomainCommand> for DomainCommand {
                     },
                 }),
                 Kind::MarkPolicyApplied(version) => Self::MarkPolicyApplied(version),
+                Kind::ChangeLinks(change) => Self::ChangeLinks(LinkChange {
+                    added: each(change.added)?,
+                    dropped: each(change.dropped)?,
+                    unchanged_since: Timestamp(change.unchanged_since),
+                }),
             },
         )
+    }
+}
+
+impl From<&Link> for proto::DomainLink {
+    fn from(link: &Link) -> Self {
+        let kind = match link {
+            Link::Alias(alias) => proto::domain_link::Kind::Alias(alias.to_string()),
+            Link::Removed(account) => proto::domain_link::Kind::RemovedAccount(bytes_of(&account.0)),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::DomainLink> for Link {
+    type Error = DecodeError;
+
+    fn try_from(link: proto::DomainLink) -> Result<Self, DecodeError> {
+        match link.kind.ok_or(DecodeError::Unknown("link"))? {
+            proto::domain_link::Kind::Alias(alias) => address(&alias).map(Self::Alias),
+            proto::domain_link::Kind::RemovedAccount(account) => account_id(&account).map(Self::Removed),
+        }
     }
 }

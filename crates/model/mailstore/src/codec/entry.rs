@@ -191,16 +191,14 @@ impl TryFrom<Kind> for Command {
     type Error = DecodeError;
 
     fn try_from(kind: Kind) -> Result<Self, DecodeError> {
-        let of_address = |id: &[u8], command: fn(AccountId) -> AddressCommand| {
+        let at = |id: &[u8], command: fn(AccountId) -> AddressCommand| {
             account_id(id).map(command).map(Self::Address)
         };
         Ok(match kind {
-            Kind::AddressReserve(id) => of_address(&id, |account| AddressCommand::Reserve { account })?,
-            Kind::AddressActivate(id) => of_address(&id, |account| AddressCommand::Activate { account })?,
-            Kind::AddressActivateAlias(id) => {
-                of_address(&id, |account| AddressCommand::ActivateAlias { account })?
-            }
-            Kind::AddressRelease(id) => of_address(&id, |account| AddressCommand::Release { account })?,
+            Kind::AddressReserve(id) => at(&id, |account| AddressCommand::Reserve { account })?,
+            Kind::AddressActivate(id) => at(&id, |account| AddressCommand::Activate { account })?,
+            Kind::AddressActivateAlias(id) => at(&id, |account| AddressCommand::ActivateAlias { account })?,
+            Kind::AddressRelease(id) => at(&id, |account| AddressCommand::Release { account })?,
             Kind::AccountCreate(account) => Self::Account(AccountCommand::Create(account.try_into()?)),
             Kind::AccountSetCredentials(to) => Self::Account(AccountCommand::SetCredentials(Credentials(to))),
             Kind::AccountUpgradeCredentials(upgrade) => Self::Account(upgrade.into()),
@@ -219,6 +217,8 @@ impl TryFrom<Kind> for Command {
             Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
             Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
             Kind::AccountPack(command) => Self::Account(AccountCommand::Pack(command.try_into()?)),
+            Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
+            Kind::AccountWebhook(command) => Self::Account(AccountCommand::Webhook(command.try_into()?)),
             Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),
             Kind::AddressTakeOver(command) => Self::Address(command.try_into()?),
             Kind::AccountDropShares(id) => Self::Account(AccountCommand::DropShares(account_id(&id)?)),

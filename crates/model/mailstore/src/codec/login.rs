@@ -30,7 +30,7 @@ impl TryFrom<proto::LoginRules> for LoginRules {
     }
 }
 
-fn protocols(bits: u32) -> Result<Protocols, DecodeError> {
+pub(super) fn protocols(bits: u32) -> Result<Protocols, DecodeError> {
     u8::try_from(bits)
         .map(Protocols::from_bits)
         .map_err(|_| DecodeError::Invalid("protocols"))
@@ -80,6 +80,7 @@ impl From<&LoginChange> for proto::LoginChange {
             }),
             LoginChange::RecordAppPasswordUse(number) => Kind::NoteAppPassword(number.0),
             LoginChange::RemoveAppPassword(number) => Kind::RemoveAppPassword(number.0),
+            LoginChange::RecordLogin(time) => Kind::RecordLogin(time.0),
         };
         Self { kind: Some(kind) }
     }
@@ -99,6 +100,7 @@ impl TryFrom<proto::LoginChange> for LoginChange {
             }),
             Kind::NoteAppPassword(number) => Self::RecordAppPasswordUse(AppPasswordNumber(number)),
             Kind::RemoveAppPassword(number) => Self::RemoveAppPassword(AppPasswordNumber(number)),
+            Kind::RecordLogin(time) => Self::RecordLogin(Timestamp(time)),
         })
     }
 }

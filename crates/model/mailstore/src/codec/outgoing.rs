@@ -1,13 +1,13 @@
 //! The outgoing queue.
 
-use super::field::{account_id, address, all, bytes_of, each, optional};
+use super::field::{account_id, address, all, bytes_of, each, fixed, optional};
 use super::proto;
 use crate::error::DecodeError;
 use crate::outgoing::{
     DeliverBy, DsnNotify, DsnReturn, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient,
-    QueuedMail,
+    QueuedMail, TeamCopy,
 };
-use crate::ports::DeliveryContent;
+use crate::ports::{DeliveryContent, MessageKey};
 use crate::time::Timestamp;
 use proto::command::Kind;
 
@@ -81,6 +81,12 @@ impl From<&OutgoingMail> for proto::OutgoingMail {
             }),
             owner_hears: mail.notify_owner,
             fallback: mail.fallback.as_deref().map(Into::into),
+            team_copy: mail.team_copy.map(|copy| proto::TeamCopy {
+                local_key: match copy {
+                    TeamCopy::Local(key) => Some(bytes_of(&key.0)),
+                    TeamCopy::Relayed => None,
+                },
+            }),
         }
     }
 }
@@ -108,6 +114,7 @@ impl TryFrom<proto::OutgoingMail> for OutgoingMail {
             },
             notify_owner: mail.owner_hears,
             fallback: optional(mail.fallback)?.map(Box::new),
+            team_copy: optional(mail.team_copy)?,
         })
     }
 }
@@ -152,6 +159,7 @@ impl From<&OutgoingRecipient> for proto::OutgoingRecipient {
             address: recipient.address.clone(),
             reports: recipient.reports.map(|reports| u32::from(reports.0)),
             original: recipient.original.clone(),
+            account: recipient.account.map(|account| bytes_of(&account.0)),
         }
     }
 }
@@ -168,6 +176,7 @@ impl TryFrom<proto::OutgoingRecipient> for OutgoingRecipient {
             address: recipient.address,
             reports: recipient.reports.map(reports).transpose()?,
             original: recipient.original,
+            account: recipient.account.as_deref().map(account_id).transpose()?,
         })
     }
 }
@@ -189,5 +198,16 @@ impl From<proto::DeliverBy> for DeliverBy {
             returns: deliver_by.returns,
             traces: deliver_by.traces,
         }
+    }
+}
+
+impl TryFrom<proto::TeamCopy> for TeamCopy {
+    type Error = DecodeError;
+
+    fn try_from(copy: proto::TeamCopy) -> Result<Self, DecodeError> {
+        Ok(match copy.local_key {
+            Some(key) => Self::Local(MessageKey(fixed(&key, "message key")?)),
+            None => Self::Relayed,
+        })
     }
 }

@@ -4,6 +4,7 @@ use super::field::{name, special_use};
 use super::proto;
 use crate::error::DecodeError;
 use crate::policy::{EntryPolicy, Origin};
+use crate::webhook::EventKinds;
 
 impl From<&EntryPolicy> for proto::EntryPolicy {
     fn from(policy: &EntryPolicy) -> Self {
@@ -15,6 +16,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             special_names: names.collect(),
             is_from_user: policy.origin.map(|origin| origin == Origin::User),
             has_wide_limits: policy.has_wide_limits,
+            events: policy.events.0,
         }
     }
 }
@@ -32,6 +34,7 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
                 false => Origin::System,
             }),
             has_wide_limits: policy.has_wide_limits,
+            events: EventKinds(policy.events),
         })
     }
 }

@@ -9,6 +9,7 @@ use crate::border::BorderError;
 use crate::domain::DomainError;
 use crate::error::{DecodeError, ReachedLimit, Rejection, StoreError};
 use crate::event::Event;
+use crate::forwarding::ForwardingError;
 use crate::ids::{GroupId, MailboxId, ModSeq, Slot, Uid};
 use crate::login::AppPasswordError;
 use crate::name::NameError;
@@ -215,6 +216,13 @@ one_to_one! {
     Rejection::Border(BorderError::SetBySource) => SetBySource Rejection::Border(BorderError::SetBySource),
     Rejection::Border(BorderError::TemporaryPassword) => TemporaryPassword Rejection::Border(BorderError::TemporaryPassword),
     Rejection::Border(BorderError::BeingRenamed) => BeingRenamed Rejection::Border(BorderError::BeingRenamed),
+    Rejection::Forwarding(ForwardingError::TooManyTargets) => TooManyTargets Rejection::Forwarding(ForwardingError::TooManyTargets),
+    Rejection::Forwarding(ForwardingError::NoTargets) => NoTargets Rejection::Forwarding(ForwardingError::NoTargets),
+    Rejection::Forwarding(ForwardingError::Circular) => CircularTargets Rejection::Forwarding(ForwardingError::Circular),
+    Rejection::Forwarding(ForwardingError::IsTeam) => IsTeam Rejection::Forwarding(ForwardingError::IsTeam),
+    Rejection::Forwarding(ForwardingError::NotTeam) => NotTeam Rejection::Forwarding(ForwardingError::NotTeam),
+    Rejection::Forwarding(ForwardingError::NoSmarthost) => NoSmarthost Rejection::Forwarding(ForwardingError::NoSmarthost),
+    Rejection::Forwarding(ForwardingError::SwitchedOff) => RedirectsOff Rejection::Forwarding(ForwardingError::SwitchedOff),
     Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
     Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),
     Rejection::Domain(DomainError::InUse) => DomainInUse Rejection::Domain(DomainError::InUse),
@@ -290,6 +298,7 @@ impl From<&Event> for proto::Event {
             Event::SlotOwned { slot } => return of_no_account(Kind::SlotOwned(u32::from(slot.0))),
             Event::TransferBegun { account } => (account, Kind::TransferBegun(unit)),
             Event::OutgoingAdded { account } => (account, Kind::OutgoingAdded(unit)),
+            Event::WebhookQueued { account } => (account, Kind::WebhookQueued(unit)),
             Event::ImapSieveEventQueued { account } => (account, Kind::OccasionNoted(unit)),
             Event::MailboxChanged {
                 account,
@@ -339,6 +348,7 @@ impl TryFrom<proto::Event> for Event {
             Kind::SlotOwned(owned) => Self::SlotOwned { slot: slot(owned)? },
             Kind::TransferBegun(_) => Self::TransferBegun { account: account()? },
             Kind::OutgoingAdded(_) => Self::OutgoingAdded { account: account()? },
+            Kind::WebhookQueued(_) => Self::WebhookQueued { account: account()? },
             Kind::OccasionNoted(_) => Self::ImapSieveEventQueued { account: account()? },
             Kind::MailboxChanged(changed) => Self::MailboxChanged {
                 account: account()?,

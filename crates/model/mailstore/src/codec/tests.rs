@@ -192,8 +192,7 @@ proptest! {
         let info = query::AccountInfo {
             unsettled_address: aliases.first().cloned(),
             account, mailboxes, aliases, login_rules, app_passwords, source_key, domain_policy,
-            is_suspended_by_domain: !is_suspended,
-        };
+            is_suspended_by_domain: !is_suspended, forwarding: Default::default(),  is_from_source: false,  last_login: None,};
         check(&info, encode_account_info, decode_account_info);
     }
 
@@ -286,8 +285,7 @@ master: None,
             sender: text.clone(),
             transaction,
             is_sole_recipient_of_account: true,
-            recipient: text,
-        };
+            recipient: text, overlap: Default::default(),};
         check(&envelope, encode_delivery_envelope, decode_delivery_envelope);
         check(&ports::StoredBlob { blob, size }, encode_stored_blob, decode_stored_blob);
         for delivered in [

@@ -7,7 +7,7 @@ pub use zeroize::Zeroizing;
 pub use super::BoxStream;
 use super::declare::port;
 pub use super::offload::{OffloadProgress, OffloadTask};
-use super::{ScriptAdministration, TenantAdministration};
+use super::{ForwardingAdministration, ScriptAdministration, TenantAdministration};
 pub use crate::account::QuotaLimits;
 pub use crate::address::Address;
 pub use crate::backend::BackendChange;
@@ -15,7 +15,7 @@ use crate::backend::BackendServer;
 pub use crate::error::StoreError;
 use crate::ids::Uid;
 pub use crate::ids::{AccountId, GroupId, MailboxId, SessionId};
-pub use crate::login::{AppPasswordName, LoginRules, Protocols};
+pub use crate::login::{AppPasswordName, LoginRules, ProtocolSwitch, Protocols};
 pub use crate::mailbox::SpecialUse;
 pub use crate::name::MailboxName;
 pub use crate::query::{AccountInfo, MailboxTree};
@@ -199,7 +199,7 @@ port! {
     pub macro administration_calls in admin;
 
     /// Administrative operations.
-    pub trait Administration: ScriptAdministration + TenantAdministration {
+    pub trait Administration: ForwardingAdministration + ScriptAdministration + TenantAdministration {
         /// Creates an account with its special-use mailboxes: reserves the address, creates the account, activates the
         /// address. A retry after a failure completes the remaining steps.
         ///
@@ -271,6 +271,13 @@ port! {
         /// [`Rejection::AccountState`](crate::Rejection::AccountState), or as [`account_show`](Self::account_show).
         async fn account_restore(&self, account: &AccountSelector) -> Result<(), StoreError>;
 
+        /// Ends the retention of a removed account: its addresses are free at once, and its data is deleted.
+        ///
+        /// # Errors
+        /// [`Rejection::AccountState`](crate::Rejection::AccountState) if it is not removed, or as
+        /// [`account_show`](Self::account_show).
+        async fn account_purge(&self, account: &AccountSelector) -> Result<(), StoreError>;
+
         /// Switches the account between this cluster and a backend, and ends its sessions. Enabling passthrough for a user
         /// without an account creates one without a password.
         ///
@@ -290,6 +297,12 @@ port! {
         /// # Errors
         /// As [`account_show`](Self::account_show).
         async fn account_allow(&self, account: &AccountSelector, rules: LoginRules) -> Result<(), StoreError>;
+
+        /// Switches some protocols of the account on or off, and ends its sessions if that changes anything.
+        ///
+        /// # Errors
+        /// A [`BorderError`](crate::border::BorderError), or as [`account_show`](Self::account_show).
+        async fn account_switch_protocols(&self, account: &AccountSelector, switch: ProtocolSwitch) -> Result<(), StoreError>;
 
         /// Adds an app password for these protocols and returns it. It cannot be retrieved later.
         ///

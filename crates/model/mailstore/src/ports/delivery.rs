@@ -24,6 +24,8 @@ pub struct Recipient {
     pub detail: Option<String>,
     /// The backend that serves the account and receives the mail, if any.
     pub backend: Option<BackendServer>,
+    /// Whether the account is a team address.
+    pub is_team: bool,
 }
 
 /// Why a recipient was refused at RCPT TO.
@@ -51,6 +53,24 @@ pub struct DeliveryEnvelope {
     /// The recipient address, as in [`Recipient::address`]. Set by the router; empty if the router is an earlier
     /// version.
     pub recipient: String,
+    /// Whether the recipient may get the message in other transactions too.
+    pub overlap: Overlap,
+}
+
+/// Identifies a message across the attempts of an MTA and the team addresses that it passes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MessageKey(pub [u8; 16]);
+
+/// Whether copies of a message may reach an account in several transactions. It stores one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Overlap {
+    /// No team address is involved.
+    #[default]
+    None,
+    /// The transaction has a team address among its recipients. Set by the router.
+    BesideTeam,
+    /// A team address passes the message on.
+    FromTeam(MessageKey),
 }
 
 /// The content of a delivery to one account.
@@ -115,12 +135,12 @@ pub trait MtaDirectory: Send + Sync {
     /// If that is unknown at present.
     async fn hosts_domain(&self, name: &DomainName) -> Result<bool, RecipientRefusal>;
 
-    /// Returns the login that may send as an address: that of the account which receives its mail, other than by a
-    /// catch-all.
+    /// Returns the logins that may send as an address: that of the account which receives its mail, other than by a
+    /// catch-all, or the targets of a team address in its own domain.
     ///
     /// # Errors
     /// [`RecipientRefusal::Unknown`] if there is none.
-    async fn sender_login(&self, address: &EnvelopeAddress) -> Result<Address, RecipientRefusal>;
+    async fn sender_logins(&self, address: &EnvelopeAddress) -> Result<Vec<Address>, RecipientRefusal>;
 }
 
 /// An upload in progress for several recipients.

@@ -84,7 +84,7 @@ pub trait NodeLogin: Send + Sync {
     async fn end_session(&self, caller: &Caller) -> Result<(), StoreError>;
 }
 
-/// Delivery at one node. Called only by the `lmtp` role, and by storage nodes to store imported mail.
+/// Delivery at one node. Called only by the `lmtp` role, and by storage nodes for imported mail and team addresses.
 #[async_trait]
 pub trait NodeDelivery: Send + Sync {
     /// Looks up an address that has no record here in the external user sources, and returns the record of the user's
@@ -97,11 +97,21 @@ pub trait NodeDelivery: Send + Sync {
         Ok(None)
     }
 
-    /// Checks whether the account currently accepts a message of this size.
+    /// Turns an alias that several users of an identity source share into a team address, and returns the account that has the
+    /// address then. Returns `None` for any other alias, and while the source is unreachable.
+    ///
+    /// # Errors
+    /// If a group is unavailable.
+    async fn shared_alias(&self, alias: &Address) -> Result<Option<AccountId>, StoreError> {
+        let _ = alias;
+        Ok(None)
+    }
+
+    /// Checks whether the account currently accepts a message of this size, and returns whether it is a team address.
     ///
     /// # Errors
     /// The rejection that a delivery would get.
-    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<(), StoreError>;
+    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError>;
 
     /// Returns the backend that serves the account and should receive its mail, if any.
     ///
@@ -109,11 +119,11 @@ pub trait NodeDelivery: Send + Sync {
     /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
     async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError>;
 
-    /// Returns the address with which the owner of an account logs in.
+    /// Returns the logins that may send as an account: its own, or the targets of a team address in its domain.
     ///
     /// # Errors
     /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), also for a removed one, or if the node is unavailable.
-    async fn login_address(&self, account: AccountId) -> Result<Address, StoreError>;
+    async fn sender_logins(&self, account: AccountId) -> Result<Vec<Address>, StoreError>;
 
     /// Starts an upload to a group. If it is for one `recipient` there, the blob may be the message encrypted with their key.
     ///

@@ -4,12 +4,14 @@ use async_trait::async_trait;
 
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
-use crate::address::Address;
+pub use crate::address::Address;
 use crate::border::SourceValues;
 pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
 use crate::domain::{DomainLookup, Member};
 pub use crate::error::StoreError;
 use crate::ids::{AccountId, GroupId};
+pub use crate::links::HeldAddress;
+use crate::links::{Link, LinkKey, LinkKind};
 use crate::name::MailboxName;
 pub use crate::query::AccountInfo;
 use crate::rights::Rights;
@@ -91,12 +93,32 @@ port! {
         /// As [`domain_add`](Self::domain_add).
         async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError>;
 
-        /// Lists accounts of a domain, except removed ones. The cost does not depend on other domains.
+        /// Lists accounts of a domain, except removed ones and team addresses. The cost does not depend on other domains.
         ///
         /// # Errors
         /// As [`domain_add`](Self::domain_add). The stream ends with an error at the first unavailable group.
         async fn domain_accounts(&self, name: &DomainName, page: AccountPage)
             -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
+
+        /// Lists the accounts of a domain that are removed and can still be restored, ordered by id.
+        ///
+        /// # Errors
+        /// As [`domain_accounts`](Self::domain_accounts).
+        async fn domain_removed_accounts(&self, name: &DomainName, page: AccountPage)
+            -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError>;
+
+        /// Lists up to `limit` aliases in a domain, whichever accounts have them. The order is fixed, but means nothing.
+        ///
+        /// # Errors
+        /// As [`domain_accounts`](Self::domain_accounts).
+        async fn domain_aliases(&self, name: &DomainName, after: Option<Address>, limit: Option<u64>)
+            -> Result<BoxStream<Result<HeldAddress, StoreError>>, StoreError>;
+
+        /// Returns who has an address. A subaddress, a catch-all or an alias domain holds none.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchAddress`](crate::Rejection::NoSuchAddress) if it is free, or a storage error.
+        async fn address_show(&self, address: &Address) -> Result<HeldAddress, StoreError>;
 
         /// Lists the ACL entries of an account's mailboxes.
         ///
@@ -145,6 +167,21 @@ pub trait NodeTenants: Send + Sync {
         limit: u32,
     ) -> Result<Vec<Member>, StoreError> {
         let (_, _, _) = (name, first, limit);
+        Err(NO_TENANTS)
+    }
+
+    /// Returns up to `limit` of a domain's links of one kind.
+    ///
+    /// # Errors
+    /// If the node is unavailable.
+    async fn domain_links(
+        &self,
+        name: &DomainName,
+        kind: LinkKind,
+        after: Option<LinkKey>,
+        limit: u32,
+    ) -> Result<Vec<Link>, StoreError> {
+        let (_, _, _, _) = (name, kind, after, limit);
         Err(NO_TENANTS)
     }
 

@@ -22,6 +22,8 @@ pub(super) struct Plan {
     has_delivered: bool,
     has_rejected: bool,
     has_replied: bool,
+    /// Whether an earlier script has run `vacation`.
+    pub had_replied: bool,
 }
 
 const REJECTED_AND_KEPT: &str = "A rejected message cannot also be delivered.";
@@ -39,6 +41,7 @@ impl Plan {
     pub fn begin_script(&mut self) -> Option<Vec<String>> {
         self.before = (self.actions.clone(), self.remember.clone());
         self.is_cancelled = false;
+        self.had_replied |= self.has_replied;
         (self.has_delivered, self.has_rejected, self.has_replied) = (false, false, false);
         self.kept.take().map(|(flags, _)| flags)
     }

@@ -155,6 +155,9 @@ impl Run<'_, '_> {
 
     /// Returns the reason to suppress an auto-reply, if any (RFC 5230 §4.5, §4.6, RFC 3834 §2).
     fn suppression_reason(&self, sender: &str, recipient: &str, more: &[String]) -> Option<&'static str> {
+        if self.options.has_one_vacation && self.plan.had_replied {
+            return Some("the account has a vacation reply outside this script");
+        }
         let own = || {
             let known = self.context.addresses().iter().chain(more);
             known.map(String::as_str).chain(std::iter::once(recipient))

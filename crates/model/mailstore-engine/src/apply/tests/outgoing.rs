@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::*;
 use mailstore::limits::{OUTGOING_BYTES_MAX, OUTGOING_MAX};
 use mailstore::outgoing::{
-    Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient, QueueFilter,
+    Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient, QueueFilter, Route,
 };
 use mailstore::ports::{DeliveryContent, StoredBlob};
 
@@ -17,6 +17,7 @@ fn forwarded(recipients: &[&str]) -> OutgoingMail {
         address: (*address).into(),
         reports: None,
         original: None,
+        account: None,
     });
     OutgoingMail {
         sender: "ada@example.org".into(),
@@ -31,6 +32,7 @@ fn forwarded(recipients: &[&str]) -> OutgoingMail {
         }),
         notify_owner: true,
         fallback: None,
+        team_copy: None,
     }
 }
 
@@ -67,7 +69,7 @@ impl Fixture {
     }
 
     fn next_mail(&self) -> Option<Outgoing> {
-        read::next_outgoing(&self.rows).expect("intact rows")
+        read::next_outgoing(&self.rows, Route::Smarthost).expect("intact rows")
     }
 
     fn blobs(&self) -> Vec<BlobId> {
@@ -114,7 +116,7 @@ fn mail_is_sent_in_due_order() {
     assert_eq!((again.number, again.attempts), (first, 1));
     fixture.time = START.after(Duration::from_secs(30));
     fixture.forward(&["c@example.net"]).expect("within limits");
-    let queue = read::outgoing_queue(&fixture.rows).expect("intact rows");
+    let queue = read::outgoing_queue(&fixture.rows, Route::Smarthost).expect("intact rows");
     let queue = queue.expect("queued mail");
     assert_eq!((queue.waiting, queue.oldest), (3, START));
     fixture.settle_mail(queue.next.number, &["c@example.net"], None);

@@ -54,7 +54,14 @@ kinds! {
     BODY_KEYS = 92,
     PACK_COUNTERS = 93,
     PACK = 94,
+    LAST_LOGIN = 95,
+    FORWARDING = 96,
+    OUTGOING_LOCAL_DUE = 97,
+    WEBHOOK_QUEUE = 98,
+    WEBHOOK_EVENT = 99,
     // Domains only.
     DOMAIN = 100,
     MEMBER = 101,
+    ALIAS_LINK = 102,
+    REMOVED_LINK = 103,
 }

@@ -3,7 +3,7 @@
 use super::{KeyRange, kind, numbered, of_kind, with_text};
 use mailstore::error::DecodeError;
 use mailstore::imapsieve_event::ImapSieveEventNumber;
-use mailstore::outgoing::OutgoingNumber;
+use mailstore::outgoing::{OutgoingNumber, Route};
 use mailstore::script::{ScriptName, TrackingKey};
 use mailstore::time::Timestamp;
 
@@ -61,14 +61,21 @@ pub(crate) fn all_outgoing() -> KeyRange {
 }
 
 /// The index of the outgoing queue by next attempt, earliest first.
-pub(crate) fn outgoing_due(due: Timestamp, number: OutgoingNumber) -> Vec<u8> {
-    let mut key = numbered(kind::OUTGOING_DUE, due.0);
+pub(crate) fn outgoing_due(route: Route, due: Timestamp, number: OutgoingNumber) -> Vec<u8> {
+    let mut key = numbered(due_kind(route), due.0);
     key.extend(number.0.to_be_bytes());
     key
 }
 
-pub(crate) fn all_outgoing_due() -> KeyRange {
-    of_kind(kind::OUTGOING_DUE)
+pub(crate) fn all_outgoing_due(route: Route) -> KeyRange {
+    of_kind(due_kind(route))
+}
+
+fn due_kind(route: Route) -> u8 {
+    match route {
+        Route::Smarthost => kind::OUTGOING_DUE,
+        Route::Local => kind::OUTGOING_LOCAL_DUE,
+    }
 }
 
 /// Decodes the entry's number from such a key.

@@ -8,7 +8,7 @@ use mailstore::account::{Credentials, NewAccount, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::codec::{decode_entry, encode_entry};
 use mailstore::command::{AccountCommand, Command, MessageCommand, NewDelivery, Subject};
-use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient};
+use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient, Route};
 use mailstore::ports::DeliveryContent;
 use mailstore::script::{ScriptCommand, ScriptName, TrackingKey, TrackingRecord};
 use mailstore::time::Timestamp;
@@ -89,7 +89,7 @@ pub fn seen(rows: &MemoryRows, now: Timestamp) -> Seen {
     let content = |name: &ScriptName| read::script(rows, name).expect("intact rows").expect("listed");
     let tracks = |key: &u8| read::is_tracked(rows, TrackingKey([*key; 16]), now).expect("intact rows");
     let list = read::scripts(rows).expect("intact rows");
-    let next = read::next_outgoing(rows).expect("intact rows");
+    let next = read::next_outgoing(rows, Route::Smarthost).expect("intact rows");
     Seen {
         scripts: list
             .sizes
@@ -195,6 +195,7 @@ fn mail(recipients: &[String]) -> OutgoingMail {
         address: address.clone(),
         reports: None,
         original: None,
+        account: None,
     });
     OutgoingMail {
         sender: String::new(),
@@ -206,6 +207,7 @@ fn mail(recipients: &[String]) -> OutgoingMail {
         content: DeliveryContent::Inline(Bytes::from_static(b"text")),
         notify_owner: false,
         fallback: None,
+        team_copy: None,
     }
 }
 
@@ -296,7 +298,10 @@ impl Scripting {
     }
 
     fn attempt(&mut self, due: Timestamp) {
-        let (Some(index), Ok(Some(next))) = (self.model.next(), read::next_outgoing(&self.rows)) else {
+        let (Some(index), Ok(Some(next))) = (
+            self.model.next(),
+            read::next_outgoing(&self.rows, Route::Smarthost),
+        ) else {
             return;
         };
         let mail = &mut self.model.mail[index];
@@ -312,7 +317,10 @@ impl Scripting {
     }
 
     fn retry(&mut self) {
-        let (Some(index), Ok(Some(next))) = (self.model.next(), read::next_outgoing(&self.rows)) else {
+        let (Some(index), Ok(Some(next))) = (
+            self.model.next(),
+            read::next_outgoing(&self.rows, Route::Smarthost),
+        ) else {
             return;
         };
         let mail = &mut self.model.mail[index];
@@ -323,7 +331,10 @@ impl Scripting {
     }
 
     fn settle(&mut self, settled: &[String], reports: bool) {
-        let (Some(index), Ok(Some(next))) = (self.model.next(), read::next_outgoing(&self.rows)) else {
+        let (Some(index), Ok(Some(next))) = (
+            self.model.next(),
+            read::next_outgoing(&self.rows, Route::Smarthost),
+        ) else {
             return;
         };
         let waiting = &mut self.model.mail[index].recipients;

@@ -192,6 +192,7 @@ fn login_change() -> impl Strategy<Value = LoginChange> {
     });
     prop_oneof![
         login_rules().prop_map(LoginChange::SetRules),
+        time().prop_map(LoginChange::RecordLogin),
         new.prop_map(LoginChange::AddAppPassword),
         any::<u32>().prop_map(|number| LoginChange::RecordAppPasswordUse(AppPasswordNumber(number))),
         any::<u32>().prop_map(|number| LoginChange::RemoveAppPassword(AppPasswordNumber(number))),

@@ -12,7 +12,11 @@ use crate::domain::{
     DomainChange, DomainCommand, DomainField, DomainName, DomainPolicy, DomainSettings, Member, MemberChange,
     MemberCheck,
 };
+use crate::forwarding::{Forward, ForwardingCommand, TargetChange, Vacation};
+use crate::links::{Link, LinkChange};
+use crate::login::{ProtocolSwitch, Protocols};
 use crate::sharing::SharingPolicy;
+use crate::webhook::{EventNumber, WebhookCommand};
 
 /// The domain of any stored address, which need not be a host name.
 pub fn domain_name() -> impl Strategy<Value = DomainName> {
@@ -50,6 +54,7 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
     let member = (account_id(), any::<Option<u64>>()).prop_map(|(account, storage_bytes)| Member {
         account,
         storage_bytes,
+        is_team: false,
     });
     let check = prop_oneof![
         Just(MemberCheck::Limits),
@@ -78,6 +83,13 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
         ),
         any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
         Just(DomainCommand::Remove),
+        (address(), account_id(), time()).prop_map(|(alias, account, unchanged_since)| {
+            DomainCommand::ChangeLinks(LinkChange {
+                added: vec![Link::Alias(alias)],
+                dropped: vec![Link::Removed(account)],
+                unchanged_since,
+            })
+        }),
         (domain_name(), settings(), any::<u64>()).prop_map(
             |(name, settings, attempt)| DomainCommand::Create(DomainChange::of_all(name, settings), attempt)
         ),
@@ -93,7 +105,22 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
             },
         )
     });
-    let border = prop_oneof![
+    prop_oneof![
+        border_command().prop_map(|command| Command::Account(AccountCommand::Border(command))),
+        forwarding_command().prop_map(|command| Command::Account(AccountCommand::Forwarding(command))),
+        prop_oneof![
+            any::<u64>().prop_map(|number| WebhookCommand::Acknowledge(EventNumber(number))),
+            time().prop_map(WebhookCommand::Expire)
+        ]
+        .prop_map(|command| Command::Account(AccountCommand::Webhook(command))),
+        of_domain.prop_map(Command::Domain),
+        policy.prop_map(Command::Account),
+        account_id().prop_map(|user| Command::Account(AccountCommand::DropShares(user))),
+    ]
+}
+
+fn border_command() -> impl Strategy<Value = BorderCommand> {
+    prop_oneof![
         any::<bool>().prop_map(BorderCommand::SetSuspended),
         any::<u64>().prop_map(|time| BorderCommand::Remove {
             purge_after: crate::time::Timestamp(time)
@@ -105,16 +132,53 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
             aliases: [alias].into()
         }),
         address().prop_map(BorderCommand::Settle),
+        Just(BorderCommand::EndRetention),
+        any::<(u8, u8, bool)>().prop_map(|(on, off, is_by_customer)| BorderCommand::SwitchProtocols {
+            switch: ProtocolSwitch {
+                on: Protocols::from_bits(on),
+                off: Protocols::from_bits(off)
+            },
+            is_by_customer
+        }),
         any::<(Vec<u8>, bool)>().prop_map(|(bytes, is_temporary)| BorderCommand::SetPassword {
             credentials: crate::account::Credentials(bytes.into()),
             is_temporary
         }),
         domain_name().prop_map(|name| BorderCommand::ReleaseDomain(name.id())),
-    ];
+    ]
+}
+
+fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
+    let targets = || proptest::collection::btree_set(address(), 0..3);
+    let vacation = (
+        any::<Option<String>>(),
+        any::<String>(),
+        proptest::option::of(time()),
+        proptest::option::of(time()),
+    )
+        .prop_map(|(subject, text, start, end)| Vacation {
+            subject,
+            text,
+            start,
+            end,
+        });
     prop_oneof![
-        border.prop_map(|command| Command::Account(AccountCommand::Border(command))),
-        of_domain.prop_map(Command::Domain),
-        policy.prop_map(Command::Account),
-        account_id().prop_map(|user| Command::Account(AccountCommand::DropShares(user))),
+        (targets(), any::<bool>())
+            .prop_map(|(targets, keeps_copy)| ForwardingCommand::SetForward(Forward { targets, keeps_copy })),
+        proptest::option::of(vacation).prop_map(ForwardingCommand::SetVacation),
+        (proptest::option::of(address()), targets(), any::<bool>()).prop_map(
+            |(creates, targets, is_from_source)| ForwardingCommand::MakeTeam {
+                creates,
+                targets,
+                is_from_source
+            }
+        ),
+        (any::<bool>(), targets(), targets()).prop_map(|(replaces, added, removed)| {
+            ForwardingCommand::ChangeTargets(TargetChange {
+                replaces,
+                added,
+                removed,
+            })
+        }),
     ]
 }

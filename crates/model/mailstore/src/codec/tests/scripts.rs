@@ -62,6 +62,7 @@ pub fn outgoing_mail() -> impl Strategy<Value = OutgoingMail> {
         address,
         reports,
         original,
+        account: None,
     });
     let reported = option::of(prop_oneof![Just(DsnReturn::Full), Just(DsnReturn::Headers)]);
     let deliver_by = (time(), any::<bool>(), any::<bool>());
@@ -90,6 +91,7 @@ pub fn outgoing_mail() -> impl Strategy<Value = OutgoingMail> {
                 content,
                 notify_owner,
                 fallback,
+                team_copy: None,
             }
         },
     )

@@ -626,6 +626,7 @@ pub fn event() -> impl Strategy<Value = Event> {
         }),
         account_id().prop_map(|account| Event::TransferBegun { account }),
         account_id().prop_map(|account| Event::OutgoingAdded { account }),
+        account_id().prop_map(|account| Event::WebhookQueued { account }),
         account_id().prop_map(|account| Event::ImapSieveEventQueued { account }),
         slot().prop_map(|slot| Event::SlotOwned { slot }),
         slot().prop_map(|slot| Event::SlotReleased { slot }),

@@ -1,0 +1,82 @@
+//! Forwards, vacation replies and team addresses.
+
+use super::Abort;
+use super::workspace::Workspace;
+use crate::layout::{key, row};
+use crate::read;
+use mailstore::Rejection;
+use mailstore::border::{AccountMarks, BorderCommand, BorderError};
+use mailstore::codec::proto;
+use mailstore::command::AccountCommand;
+use mailstore::forwarding::{Forwarding, ForwardingCommand, ForwardingError};
+use mailstore::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
+
+pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Result<(), Abort> {
+    work.check_not_removed()?;
+    let mut forwarding = read::forwarding(work.stored())?;
+    change(&mut forwarding, &mut work.profile.marks, command)?;
+    match forwarding == Forwarding::default() {
+        true => work.delete(key::FORWARDING.to_vec()),
+        false => work.put(
+            key::FORWARDING.to_vec(),
+            row::write(&proto::Forwarding::from(&forwarding)),
+        ),
+    }
+    Ok(())
+}
+
+fn change(
+    forwarding: &mut Forwarding,
+    marks: &mut AccountMarks,
+    command: &ForwardingCommand,
+) -> Result<(), Rejection> {
+    let (forward, is_team) = (&mut forwarding.forward, marks.has(AccountMarks::TEAM));
+    match command {
+        ForwardingCommand::SetForward(_) | ForwardingCommand::SetVacation(_) if is_team => {
+            return Err(ForwardingError::IsTeam.into());
+        }
+        ForwardingCommand::SetForward(new) => {
+            forward.targets.clone_from(&new.targets);
+            forward.keeps_copy = new.keeps_copy && !new.targets.is_empty();
+        }
+        ForwardingCommand::SetVacation(vacation) => forwarding.vacation.clone_from(vacation),
+        ForwardingCommand::MakeTeam {
+            targets,
+            is_from_source,
+            ..
+        } => {
+            forward.targets.clone_from(targets);
+            marks.set(AccountMarks::TEAM, true);
+            marks.set(AccountMarks::TEAM_FROM_SOURCE, *is_from_source);
+        }
+        ForwardingCommand::ChangeTargets(_) if !is_team => return Err(ForwardingError::NotTeam.into()),
+        ForwardingCommand::ChangeTargets(_) if marks.has(AccountMarks::TEAM_FROM_SOURCE) => {
+            return Err(BorderError::SetBySource.into());
+        }
+        ForwardingCommand::ChangeTargets(change) => change.apply_to(&mut forward.targets),
+    }
+    match (marks.has(AccountMarks::TEAM), forward.targets.len()) {
+        (true, 0) => Err(ForwardingError::NoTargets.into()),
+        (true, ..=TEAM_TARGETS_MAX) | (false, ..=FORWARD_TARGETS_MAX) => Ok(()),
+        _ => Err(ForwardingError::TooManyTargets.into()),
+    }
+}
+
+/// Rejects a command that would give a team address a login or a quota.
+pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountCommand) -> Result<(), Rejection> {
+    let is_for_logins = matches!(
+        command,
+        AccountCommand::SetCredentials(_)
+            | AccountCommand::UpgradeCredentials { .. }
+            | AccountCommand::SetLimits(_)
+            | AccountCommand::ChangeBackend(_)
+            | AccountCommand::ChangeLogin(_)
+            | AccountCommand::Border(
+                BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }
+            )
+    );
+    match is_for_logins && work.profile.marks.has(AccountMarks::TEAM) {
+        true => Err(ForwardingError::IsTeam.into()),
+        false => Ok(()),
+    }
+}

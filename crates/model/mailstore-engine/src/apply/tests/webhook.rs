@@ -1,0 +1,234 @@
+//! The queue of webhook events.
+
+use mailstore::command::Expire;
+use mailstore::limits::WEBHOOK_EVENTS_MAX;
+use mailstore::webhook::{EventKind, EventNumber, WebhookCommand, WebhookEvent};
+
+use super::*;
+use crate::layout::key;
+
+fn with_events(kinds: &[EventKind]) -> Fixture {
+    let policy = EntryPolicy {
+        events: kinds.iter().copied().collect(),
+        ..EntryPolicy::default()
+    };
+    Fixture {
+        policy: Some(policy),
+        ..Fixture::new()
+    }
+}
+
+fn queued(fixture: &Fixture) -> Vec<WebhookEvent> {
+    read::events_after(&fixture.rows, EventNumber::default(), usize::MAX).unwrap()
+}
+
+fn settle(fixture: &mut Fixture, command: WebhookCommand) {
+    fixture
+        .run(Command::Account(AccountCommand::Webhook(command)))
+        .unwrap();
+}
+
+/// Describes the queued events, and acknowledges them.
+fn take(fixture: &mut Fixture) -> Vec<String> {
+    let events = queued(fixture);
+    assert!(events.is_sorted_by(|one, next| one.number < next.number));
+    settle(
+        fixture,
+        WebhookCommand::Acknowledge(read::event_queue(&fixture.rows).unwrap().newest),
+    );
+    assert_eq!(read::has_events(&fixture.rows), Ok(false));
+    let describe = |event: WebhookEvent| {
+        let mut words = vec![event.kind.as_str().to_owned()];
+        words.extend(
+            event
+                .old_name
+                .iter()
+                .chain(event.mailbox.as_ref().map(|mailbox| &mailbox.name))
+                .map(ToString::to_string),
+        );
+        words.extend(event.uids.iter().map(|uid| uid.get().to_string()));
+        words.extend(event.flags.system.system_flags().map(|flag| format!("{flag:?}")));
+        words.extend(event.flags.keywords.iter().map(ToString::to_string));
+        words.join(" ")
+    };
+    events.into_iter().map(describe).collect()
+}
+
+fn deliver(fixture: &mut Fixture) -> Result<Reply, Rejection> {
+    let copies = vec![DeliveredCopy {
+        mailbox: name("INBOX"),
+        message: message(10, NamedFlags::default()),
+        create: false,
+    }];
+    fixture.run(Command::Message(MessageCommand::Deliver(NewDelivery {
+        copies,
+        ..NewDelivery::default()
+    })))
+}
+
+#[test]
+fn each_change_queues_its_event() {
+    let fixture = &mut with_events(&EventKind::ALL);
+    deliver(fixture).unwrap();
+    fixture.fill("INBOX", 2);
+    fixture.create("Work/2027").unwrap();
+    assert_eq!(
+        take(fixture),
+        [
+            "MessageNew INBOX 1",
+            "MessageAppend INBOX 2 3",
+            "MailboxCreate Work",
+            "MailboxCreate Work/2027"
+        ]
+    );
+
+    fixture.store(
+        "INBOX",
+        &[1],
+        FlagOperation::Add,
+        flags(&[SystemFlag::Seen, SystemFlag::Flagged], &["Urgent"]),
+    );
+    fixture.store(
+        "INBOX",
+        &[1, 2],
+        FlagOperation::Replace,
+        flags(&[SystemFlag::Seen, SystemFlag::Deleted], &[]),
+    );
+    assert_eq!(
+        take(fixture),
+        [
+            "MessageRead INBOX 1 Seen",
+            "FlagsSet INBOX 1 Flagged Urgent",
+            "MessageRead INBOX 2 Seen",
+            "MessageTrash INBOX 1 2 Deleted",
+            "FlagsClear INBOX 1 Flagged Urgent"
+        ]
+    );
+
+    fixture.expunge("INBOX");
+    fixture.r#move("INBOX", &[3], "Work");
+    let expire = Expire {
+        mailbox: fixture.id("Work"),
+        saved_before: Timestamp(u64::MAX),
+    };
+    fixture
+        .run(Command::Message(MessageCommand::Expire(expire)))
+        .unwrap();
+    assert_eq!(
+        take(fixture),
+        [
+            "MessageExpunge INBOX 1 2",
+            "MessageAppend Work 1",
+            "MessageExpunge INBOX 3",
+            "MessageExpire Work 1"
+        ]
+    );
+
+    fixture.rename("Work/2027", "Old").unwrap();
+    fixture.delete("Old").unwrap();
+    assert_eq!(
+        take(fixture),
+        ["MailboxRename Work/2027 Old", "MailboxDelete Old"]
+    );
+}
+
+#[test]
+fn refused_repeated_and_ineffective_commands_queue_nothing() {
+    let fixture = &mut with_events(&EventKind::ALL);
+    let limit = |messages| {
+        Command::Account(AccountCommand::SetLimits(QuotaLimits {
+            messages,
+            ..QuotaLimits::default()
+        }))
+    };
+    fixture.run(limit(Some(1))).unwrap();
+    deliver(fixture).unwrap();
+    assert_eq!(deliver(fixture), Err(Rejection::OverQuota));
+    fixture.store(
+        "INBOX",
+        &[1],
+        FlagOperation::Remove,
+        flags(&[SystemFlag::Seen], &[]),
+    );
+    fixture.run(limit(None)).unwrap();
+    assert_eq!(
+        take(fixture),
+        ["MessageNew INBOX 1", "QuotaExceed", "QuotaWithin"]
+    );
+
+    let mut entry = fixture.entry(Command::Mailbox(MailboxCommand::Create {
+        name: name("Once"),
+        special_use: SpecialUse::NONE,
+    }));
+    entry.request = Some(RequestId {
+        session: SessionId([1; 16]),
+        sequence: 1,
+        created: START,
+    });
+    assert_eq!(fixture.apply(&entry).reply, fixture.apply(&entry).reply);
+    assert_eq!(take(fixture), ["MailboxCreate Once"]);
+}
+
+#[test]
+fn other_rows_do_not_depend_on_events_and_there_are_none_by_default() {
+    let rows_after = |kinds: &[EventKind]| {
+        let mut fixture = with_events(kinds);
+        deliver(&mut fixture).unwrap();
+        fixture.create("Work").unwrap();
+        fixture.r#move("INBOX", &[1], "Work");
+        Vec::from_iter(
+            fixture
+                .rows
+                .iter()
+                .map(|(key, value)| (key.to_vec(), value.clone())),
+        )
+    };
+    let mut with = rows_after(&[EventKind::MessageNew]);
+    let own: Vec<_> = with
+        .extract_if(.., |(key, _)| key.as_slice() >= key::WEBHOOK_QUEUE)
+        .collect();
+    assert_eq!((own.len(), with), (2, rows_after(&[])));
+}
+
+#[test]
+fn full_or_old_queue_drops_its_oldest_events_and_remembers_that() {
+    let fixture = &mut with_events(&[EventKind::MessageNew]);
+    fixture
+        .run(Command::Account(
+            AccountCommand::SetLimits(QuotaLimits::default()),
+        ))
+        .unwrap();
+    for _ in 0..WEBHOOK_EVENTS_MAX + 3 {
+        deliver(fixture).unwrap();
+    }
+    let (queue, events) = (read::event_queue(&fixture.rows).unwrap(), queued(fixture));
+    let lost = queue.lost.unwrap();
+    assert_eq!(
+        (queue.waiting, lost.count, &events[0].uids),
+        (WEBHOOK_EVENTS_MAX, 3, &uids(&[4]))
+    );
+    assert!(lost.through < events[0].number);
+
+    settle(fixture, WebhookCommand::Acknowledge(events[0].number));
+    settle(fixture, WebhookCommand::Expire(Timestamp(u64::MAX)));
+    let queue = read::event_queue(&fixture.rows).unwrap();
+    assert_eq!(
+        (queue.waiting, queue.bytes, queue.lost.unwrap().count),
+        (0, 0, u64::from(WEBHOOK_EVENTS_MAX) - 1)
+    );
+
+    deliver(fixture).unwrap();
+    fixture
+        .run(Command::Account(AccountCommand::Remove { purge_after: START }))
+        .unwrap();
+    assert_eq!(
+        fixture.run(Command::Account(AccountCommand::Purge)),
+        Err(Rejection::AccountState)
+    );
+    // A dead receiver does not keep the account for longer than its events.
+    settle(fixture, WebhookCommand::Expire(Timestamp(u64::MAX)));
+    assert_eq!(
+        fixture.run(Command::Account(AccountCommand::Purge)),
+        Ok(Reply::Done)
+    );
+}

@@ -1,0 +1,89 @@
+//! Queues the events of an accepted command for the webhook, and removes them again.
+
+pub(super) mod journal;
+
+use super::Abort;
+use super::workspace::{WorkEvent, Workspace};
+use crate::layout::{key, row};
+use crate::read;
+use mailstore::codec::proto;
+use mailstore::error::TableError;
+use mailstore::limits::{WEBHOOK_BYTES_MAX, WEBHOOK_EVENTS_MAX};
+use mailstore::webhook::{EventNumber, EventQueue, LostEvents, WebhookCommand, WebhookEvent};
+
+pub(super) fn run(work: &mut Workspace<'_>, command: WebhookCommand) -> Result<(), Abort> {
+    let before = read::event_queue(work.stored())?;
+    let mut queue = before;
+    match command {
+        WebhookCommand::Acknowledge(last) => {
+            remove_oldest(work, &mut queue, |event, _| event.number <= last)?;
+            queue.lost = before.lost.filter(|lost| lost.through > last);
+        }
+        WebhookCommand::Expire(time) => remove_oldest(work, &mut queue, |event, _| event.time < time)?,
+    }
+    if queue != before {
+        put_queue(work, &queue);
+    }
+    Ok(())
+}
+
+/// Numbers and queues events. A full queue drops its oldest, so that no command fails because of the receiver.
+pub(super) fn enqueue(work: &mut Workspace<'_>, events: Vec<WebhookEvent>) -> Result<(), TableError> {
+    if events.is_empty() {
+        return Ok(());
+    }
+    let mut queue = read::event_queue(work.stored())?;
+    for event in events {
+        let number = EventNumber(
+            queue
+                .newest
+                .0
+                .saturating_add(1)
+                .max(event.time.0.saturating_mul(1000)),
+        );
+        let bytes = row::write(&proto::WebhookEvent::from(&WebhookEvent { number, ..event }));
+        queue.newest = number;
+        queue.waiting = queue.waiting.saturating_add(1);
+        queue.bytes = queue.bytes.saturating_add(bytes.len() as u64);
+        work.put(key::webhook_event(number), bytes);
+    }
+    if is_overfull(&queue) {
+        remove_oldest(work, &mut queue, |_, queue| is_overfull(queue))?;
+    }
+    put_queue(work, &queue);
+    work.notify(WorkEvent::WebhookQueued);
+    Ok(())
+}
+
+fn is_overfull(queue: &EventQueue) -> bool {
+    queue.waiting > WEBHOOK_EVENTS_MAX || queue.bytes > WEBHOOK_BYTES_MAX
+}
+
+/// Removes stored events for as long as `is_due` holds, and counts them as lost.
+fn remove_oldest(
+    work: &mut Workspace<'_>,
+    queue: &mut EventQueue,
+    is_due: impl Fn(&WebhookEvent, &EventQueue) -> bool,
+) -> Result<(), TableError> {
+    read::each_event(work.stored(), EventNumber::default(), &mut |event, bytes| {
+        if !is_due(&event, queue) {
+            return false;
+        }
+        queue.waiting = queue.waiting.saturating_sub(1);
+        queue.bytes = queue.bytes.saturating_sub(bytes as u64);
+        queue.lost = Some(LostEvents {
+            count: queue.lost.map_or(0, |lost| lost.count).saturating_add(1),
+            through: event.number,
+            time: event.time,
+        });
+        work.delete(key::webhook_event(event.number));
+        true
+    })
+}
+
+fn put_queue(work: &mut Workspace<'_>, queue: &EventQueue) {
+    work.put(
+        key::WEBHOOK_QUEUE.to_vec(),
+        row::write(&proto::WebhookQueue::from(queue)),
+    );
+}

@@ -1,0 +1,28 @@
+//! Forwards, vacation replies and the targets of team addresses.
+
+use super::{ReadError, account};
+use crate::layout::{key, row};
+use crate::rows::ReadRows;
+use mailstore::codec::proto;
+use mailstore::forwarding::{Forwarding, Targets};
+
+/// Returns what an account does with its mail beside its script.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn forwarding(rows: &dyn ReadRows) -> Result<Forwarding, ReadError> {
+    match rows.get(key::FORWARDING)? {
+        Some(bytes) => Ok(row::read::<proto::Forwarding>(&bytes)?.try_into()?),
+        None => Ok(Forwarding::default()),
+    }
+}
+
+/// Returns the targets of a team address; `None` for any other account.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn team_targets(rows: &dyn ReadRows) -> Result<Option<Targets>, ReadError> {
+    let targets = forwarding(rows)?.forward.targets;
+    let is_team = !targets.is_empty() && account(rows)?.is_some_and(|account| account.is_team());
+    Ok(is_team.then_some(targets))
+}

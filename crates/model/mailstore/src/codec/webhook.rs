@@ -1,0 +1,124 @@
+//! The queue of webhook events.
+
+use super::field::{address, name, optional, required, uid_validity};
+use super::proto;
+use super::proto::webhook_command::Kind;
+use crate::error::DecodeError;
+use crate::ids::MailboxId;
+use crate::time::Timestamp;
+use crate::webhook::{
+    EventKind, EventMailbox, EventNumber, EventQueue, LostEvents, WebhookCommand, WebhookEvent,
+};
+
+impl From<&WebhookCommand> for proto::WebhookCommand {
+    fn from(command: &WebhookCommand) -> Self {
+        let kind = match command {
+            WebhookCommand::Acknowledge(number) => Kind::Acknowledge(number.0),
+            WebhookCommand::Expire(time) => Kind::Expire(time.0),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::WebhookCommand> for WebhookCommand {
+    type Error = DecodeError;
+
+    fn try_from(command: proto::WebhookCommand) -> Result<Self, DecodeError> {
+        Ok(
+            match command.kind.ok_or(DecodeError::Unknown("webhook command"))? {
+                Kind::Acknowledge(number) => Self::Acknowledge(EventNumber(number)),
+                Kind::Expire(time) => Self::Expire(Timestamp(time)),
+            },
+        )
+    }
+}
+
+impl From<&WebhookEvent> for proto::WebhookEvent {
+    fn from(event: &WebhookEvent) -> Self {
+        Self {
+            number: event.number.0,
+            kind: event.kind.as_str().to_owned(),
+            time: event.time.0,
+            address: event.address.to_string(),
+            mailbox: event.mailbox.as_ref().map(Into::into),
+            uids: Some((&event.uids).into()),
+            flags: Some((&event.flags).into()),
+            old_name: event.old_name.as_ref().map(ToString::to_string),
+            limits: event.quota.as_ref().map(|(limits, _)| limits.into()),
+            usage: event.quota.as_ref().map(|(_, usage)| usage.into()),
+        }
+    }
+}
+
+impl TryFrom<proto::WebhookEvent> for WebhookEvent {
+    type Error = DecodeError;
+
+    fn try_from(event: proto::WebhookEvent) -> Result<Self, DecodeError> {
+        Ok(Self {
+            number: EventNumber(event.number),
+            kind: EventKind::parse(&event.kind).ok_or(DecodeError::Unknown("event kind"))?,
+            time: Timestamp(event.time),
+            address: address(&event.address)?,
+            mailbox: optional(event.mailbox)?,
+            uids: required(event.uids, "uids")?,
+            flags: required(event.flags, "flags")?,
+            old_name: event.old_name.as_deref().map(name).transpose()?,
+            quota: event.limits.map(Into::into).zip(event.usage.map(Into::into)),
+        })
+    }
+}
+
+impl From<&EventMailbox> for proto::WebhookMailbox {
+    fn from(mailbox: &EventMailbox) -> Self {
+        Self {
+            id: mailbox.id.0,
+            name: mailbox.name.to_string(),
+            uid_validity: mailbox.uid_validity.get(),
+            messages: mailbox.messages,
+            unseen: mailbox.unseen,
+        }
+    }
+}
+
+impl TryFrom<proto::WebhookMailbox> for EventMailbox {
+    type Error = DecodeError;
+
+    fn try_from(mailbox: proto::WebhookMailbox) -> Result<Self, DecodeError> {
+        Ok(Self {
+            id: MailboxId(mailbox.id),
+            name: name(&mailbox.name)?,
+            uid_validity: uid_validity(mailbox.uid_validity)?,
+            messages: mailbox.messages,
+            unseen: mailbox.unseen,
+        })
+    }
+}
+
+impl From<&EventQueue> for proto::WebhookQueue {
+    fn from(queue: &EventQueue) -> Self {
+        Self {
+            newest: queue.newest.0,
+            waiting: queue.waiting,
+            bytes: queue.bytes,
+            lost: queue.lost.map_or(0, |lost| lost.count),
+            lost_through: queue.lost.map_or(0, |lost| lost.through.0),
+            lost_time: queue.lost.map_or(0, |lost| lost.time.0),
+        }
+    }
+}
+
+impl From<proto::WebhookQueue> for EventQueue {
+    fn from(queue: proto::WebhookQueue) -> Self {
+        let lost = LostEvents {
+            count: queue.lost,
+            through: EventNumber(queue.lost_through),
+            time: Timestamp(queue.lost_time),
+        };
+        Self {
+            newest: EventNumber(queue.newest),
+            waiting: queue.waiting,
+            bytes: queue.bytes,
+            lost: (lost.count > 0).then_some(lost),
+        }
+    }
+}

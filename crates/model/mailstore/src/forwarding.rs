@@ -1,0 +1,232 @@
+//! Team addresses, forwards and vacation replies.
+//!
+//! A team address is an account with the mark [`TEAM`](crate::border::AccountMarks::TEAM). Nobody can log in to it, and its
+//! outgoing queue holds each message until all targets have their copies.
+
+use std::collections::BTreeSet;
+
+use crate::address::{Address, to_ascii_address};
+use crate::error::StoreError;
+use crate::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
+use crate::time::Timestamp;
+
+/// Maximum length of a target, in bytes (RFC 5321 §4.5.3.1.3).
+const TARGET_BYTES_MAX: usize = 254;
+/// Maximum size of the text of a vacation reply, in bytes.
+pub const VACATION_BYTES_MAX: usize = 16 * 1024;
+/// Maximum size of its subject, in bytes.
+const SUBJECT_BYTES_MAX: usize = 500;
+
+/// The addresses to which mail is passed on.
+pub type Targets = BTreeSet<Address>;
+
+/// What an account does with its mail, beside its Sieve script.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Forwarding {
+    /// The forward, or the targets of a team address.
+    pub forward: Forward,
+    /// The vacation reply.
+    pub vacation: Option<Vacation>,
+}
+
+/// Where mail is passed on to.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Forward {
+    /// Empty if nothing is forwarded.
+    pub targets: Targets,
+    /// Whether the account also gets the message.
+    pub keeps_copy: bool,
+}
+
+/// An automatic reply (RFC 5230).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Vacation {
+    /// `None` for `Auto:` and the subject of the message.
+    pub subject: Option<String>,
+    /// Plain text, with LF between its lines.
+    pub text: String,
+    /// When the replies begin; `None` for at once.
+    pub start: Option<Timestamp>,
+    /// When they end; `None` for never.
+    pub end: Option<Timestamp>,
+}
+
+/// A change of some targets of a team address. The others stay, also under concurrent changes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct TargetChange {
+    /// Whether all present targets are removed first.
+    pub replaces: bool,
+    /// The targets to add.
+    pub added: Targets,
+    /// The targets to remove.
+    pub removed: Targets,
+}
+
+/// Commands on [`Forwarding`]. All are idempotent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ForwardingCommand {
+    /// Replaces the forward of an account.
+    SetForward(Forward),
+    /// Replaces or removes the vacation reply of an account.
+    SetVacation(Option<Vacation>),
+    /// Creates a team address, turns an account that is being restored into one, or replaces the targets of one.
+    MakeTeam {
+        /// The address, if the account is to be created. One entry does both, so that no interruption leaves a mailbox.
+        creates: Option<Address>,
+        /// The targets.
+        targets: Targets,
+        /// Whether an identity source determines them.
+        is_from_source: bool,
+    },
+    /// Changes the targets of a team address, unless an identity source determines them.
+    ChangeTargets(TargetChange),
+}
+
+/// Why such a command is refused.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ForwardingError {
+    /// [`TEAM_TARGETS_MAX`] or [`FORWARD_TARGETS_MAX`] would be exceeded.
+    #[error(
+        "too many targets: a team address can have {TEAM_TARGETS_MAX}, and a forward {FORWARD_TARGETS_MAX}"
+    )]
+    TooManyTargets,
+    /// Its mail would go nowhere.
+    #[error("a team address needs at least one target")]
+    NoTargets,
+    /// Mail would come back.
+    #[error(
+        "the targets are circular: one leads back to this address, directly or through team addresses and forwards"
+    )]
+    Circular,
+    /// The command is for accounts.
+    #[error("this is a team address, which has neither a mailbox nor a login")]
+    IsTeam,
+    /// The command is for team addresses.
+    #[error("this is an account, not a team address")]
+    NotTeam,
+    /// The mail could not be sent.
+    #[error("forwards, vacation replies and external targets need `submission.smarthost`, which is not set")]
+    NoSmarthost,
+    /// The site forbids it.
+    #[error("the site allows no forwards (`sieve.redirects_max` is 0)")]
+    SwitchedOff,
+}
+
+impl From<ForwardingError> for StoreError {
+    fn from(error: ForwardingError) -> Self {
+        Self::Rejected(error.into())
+    }
+}
+
+/// Parses a target: a mail address that needs no quotes. All spellings of its domain give the same result.
+#[must_use]
+pub fn parse_target(text: &str) -> Option<Address> {
+    let address = Address::for_new_account(text.trim()).filter(|address| address.domain().is_some())?;
+    let address = to_ascii_address(address.as_str())
+        .and_then(|ascii| Address::parse(&ascii))
+        .unwrap_or(address);
+    let is_dot_atom = address.local_part().split('.').all(|atom| !atom.is_empty());
+    (is_dot_atom && address.as_str().len() <= TARGET_BYTES_MAX).then_some(address)
+}
+
+impl TargetChange {
+    /// Applies the change.
+    pub fn apply_to(&self, targets: &mut Targets) {
+        targets.retain(|target| !self.replaces && !self.removed.contains(target));
+        targets.extend(self.added.iter().cloned());
+    }
+}
+
+impl Vacation {
+    /// Normalises a reply as a user has typed it.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn checked(self) -> Result<Self, &'static str> {
+        let text = self
+            .text
+            .trim_start_matches('\u{feff}')
+            .replace("\r\n", "\n")
+            .replace('\r', "\n");
+        let subject = self
+            .subject
+            .map(|subject| subject.trim().to_owned())
+            .filter(|subject| !subject.is_empty());
+        let is_control = |character: char| character.is_control() && !matches!(character, '\n' | '\t');
+        match &subject {
+            _ if text.trim().is_empty() => Err("the text is empty"),
+            _ if text.len() > VACATION_BYTES_MAX => Err("the text is longer than 16 KiB"),
+            _ if text.contains(is_control) => Err("the text has control characters"),
+            Some(subject) if subject.len() > SUBJECT_BYTES_MAX => Err("the subject is longer than 500 bytes"),
+            Some(subject) if subject.contains(char::is_control) => {
+                Err("the subject must be one line without control characters")
+            }
+            _ if self.start.zip(self.end).is_some_and(|(start, end)| end <= start) => {
+                Err("the end is not after the start")
+            }
+            _ => Ok(Self {
+                subject,
+                text: text.trim_end().to_owned(),
+                ..self
+            }),
+        }
+    }
+
+    /// Returns whether replies are sent at this time.
+    #[must_use]
+    pub fn is_active(&self, now: Timestamp) -> bool {
+        self.start.is_none_or(|start| start <= now) && self.end.is_none_or(|end| now < end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn targets_are_plain_addresses_in_one_spelling() {
+        let parsed = |text| parse_target(text).map(|target| target.to_string());
+        assert_eq!(
+            parsed(" Ada+x@Bücher.example ").as_deref(),
+            Some("ada+x@xn--bcher-kva.example")
+        );
+        let long = format!("{}@example.org", "a".repeat(250));
+        for text in [
+            "ada",
+            "*@example.org",
+            "a..b@example.org",
+            ".a@example.org",
+            "a b@example.org",
+            "<a@example.org>",
+            "a@b@c",
+            "a\"@c",
+            &long,
+        ] {
+            assert_eq!(parsed(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn vacation_is_normalised_or_refused_with_its_cause() {
+        let checked = |subject: &str, text: &str| {
+            let (subject, text) = (Some(subject.to_owned()), text.to_owned());
+            Vacation {
+                subject,
+                text,
+                start: None,
+                end: None,
+            }
+            .checked()
+        };
+        assert_eq!(
+            checked(" ", "\u{feff}Away\r\nuntil\rMay\r\n"),
+            checked("", "Away\nuntil\nMay")
+        );
+        assert_eq!(checked("", "Away").map(|vacation| vacation.subject), Ok(None));
+        assert_eq!(checked("", " \n"), Err("the text is empty"));
+        assert_eq!(checked("", "A\0w\0"), Err("the text has control characters"));
+        assert!(
+            checked("Away\r\nBcc: eve@example.org", "Away").is_err_and(|cause| cause.contains("one line"))
+        );
+    }
+}
