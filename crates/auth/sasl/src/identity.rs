@@ -71,6 +71,10 @@ pub struct UserProfile {
     pub invalid_quota: Option<String>,
     /// Additional addresses at which the account receives mail.
     pub aliases: Vec<Address>,
+    /// If several users share the address that was looked up for mail: their own addresses. It then describes no user.
+    pub members: Vec<Address>,
+    /// Whether the source has more such users than it returns, or than a team address can have.
+    pub has_more_members: bool,
     /// The user's stable ID, if the source has one.
     pub key: Option<SourceKey>,
     /// What restricts the user's logins. Mail is delivered regardless.
@@ -85,6 +89,8 @@ impl UserProfile {
             quota_bytes: None,
             invalid_quota: None,
             aliases: Vec::new(),
+            members: Vec::new(),
+            has_more_members: false,
             key: None,
             restrictions: Restrictions::default(),
         }

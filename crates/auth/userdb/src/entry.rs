@@ -1,11 +1,16 @@
 //! A source's raw user entry and its conversion to a known user.
 
+use std::collections::BTreeSet;
+
 use mailstore::address::Address;
+use mailstore::forwarding::parse_target;
+use mailstore::limits::TEAM_TARGETS_MAX;
 use mailstore::source_key::SourceKey;
 use sasl::{
     AuthError, IdentityQuery, KnownUser, PasswordLocation, Restrictions, Secret, UserProfile, Verifiers,
 };
 
+use crate::error::IdentityError;
 use crate::quota::quota_bytes_from;
 
 /// A user entry as the source returned it.
@@ -21,6 +26,9 @@ pub(crate) struct Entry {
     pub(crate) invalid_quota: Option<String>,
     /// Additional addresses.
     pub(crate) aliases: Vec<String>,
+    /// The addresses of the users who share `address`, if there are several.
+    pub(crate) members: Vec<Address>,
+    pub(crate) has_more_members: bool,
     /// The kind and the value of the stable ID.
     pub(crate) id: Option<(String, Vec<u8>)>,
     pub(crate) restrictions: Restrictions,
@@ -46,9 +54,45 @@ impl Entry {
             quota_bytes: None,
             invalid_quota: None,
             aliases,
+            members: Vec::new(),
+            has_more_members: false,
             id: None,
             restrictions: Restrictions::default(),
         }
+    }
+
+    /// Returns how many entries a source has to read to see that a query finds too many.
+    pub(crate) fn read_max(query: &IdentityQuery) -> u16 {
+        let allowed = if query.is_for_mail() { TEAM_TARGETS_MAX } else { 1 };
+        u16::try_from(allowed + 1).unwrap_or(u16::MAX)
+    }
+
+    /// Returns the result of a query that has found these entries, and perhaps more. Only an alias may belong to several users.
+    pub(crate) fn of_all(
+        (mut found, has_more): (Vec<Self>, bool),
+        query: &IdentityQuery,
+    ) -> Result<Option<Self>, IdentityError> {
+        if found.len() <= 1 && !has_more {
+            return Ok(found.pop());
+        }
+        let domain = query.name.domain().unwrap_or_default();
+        let qualified = |entry: &Self| match entry.address.trim() {
+            address if address.contains('@') => parse_target(address),
+            local => parse_target(&format!("{local}@{domain}")),
+        };
+        let members = found
+            .iter()
+            .map(qualified)
+            .collect::<Option<BTreeSet<_>>>()
+            .ok_or(IdentityError::Ambiguous)?;
+        let is_alias = parse_target(query.name.as_str()).is_some_and(|name| !members.contains(&name));
+        if !query.is_for_mail() || members.len() <= 1 || !is_alias {
+            return Err(IdentityError::Ambiguous);
+        }
+        let mut shared = Self::new(query.name.to_string(), StoredPassword::None, Vec::new());
+        shared.has_more_members = has_more || found.len() > TEAM_TARGETS_MAX;
+        shared.members = members.into_iter().collect();
+        Ok(Some(shared))
     }
 
     /// Adds the source's quota, if it has one. A bare number counts `unit` bytes. An invalid one does not block the user.
@@ -106,6 +150,8 @@ impl Entry {
             profile: Some(UserProfile {
                 aliases: aliases.filter(|alias| *alias != address).collect(),
                 address,
+                members: self.members.clone(),
+                has_more_members: self.has_more_members,
                 quota_bytes: self.quota_bytes,
                 invalid_quota: self.invalid_quota.clone(),
                 key,
@@ -141,6 +187,28 @@ mod tests {
         check("a@example.com", "jdoe", Some("jdoe@example.com"));
         check("jdoe", "jdoe", Some("jdoe"));
         check("jdoe", "two words@", None);
+    }
+
+    #[test]
+    fn only_mail_for_an_alias_may_find_several_users() {
+        let members = |query: &IdentityQuery, found: &[&str], has_more| {
+            let found = found.iter().copied().map(entry).collect();
+            let shared = Entry::of_all((found, has_more), query).ok().flatten()?;
+            let members: Vec<_> = shared.members.iter().map(Address::as_str).collect();
+            Some((members.join(" "), shared.has_more_members))
+        };
+        let login = imap("info@example.org");
+        let mail = IdentityQuery::for_mail(login.name.clone());
+        for has_more in [false, true] {
+            assert_eq!(
+                members(&mail, &["b", "A@example.net"], has_more),
+                Some(("a@example.net b@example.org".to_owned(), has_more))
+            );
+        }
+        assert_eq!(members(&login, &["a", "b"], false), None);
+        for ambiguous in [["a", "info"], ["a", "A@example.org"], ["a", "two words@"]] {
+            assert_eq!(members(&mail, &ambiguous, false), None, "{ambiguous:?}");
+        }
     }
 
     #[test]

@@ -127,25 +127,34 @@ impl LdapSource {
         Ok(Connection { ldap, _reader: tasks })
     }
 
-    /// Returns up to two entries, which is enough to see that there is more than one.
+    /// Returns the entries that a query finds, and whether those are all.
     async fn search(
         &self,
         route: Route<Connection>,
-        filter: &str,
-    ) -> Result<(Connection, Vec<SearchEntry>), IdentityError> {
+        query: &IdentityQuery,
+    ) -> Result<(Connection, (Vec<SearchEntry>, bool)), IdentityError> {
         let options = &self.options;
+        let filter = options.filter.filter(query);
         let mut connection = self.connect(route, options.login.as_ref()).await?;
         let found = connection
             .ldap
-            .with_search_options(SearchOptions::new().sizelimit(2))
-            .search(&options.base, Scope::Subtree, filter, attributes::wanted(options));
+            .with_search_options(SearchOptions::new().sizelimit(Entry::read_max(query).into()))
+            .search(
+                &options.base,
+                Scope::Subtree,
+                &filter,
+                attributes::wanted(options),
+            );
         let SearchResult(entries, result) = found.await?;
         if ![SUCCESS, SIZE_LIMIT_EXCEEDED].contains(&result.rc) {
             return Err(LdapError::from(result).into());
         }
         Ok((
             connection,
-            entries.into_iter().map(SearchEntry::construct).collect(),
+            (
+                entries.into_iter().map(SearchEntry::construct).collect(),
+                result.rc == SUCCESS,
+            ),
         ))
     }
 
@@ -170,16 +179,16 @@ impl Source for LdapSource {
     }
 
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        let filter = self.options.filter.filter(query);
-        let found = self
+        let (found, is_complete) = self
             .searching
-            .run(|route| Box::pin(self.search(route, &filter)))
+            .run(|route| Box::pin(self.search(route, query)))
             .await?;
-        match &found[..] {
-            [] => Ok(None),
-            [found] => Ok(attributes::entry(found, &self.options)),
-            _ => Err(IdentityError::Ambiguous),
-        }
+        let entries: Vec<_> = found
+            .iter()
+            .filter_map(|found| attributes::entry(found, &self.options))
+            .collect();
+        let has_more = !is_complete || (found.len() > 1 && entries.len() < found.len());
+        Entry::of_all((entries, has_more), query)
     }
 
     async fn check(&self, dn: &str, password: &Secret<String>) -> Result<bool, IdentityError> {

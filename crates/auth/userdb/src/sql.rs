@@ -98,15 +98,14 @@ impl Source for SqlSource {
     }
 
     async fn find(&self, identity: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        match &self
+        let rows = self
             .pool
             .run(|route| Box::pin(self.select(route, identity)))
-            .await?[..]
-        {
-            [] => Ok(None),
-            [row] => entry(row).map(Some),
-            _ => Err(IdentityError::Ambiguous),
-        }
+            .await?;
+        Entry::of_all(
+            (rows.iter().map(entry).collect::<Result<_, _>>()?, false),
+            identity,
+        )
     }
 }
 

@@ -12,6 +12,7 @@ use sqlx::{AssertSqlSafe, ConnectOptions, Executor, MySqlConnection, PgConnectio
 
 use super::SqlOptions;
 use super::values::{self, Row, Value};
+use crate::entry::Entry;
 use crate::error::IdentityError;
 use crate::statement::Statement;
 
@@ -101,7 +102,7 @@ impl Connection {
         Ok((self, ()))
     }
 
-    /// Returns up to two rows, which is enough to see that there is more than one.
+    /// Returns enough rows to see whether there are too many.
     pub(super) async fn select(
         &mut self,
         statement: &Statement,
@@ -117,27 +118,28 @@ impl Connection {
                 // Outside a transaction, PgBouncer may prepare and execute a statement on different connections.
                 connection.execute("BEGIN").await?;
                 let query = parameters.fold(sqlx::query(text), Query::bind).persistent(false);
-                let rows = first_two(connection.fetch(query), values::of_postgres).await;
+                let rows = first_rows(connection.fetch(query), identity, values::of_postgres).await;
                 connection.execute("COMMIT").await?;
                 rows
             }
             Self::MySql(connection) => {
                 let query = parameters.fold(sqlx::query(text), Query::bind);
-                first_two(connection.fetch(query), values::of_mysql).await
+                first_rows(connection.fetch(query), identity, values::of_mysql).await
             }
             Self::Sqlite(connection) => {
                 let query = parameters.fold(sqlx::query(text), Query::bind);
-                first_two(connection.fetch(query), values::of_sqlite).await
+                first_rows(connection.fetch(query), identity, values::of_sqlite).await
             }
         }
     }
 }
 
-async fn first_two<R: sqlx::Row>(
+async fn first_rows<R: sqlx::Row>(
     rows: BoxStream<'_, Result<R, sqlx::Error>>,
+    identity: &IdentityQuery,
     value: fn(&R, usize) -> Value,
 ) -> Result<Vec<Row>, sqlx::Error> {
-    let rows: Vec<R> = rows.take(2).try_collect().await?;
+    let rows: Vec<R> = rows.take(Entry::read_max(identity).into()).try_collect().await?;
     Ok(rows.iter().map(|row| values::convert(row, value)).collect())
 }
 
