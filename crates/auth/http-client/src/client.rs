@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, HOST, USER_AGENT};
-use http::{HeaderValue, Request, Response, Uri};
+use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -21,6 +21,8 @@ use crate::error::HttpError;
 
 /// Maximum size of the response header.
 const HEADER_BYTES_MAX: usize = 64 * 1024;
+/// How long an unwanted response body is read, so that its connection can be used again.
+const BODY_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Calls services over HTTP/1.1.
 #[derive(Debug, Clone)]
@@ -45,35 +47,94 @@ impl HttpClient {
         request: Request<Bytes>,
     ) -> Result<Response<Bytes>, HttpError> {
         let request = addressed(request, endpoint)?;
+        self.exchange(self.connect(endpoint).await?, request).await
+    }
+
+    /// Sends the only request of a connection.
+    async fn exchange(
+        &self,
+        mut connection: HttpConnection,
+        mut request: Request<Bytes>,
+    ) -> Result<Response<Bytes>, HttpError> {
+        request
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+        let response = connection.sender.send_request(request.map(Full::new)).await?;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, self.response_bytes_max).collect().await;
+        let body = body.map_err(|_| HttpError::ResponseBody(self.response_bytes_max))?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+
+    /// Sends a request and returns the status of the response. It uses the `idle` connection if that still works, and leaves
+    /// one there if the service keeps it open. A request that fails on an idle connection is sent again.
+    ///
+    /// # Errors
+    /// If the service is unreachable or does not speak HTTP.
+    pub async fn notify(
+        &self,
+        endpoint: &Endpoint,
+        request: Request<Bytes>,
+        idle: &mut Option<HttpConnection>,
+    ) -> Result<StatusCode, HttpError> {
+        let request = addressed(request, endpoint)?.map(Full::new);
+        let mut answered = None;
+        if let Some(mut connection) = idle.take()
+            && connection.sender.ready().await.is_ok()
+        {
+            let response = connection.sender.send_request(request.clone()).await;
+            answered = response.ok().map(|response| (connection, response));
+        }
+        let (connection, response) = match answered {
+            Some(answered) => answered,
+            None => {
+                let mut connection = self.connect(endpoint).await?;
+                let response = connection.sender.send_request(request).await?;
+                (connection, response)
+            }
+        };
+        let (head, body) = response.into_parts();
+        let rest = tokio::time::timeout(
+            BODY_WAIT_MAX,
+            Limited::new(body, self.response_bytes_max).collect(),
+        );
+        *idle = matches!(rest.await, Ok(Ok(_))).then_some(connection);
+        Ok(head.status)
+    }
+
+    async fn connect(&self, endpoint: &Endpoint) -> Result<HttpConnection, HttpError> {
         let host = endpoint.host();
         let connected = TcpStream::connect((host, endpoint.port())).await;
+        let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
         let stream = connected.map_err(|source| HttpError::Connect {
             host: host.to_owned(),
             source,
         })?;
         if !endpoint.is_secure() {
-            return self.exchange(stream, request).await;
+            return HttpConnection::on(stream).await;
         }
         let secured = self.tls.connect(stream, host, self.handshake_max).await;
-        let stream = secured.map_err(|error| HttpError::Tls(Box::new(error)))?;
-        self.exchange(stream, request).await
+        HttpConnection::on(secured.map_err(|error| HttpError::Tls(Box::new(error)))?).await
     }
+}
 
-    async fn exchange<IO>(&self, stream: IO, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError>
-    where
-        IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
+/// A connection to a service. Dropping it closes it, whatever the peer does.
+pub struct HttpConnection {
+    sender: http1::SendRequest<Full<Bytes>>,
+    _driver: JoinSet<hyper::Result<()>>,
+}
+
+impl HttpConnection {
+    async fn on<IO: AsyncRead + AsyncWrite + Unpin + Send + 'static>(stream: IO) -> Result<Self, HttpError> {
         let mut builder = http1::Builder::new();
         builder.max_buf_size(HEADER_BYTES_MAX);
-        let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
-        // The connection is closed when this function returns, whatever the peer does.
+        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
         let mut driver = JoinSet::new();
         driver.spawn(connection);
-        let response = sender.send_request(request.map(Full::new)).await?;
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, self.response_bytes_max).collect().await;
-        let body = body.map_err(|_| HttpError::ResponseBody(self.response_bytes_max))?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        Ok(Self {
+            sender,
+            _driver: driver,
+        })
     }
 }
 
@@ -85,7 +146,6 @@ fn addressed(mut request: Request<Bytes>, endpoint: &Endpoint) -> Result<Request
     let headers = request.headers_mut();
     headers.insert(HOST, host);
     headers.insert(USER_AGENT, HeaderValue::from_static(agent));
-    headers.insert(CONNECTION, HeaderValue::from_static("close"));
     Ok(request)
 }
 
@@ -124,7 +184,10 @@ mod tests {
             String::from_utf8_lossy(&received[..length]).into_owned()
         };
         let client = client();
-        let exchange = client.exchange(near, addressed(request, &endpoint).unwrap());
+        let exchange = client.exchange(
+            HttpConnection::on(near).await.unwrap(),
+            addressed(request, &endpoint).unwrap(),
+        );
         tokio::join!(serve, exchange)
     }
 

@@ -30,10 +30,13 @@ impl Endpoint {
         let uri: Uri = text.parse().ok()?;
         let host = uri.host().filter(|host| !host.is_empty())?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let has_user = uri.authority()?.as_str().contains('@');
+        let authority = uri.authority()?.as_str();
+        // `Uri` ignores a port that is out of range.
+        let has_bad_port = uri.port().is_none() && Some(authority) != uri.host();
+        let is_invalid = authority.contains('@') || has_bad_port;
         let is_secure = uri.scheme_str() == Some("https");
         let is_plain = uri.scheme_str() == Some("http") && allows_plain(&host);
-        (!has_user && (is_secure || is_plain)).then_some(Self { uri, host, is_secure })
+        (!is_invalid && (is_secure || is_plain)).then_some(Self { uri, host, is_secure })
     }
 
     /// Returns the host name or IP address.
@@ -62,8 +65,10 @@ impl Endpoint {
         self.uri.authority().map_or("", |authority| authority.as_str())
     }
 
-    pub(crate) fn path(&self) -> &str {
-        self.uri.path_and_query().map_or("/", |path| path.as_str())
+    /// Returns the path and the query.
+    pub(crate) fn path(&self) -> String {
+        let query = self.uri.query().map(|query| format!("?{query}"));
+        self.uri.path().to_owned() + &query.unwrap_or_default()
     }
 }
 
@@ -122,7 +127,7 @@ mod tests {
         let check = |text: &str, host: &str, port: u16, path: &str| {
             let endpoint: Endpoint = text.parse().unwrap();
             assert_eq!(
-                (endpoint.host(), endpoint.port(), endpoint.path()),
+                (endpoint.host(), endpoint.port(), endpoint.path().as_str()),
                 (host, port, path)
             );
         };
@@ -134,6 +139,7 @@ mod tests {
         );
         check("https://id.example.org:8443", "id.example.org", 8443, "/");
         check("http://127.0.0.1:8080/keys", "127.0.0.1", 8080, "/keys");
+        check("http://127.0.0.1:8080?x=1", "127.0.0.1", 8080, "/?x=1");
         check("http://[::1]/keys", "::1", 80, "/keys");
         for refused in [
             "",
@@ -143,6 +149,7 @@ mod tests {
             "http://192.0.2.1/keys",
             "ftp://id.example.org/keys",
             "https://user:password@id.example.org/keys",
+            "https://id.example.org:99999/keys",
             "https:///keys",
         ] {
             assert!(refused.parse::<Endpoint>().is_err(), "{refused}");

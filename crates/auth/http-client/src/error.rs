@@ -15,7 +15,9 @@ pub enum ErrorKind {
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
     /// The URL is invalid or not allowed.
-    #[error("invalid URL {0:?}: it must begin with https://, or with http:// {1}, and have no user name")]
+    #[error(
+        "invalid URL {0:?}: it must begin with https://, or with http:// {1}, and have a valid port and no user name"
+    )]
     Endpoint(String, &'static str),
     /// The TCP connection failed.
     #[error("failed to connect to {host}")]

@@ -12,6 +12,6 @@ mod client;
 mod endpoint;
 mod error;
 
-pub use client::HttpClient;
+pub use client::{HttpClient, HttpConnection};
 pub use endpoint::{Endpoint, without_secrets};
 pub use error::{ErrorKind, HttpError};
