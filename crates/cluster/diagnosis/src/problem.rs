@@ -30,6 +30,8 @@ pub enum Check {
     TokenIssuer,
     /// The spam filter that moved messages train.
     Rspamd,
+    /// The receiver of mail events.
+    Webhook,
     /// The servers that accounts are being migrated from.
     Backends,
     /// The OpenTelemetry collector.
@@ -38,7 +40,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in the order in which they are shown.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Nodes,
         Self::Proxies,
         Self::Zones,
@@ -51,6 +53,7 @@ impl Check {
         Self::Smarthost,
         Self::TokenIssuer,
         Self::Rspamd,
+        Self::Webhook,
         Self::Backends,
         Self::Collector,
     ];
@@ -71,6 +74,7 @@ impl Check {
             Self::Restart => "restart",
             Self::TokenIssuer => "token_issuer",
             Self::Rspamd => "rspamd",
+            Self::Webhook => "webhook",
             Self::Backends => "backends",
             Self::Collector => "collector",
         }

@@ -104,6 +104,7 @@ impl Diagnosis {
             Check::Restart
             | Check::TokenIssuer
             | Check::Rspamd
+            | Check::Webhook
             | Check::Backends
             | Check::Offload
             | Check::UserSources

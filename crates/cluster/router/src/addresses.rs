@@ -13,8 +13,10 @@ use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendChange, BackendServer};
 use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
-use mailstore::domain::{DomainPolicy, MemberCheck};
+use mailstore::domain::{DomainPolicy, Member, MemberCheck};
+use mailstore::forwarding::ForwardingCommand;
 use mailstore::ids::ModSeq;
+use mailstore::links::Link;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
@@ -105,7 +107,10 @@ impl Router {
         let activate = match state {
             AddressState::Reserved => return Ok(()),
             AddressState::Active => AddressCommand::Activate { account },
-            AddressState::Alias => AddressCommand::ActivateAlias { account },
+            AddressState::Alias => {
+                self.link(address, Link::Alias(address.clone())).await?;
+                AddressCommand::ActivateAlias { account }
+            }
         };
         self.propose_address(address, activate).await.map(|_| ())
     }
@@ -185,27 +190,38 @@ impl Router {
         Ok(account)
     }
 
-    /// Creates the account for a reserved address.
+    /// Creates the account for a reserved address, or the team address that `first` describes.
     pub(crate) async fn create_unreachable(
         &self,
         prepare_creation: AccountCreation,
         new: NewAccount,
         login_rules: LoginRules,
-        first: Option<AccountCommand>,
+        mut first: Option<AccountCommand>,
     ) -> Result<(), StoreError> {
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
         let (address, credentials, limits) = (new.address.clone(), new.credentials.clone(), new.limits);
         let check = match first {
             // Lost mail comes back whatever the domain allows today.
             Some(AccountCommand::SetRestoration(_)) => MemberCheck::Nothing,
+            // The alias exists already, and its mail must not be refused.
+            Some(AccountCommand::Forwarding(ForwardingCommand::MakeTeam {
+                is_from_source: true, ..
+            })) => MemberCheck::Nothing,
             _ => MemberCheck::Limits,
         };
-        let admitted = self.admit(&address, (account, limits), check).await;
+        let team = first.take_if(|first| matches!(first, AccountCommand::Forwarding(_)));
+        let member = Member {
+            account,
+            storage_bytes: limits.storage_bytes,
+            is_team: team.is_some(),
+        };
+        let admitted = self.admit(&address, member, check).await;
         if let (Err(StoreError::Rejected(_)), AccountCreation::New(_)) = (&admitted, &prepare_creation) {
             self.release_address(&address, account).await?;
         }
         admitted?;
-        self.propose_account(account, AccountCommand::Create(new)).await?;
+        self.propose_account(account, team.unwrap_or(AccountCommand::Create(new)))
+            .await?;
         let mut known_rules = LoginRules::default();
         if let AccountCreation::Resumed(_) = prepare_creation {
             // The earlier attempt may have finished concurrently.

@@ -5,15 +5,18 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::StreamExt;
+use futures::future::ready;
+use futures::{StreamExt, TryStreamExt};
 use mailstore::account::{AccountState, NewAccount, QuotaLimits};
 use mailstore::address::{Address, AddressState};
 use mailstore::backend::BackendChange;
-use mailstore::border::{AccountMarks, Agent, BorderError};
+use mailstore::border::{AccountMarks, Agent, BorderCommand, BorderError};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
-use mailstore::domain::MemberCheck;
+use mailstore::domain::{Member, MemberCheck};
+use mailstore::forwarding::ForwardingError;
 use mailstore::ids::{MailboxId, SessionId};
-use mailstore::login::{AppPasswordName, LoginRules, Protocols};
+use mailstore::links::Link;
+use mailstore::login::{AppPasswordName, LoginRules, ProtocolSwitch, Protocols};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
@@ -52,6 +55,27 @@ impl Router {
     ) -> Result<Reply, StoreError> {
         self.propose(Subject::Account(account), Command::Account(command))
             .await
+    }
+
+    /// Lists all accounts and team addresses. An unavailable group yields an error, and the others follow.
+    #[must_use]
+    pub fn accounts_and_teams(&self) -> BoxStream<Result<AccountInfo, StoreError>> {
+        let router = self.clone();
+        let groups = self
+            .groups()
+            .into_iter()
+            .map(move |group| (router.clone(), group));
+        let lists = futures::stream::iter(groups).then(|(router, group)| async move {
+            let list = router.at_leader(group, |node| async move { node.accounts(group).await });
+            match list.await {
+                Ok(list) => list,
+                Err(error) => {
+                    tracing::warn!(group = group.0, %error, "failed to list the accounts of a group");
+                    futures::stream::iter([Err(error)]).boxed()
+                }
+            }
+        });
+        lists.flatten().boxed()
     }
 
     pub(crate) async fn select(&self, selector: &AccountSelector) -> Result<AccountId, StoreError> {
@@ -121,22 +145,10 @@ impl Administration for Router {
     }
 
     async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
-        let router = self.clone();
-        let groups = self
-            .groups()
-            .into_iter()
-            .map(move |group| (router.clone(), group));
-        let lists = futures::stream::iter(groups).then(|(router, group)| async move {
-            let list = router.at_leader(group, |node| async move { node.accounts(group).await });
-            match list.await {
-                Ok(list) => list,
-                Err(error) => {
-                    tracing::warn!(group = group.0, %error, "failed to list the accounts of a group");
-                    futures::stream::iter([Err(error)]).boxed()
-                }
-            }
-        });
-        Ok(lists.flatten().boxed())
+        Ok(self
+            .accounts_and_teams()
+            .try_filter(|info| ready(!info.account.is_team()))
+            .boxed())
     }
 
     async fn account_show(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError> {
@@ -210,6 +222,11 @@ impl Administration for Router {
         let retention = retention.unwrap_or(self.account_defaults().retention);
         let millis = u64::try_from(retention.as_millis()).unwrap_or(u64::MAX);
         let purge_after = Timestamp(self.now().0.saturating_add(millis));
+        if !retention.is_zero()
+            && let Some(info) = self.existing_account(account).await?
+        {
+            self.link(&info.account.address, Link::Removed(account)).await?;
+        }
         self.propose_as_agent(account, AccountCommand::Remove { purge_after })
             .await?;
         // The group's leader may have purged it already.
@@ -243,15 +260,24 @@ impl Administration for Router {
                 .await?;
         }
         let address = &info.account.address;
-        let limits = info.account.limits.covering(&info.account.usage);
-        self.admit(address, (account, limits), MemberCheck::Limits)
-            .await?;
+        let member = Member::with_limits(&info.account, info.account.limits);
+        self.admit(address, member, MemberCheck::Limits).await?;
         self.adopt_policy(address, account, info.domain_policy).await?;
         self.propose_as_agent(account, AccountCommand::Restore).await?;
         for (address, state) in addresses_of(&info) {
             self.take_address(address, account, state).await?;
         }
         Ok(())
+    }
+
+    async fn account_purge(&self, account: &AccountSelector) -> Result<(), StoreError> {
+        let account = self.select(account).await?;
+        self.propose_account(account, AccountCommand::Border(BorderCommand::EndRetention))
+            .await?;
+        match self.existing_account(account).await? {
+            Some(info) => self.purge(&info).await,
+            None => Ok(()),
+        }
     }
 
     async fn account_change_backend(
@@ -268,6 +294,9 @@ impl Administration for Router {
         limits: QuotaLimits,
     ) -> Result<(), StoreError> {
         let info = self.account_show(account).await?;
+        if info.account.is_team() {
+            return Err(ForwardingError::IsTeam.into());
+        }
         let (account, size) = (&info.account, |limits: QuotaLimits| {
             limits.storage_bytes.unwrap_or(u64::MAX)
         });
@@ -296,22 +325,28 @@ impl Administration for Router {
         self.set_login_rules(account, rules).await
     }
 
+    async fn account_switch_protocols(
+        &self,
+        account: &AccountSelector,
+        switch: ProtocolSwitch,
+    ) -> Result<(), StoreError> {
+        let is_by_customer = self.agent != Agent::Site;
+        let command = AccountCommand::Border(BorderCommand::SwitchProtocols {
+            switch,
+            is_by_customer,
+        });
+        self.propose_account(self.select(account).await?, command)
+            .await
+            .map(drop)
+    }
+
     async fn app_password_add(
         &self,
         account: &AccountSelector,
         name: AppPasswordName,
         protocols: Protocols,
     ) -> Result<Zeroizing<String>, StoreError> {
-        if self.agent == Agent::Owner
-            && self
-                .account_show(account)
-                .await?
-                .account
-                .marks
-                .has(AccountMarks::TEMPORARY_PASSWORD)
-        {
-            return Err(BorderError::TemporaryPassword.into());
-        }
+        self.check_password_is_own(account).await?;
         self.add_app_password(account, name, protocols).await
     }
 

@@ -4,6 +4,8 @@ use mailstore::account::{Account, Credentials, NewAccount, Restoration};
 use mailstore::address::{Address, AddressState};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::MemberCheck;
+use mailstore::forwarding::ForwardingCommand;
+use mailstore::links::Link;
 use mailstore::login::LoginRules;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::time::Timestamp;
@@ -82,6 +84,7 @@ impl Router {
     /// # Errors
     /// A rejection or a storage error.
     pub async fn restore_removal(&self, account: &Account, purge_after: Timestamp) -> Result<(), StoreError> {
+        self.link(&account.address, Link::Removed(account.id)).await?;
         self.propose_account(account.id, AccountCommand::Remove { purge_after })
             .await?;
         self.release(&account.address, account.id).await
@@ -112,6 +115,16 @@ impl Router {
             self.assign_quota(&info.account, limits, MemberCheck::Nothing)
                 .await?;
         }
-        self.propose(Subject::Account(account), command).await.map(drop)
+        let is_team = matches!(
+            command,
+            Command::Account(AccountCommand::Forwarding(ForwardingCommand::MakeTeam { .. }))
+        );
+        self.propose(Subject::Account(account), command).await?;
+        if is_team && let Some(info) = self.existing_account(account).await? {
+            // It was admitted as an account.
+            self.assign_quota(&info.account, info.account.limits, MemberCheck::Nothing)
+                .await?;
+        }
+        Ok(())
     }
 }

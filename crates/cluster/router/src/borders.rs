@@ -87,6 +87,18 @@ impl Router {
             .ok_or(Rejection::NoSuchAccount)?)
     }
 
+    /// Fails if the caller acts as the owner of an account whose password a help desk knows.
+    pub(crate) async fn check_password_is_own(&self, account: &AccountSelector) -> Result<(), StoreError> {
+        if self.agent != Agent::Owner {
+            return Ok(());
+        }
+        let marks = self.shown(self.select(account).await?).await?.account.marks;
+        match marks.has(AccountMarks::TEMPORARY_PASSWORD) {
+            true => Err(BorderError::TemporaryPassword.into()),
+            false => Ok(()),
+        }
+    }
+
     /// Fails if a customer would take an account out of a removal by the site, or with `is_rename` out of a suspension.
     pub(crate) async fn check_not_imposed(
         &self,

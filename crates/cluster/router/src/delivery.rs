@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
 use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::ports::Overlap;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{
     BlobUpload, BoxStream, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload,
@@ -153,6 +154,7 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::BeingRestored
         | Rejection::ImpliedMessageLimit
         | Rejection::Border(_)
+        | Rejection::Forwarding(_)
         | Rejection::Domain(_)
         | Rejection::SlotMoving
         | Rejection::WrongGroup
@@ -281,6 +283,10 @@ fn deliver_all(
     for (recipient, _) in &contents {
         *times_named.entry(recipient.account).or_default() += 1;
     }
+    let overlap = match envelope.overlap {
+        Overlap::None if contents.iter().any(|(recipient, _)| recipient.is_team) => Overlap::BesideTeam,
+        overlap => overlap,
+    };
     let deliveries: FuturesUnordered<_> = contents
         .into_iter()
         .enumerate()
@@ -288,6 +294,7 @@ fn deliver_all(
             let envelope = DeliveryEnvelope {
                 is_sole_recipient_of_account: times_named.get(&recipient.account) == Some(&1),
                 recipient: recipient.address.as_str().to_owned(),
+                overlap,
                 ..envelope.clone()
             };
             let router = router.clone();

@@ -14,7 +14,7 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::{
     Domain, DomainCommand, DomainLookup, DomainName, DomainPolicy, Member, MemberChange, MemberCheck,
 };
-use mailstore::ports::{Administration, BoxStream};
+use mailstore::ports::BoxStream;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
 
@@ -27,7 +27,7 @@ pub(crate) const CONCURRENT_CALLS_MAX: usize = 32;
 /// Accounts that are indexed together after an upgrade, with one entry for each of their domains.
 const BATCH_ACCOUNTS: usize = 4_096;
 /// Upper bound on the duration of an operation on an account, including clock skew.
-const OPERATION_TIME_MAX: Duration = Duration::from_mins(5);
+pub(crate) const OPERATION_TIME_MAX: Duration = Duration::from_mins(5);
 
 impl Router {
     pub(crate) async fn look_up_domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
@@ -82,26 +82,17 @@ impl Router {
         }
     }
 
-    /// Adds an account with these limits to the domain of an address, or updates it there.
+    /// Adds an account to the domain of an address, or updates it there.
     pub(crate) async fn admit(
         &self,
         address: &Address,
-        (account, limits): (AccountId, QuotaLimits),
+        member: Member,
         check: MemberCheck,
     ) -> Result<(), StoreError> {
-        let Some(name) = DomainName::of(address) else {
-            return Ok(());
-        };
-        let storage_bytes = limits.storage_bytes;
-        self.change_members(admission(
-            name,
-            vec![Member {
-                account,
-                storage_bytes,
-            }],
-            check,
-        ))
-        .await
+        match DomainName::of(address) {
+            Some(name) => self.change_members(admission(name, vec![member], check)).await,
+            None => Ok(()),
+        }
     }
 
     /// Drops an account from the domain of an address.
@@ -125,12 +116,8 @@ impl Router {
     ) -> Result<(), StoreError> {
         match Member::of(account) {
             Some(_) => {
-                self.admit(
-                    &account.address,
-                    (account.id, limits.covering(&account.usage)),
-                    check,
-                )
-                .await
+                self.admit(&account.address, Member::with_limits(account, limits), check)
+                    .await
             }
             None => Ok(()),
         }
@@ -240,7 +227,7 @@ impl Router {
         // Once every leader supports domains, new accounts are admitted by those who create them.
         self.all_domains().await?;
         let (check, mut count) = (self.unless_in_progress(), 0);
-        let mut batches = self.account_list().await?.try_chunks(BATCH_ACCOUNTS);
+        let mut batches = self.accounts_and_teams().try_chunks(BATCH_ACCOUNTS);
         while let Some(batch) = batches.try_next().await.map_err(|failed| failed.1)? {
             let mut domains = BTreeMap::<DomainName, Vec<Member>>::new();
             for (name, member) in batch.iter().filter_map(|info| Member::of(&info.account)) {

@@ -23,19 +23,19 @@ impl MtaDirectory for Router {
         }
     }
 
-    async fn sender_login(&self, address: &EnvelopeAddress) -> Result<Address, RecipientRefusal> {
+    async fn sender_logins(&self, address: &EnvelopeAddress) -> Result<Vec<Address>, RecipientRefusal> {
         let owner = Box::pin(self.resolve_recipient(address, Purpose::Sending)).await?;
         if owner.backend.is_some() {
             // The user has no account here yet.
-            return Address::prepared(owner.address.as_str()).ok_or(RecipientRefusal::Unknown);
+            return Ok(Vec::from_iter(Address::prepared(owner.address.as_str())));
         }
         let account = owner.account;
         match self
-            .at_leader(account, |node| async move { node.login_address(account).await })
+            .at_leader(account, |node| async move { node.sender_logins(account).await })
             .await
         {
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Err(RecipientRefusal::Unknown),
-            login => login.map_err(temporary),
+            logins => logins.map_err(temporary),
         }
     }
 }

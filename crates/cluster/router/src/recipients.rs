@@ -3,7 +3,7 @@
 //! The longest user wins, wherever it exists. For the same user, an account or alias here comes first, then one in the target of
 //! an alias domain, then the domain's default backend or else the identity sources. The catch-all is the last resort.
 
-use mailstore::address::{Address, AddressState};
+use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::backend::{BackendServer, passthrough_account_id};
 use mailstore::envelope_address::{EnvelopeAddress, Reading};
 use mailstore::ports::{BackendDelivery, Recipient, RecipientRefusal};
@@ -42,6 +42,16 @@ pub(crate) enum Purpose {
     Delivery(u64),
     /// Only its owner matters. A catch-all owns nothing.
     Sending,
+    /// Only the account that would get its mail matters.
+    Routing,
+}
+
+/// Where the mail for an address would go, as far as this cluster's own records say.
+pub(crate) enum Reached {
+    /// To the address in question, whether or not it exists yet.
+    Address,
+    Account(AccountId),
+    Nobody,
 }
 
 impl Router {
@@ -93,18 +103,65 @@ impl Router {
         })
     }
 
+    /// Returns whom `sent` would reach if `address` existed. It asks no identity source or backend, and so creates nothing.
+    pub(crate) async fn would_reach(
+        &self,
+        sent: &EnvelopeAddress,
+        address: &Address,
+    ) -> Result<Reached, RecipientRefusal> {
+        let target = self.in_target_domain(sent).await?;
+        let readings = sent
+            .readings(self.delimiters())
+            .into_iter()
+            .zip(target.readings(self.delimiters()));
+        let mut readings: Vec<_> = readings.flat_map(<[Reading<'_>; 2]>::from).collect();
+        readings.dedup();
+        for reading in readings {
+            if reading.spellings().contains(address) {
+                return Ok(Reached::Address);
+            }
+            if let Some(record) = self.local_record(reading).await? {
+                return Ok(Reached::Account(record.account));
+            }
+        }
+        match self.find_catch_all([sent, &target]).await {
+            Err(RecipientRefusal::Unknown) => Ok(Reached::Nobody),
+            found => found.map(Reached::Account),
+        }
+    }
+
+    /// Returns the account that has a user as its address or alias. An identity source may share an alias among several users.
     async fn local_account(&self, reading: Reading<'_>) -> Result<Option<AccountId>, RecipientRefusal> {
+        match self.local_record(reading).await? {
+            Some(AddressRecord {
+                address,
+                account,
+                state: AddressState::Alias,
+            }) => {
+                let alias = &address;
+                let shared =
+                    self.at_leader(alias.slot(), |node| async move { node.shared_alias(alias).await });
+                Ok(Some(shared.await.map_err(temporary)?.unwrap_or(account)))
+            }
+            record => Ok(record.map(|record| record.account)),
+        }
+    }
+
+    async fn local_record(&self, reading: Reading<'_>) -> Result<Option<AddressRecord>, RecipientRefusal> {
         for spelling in reading.spellings() {
             let record = self.address_record(&spelling).await.map_err(temporary)?;
             if let Some(record) = record.filter(|record| record.state != AddressState::Reserved) {
-                return Ok(Some(record.account));
+                return Ok(Some(record));
             }
         }
         Ok(None)
     }
 
     /// Returns the address that a recipient stands for, which differs in an alias domain.
-    async fn in_target_domain(&self, sent: &EnvelopeAddress) -> Result<EnvelopeAddress, RecipientRefusal> {
+    pub(crate) async fn in_target_domain(
+        &self,
+        sent: &EnvelopeAddress,
+    ) -> Result<EnvelopeAddress, RecipientRefusal> {
         let domain = match sent.catch_all() {
             Some(any) => self.domain_of(&any).await.map_err(temporary)?,
             None => None,
@@ -147,7 +204,7 @@ impl Router {
         Ok(None)
     }
 
-    fn default_backend(&self, address: &EnvelopeAddress) -> Option<&BackendServer> {
+    pub(crate) fn default_backend(&self, address: &EnvelopeAddress) -> Option<&BackendServer> {
         let any = address.catch_all().or_else(|| Address::parse(address.as_str()))?;
         self.backends().default_backends.of(&any)
     }
@@ -177,6 +234,7 @@ impl Router {
                     address,
                     detail: None,
                     backend: Some(backend.clone()),
+                    is_team: false,
                 }));
             }
         }
@@ -247,12 +305,12 @@ impl Router {
         Found { account, by }: Found<'_>,
         purpose: Purpose,
     ) -> Result<Recipient, RecipientRefusal> {
-        let backend = match purpose {
+        let checked = match purpose {
             Purpose::Delivery(size) => self.check_recipient(account, size).await,
-            Purpose::Sending => Ok(None),
+            Purpose::Sending | Purpose::Routing => Ok((None, false)),
         };
-        let backend = self.log_refusal(Some(account), backend).inspect_err(log_outage);
-        let backend = backend.map_err(|error| refusal(&error))?;
+        let checked = self.log_refusal(Some(account), checked).inspect_err(log_outage);
+        let (backend, is_team) = checked.map_err(|error| refusal(&error))?;
         // A backend does not know the alias domains of this cluster.
         let reading = if backend.is_some() { by.target } else { by.sent };
         Ok(Recipient {
@@ -260,24 +318,25 @@ impl Router {
             account,
             detail: reading.detail().map(str::to_owned),
             backend,
+            is_team,
         })
     }
 
-    /// Returns the account's backend if it has one; otherwise checks that the account accepts a message of this size.
+    /// Returns the account's backend if it has one; otherwise checks that the account accepts a message of this size. Also returns
+    /// whether it is a team address.
     async fn check_recipient(
         &self,
         account: AccountId,
         size: u64,
-    ) -> Result<Option<BackendServer>, StoreError> {
-        let backend = self.backend_for_delivery(account).await?;
-        if backend.is_none() {
-            self.at_leader(
-                account,
-                |node| async move { node.check_delivery(account, size).await },
-            )
-            .await?;
+    ) -> Result<(Option<BackendServer>, bool), StoreError> {
+        if let Some(backend) = self.backend_for_delivery(account).await? {
+            return Ok((Some(backend), false));
         }
-        Ok(backend)
+        let checked = self.at_leader(
+            account,
+            |node| async move { node.check_delivery(account, size).await },
+        );
+        Ok((None, checked.await?))
     }
 }
 

@@ -7,7 +7,8 @@ use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::border::BorderCommand;
 use mailstore::command::AccountCommand;
-use mailstore::domain::{DomainName, DomainPolicy, MemberCheck};
+use mailstore::domain::{DomainName, DomainPolicy, Member, MemberCheck};
+use mailstore::links::Link;
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, StoreError};
@@ -82,8 +83,10 @@ impl Router {
         let moves = DomainName::of(&before.account.address) != DomainName::of(to)
             && !matches!(before.account.state, AccountState::Removed { .. });
         if moves {
-            let limits = before.account.limits.covering(&before.account.usage);
-            self.admit(to, (account, limits), MemberCheck::Limits).await?;
+            let member = Member::with_limits(&before.account, before.account.limits);
+            self.admit(to, member, MemberCheck::Limits).await?;
+        } else if matches!(before.account.state, AccountState::Removed { .. }) {
+            self.link(to, Link::Removed(account)).await?;
         }
         let taken = self.take_address(to, account, AddressState::Active).await;
         if moves && matches!(taken, Err(StoreError::Rejected(_))) {

@@ -1,12 +1,13 @@
 //! The administration of domains and mailbox rights.
 
 use async_trait::async_trait;
-use futures::{StreamExt, TryStreamExt, future, stream};
+use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use mailstore::address::Address;
 use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::domain::{
     Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings,
 };
+use mailstore::links::{HeldAddress, Link, LinkKind};
 use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
@@ -86,31 +87,45 @@ impl TenantAdministration for Router {
         name: &DomainName,
         page: AccountPage,
     ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
-        self.domain_show(name).await?;
-        let members = self
-            .member_pages(name, page.after)
-            .map_ok(|page| stream::iter(page).map(Ok))
-            .try_flatten();
-        let (router, name) = (self.clone(), name.clone());
-        let lookups = members.map_ok(move |member| {
-            let (router, name) = (router.clone(), name.clone());
-            async move {
-                Ok(router
-                    .account_in(&name, member.account)
-                    .await?
-                    .map(|(info, _)| info))
+        self.list_members(name, false, page).await
+    }
+
+    async fn domain_removed_accounts(
+        &self,
+        name: &DomainName,
+        page: AccountPage,
+    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
+        let linked = self
+            .list_links(name, LinkKind::Removed, page.after.map(Link::Removed))
+            .await?;
+        Ok(one_page(linked.map_ok(|(_, info)| info), page.limit))
+    }
+
+    async fn domain_aliases(
+        &self,
+        name: &DomainName,
+        after: Option<Address>,
+        limit: Option<u64>,
+    ) -> Result<BoxStream<Result<HeldAddress, StoreError>>, StoreError> {
+        let linked = self
+            .list_links(name, LinkKind::Alias, after.map(Link::Alias))
+            .await?;
+        let aliases = linked.try_filter_map(|(link, info)| {
+            future::ok(match link {
+                Link::Alias(alias) => Some(HeldAddress::new(alias, &info)),
+                Link::Removed(_) => None,
+            })
+        });
+        Ok(one_page(aliases, limit))
+    }
+
+    async fn address_show(&self, address: &Address) -> Result<HeldAddress, StoreError> {
+        for spelling in Address::candidates(address.as_str()) {
+            if let Some(info) = self.holder_of(&spelling).await? {
+                return Ok(HeldAddress::new(spelling, &info));
             }
-        });
-        let accounts = lookups
-            .try_buffered(CONCURRENT_CALLS_MAX)
-            .try_filter_map(future::ok);
-        // A page with a gap would make the next one skip accounts.
-        let until_error = accounts.scan(false, |has_failed, item| {
-            let has_failed_before = std::mem::replace(has_failed, item.is_err());
-            future::ready((!has_failed_before).then_some(item))
-        });
-        let limit = page.limit.and_then(|limit| usize::try_from(limit).ok());
-        Ok(until_error.take(limit.unwrap_or(usize::MAX)).boxed())
+        }
+        Err(Rejection::NoSuchAddress.into())
     }
 
     async fn acl_list(&self, account: &AccountSelector) -> Result<Vec<AclEntry>, StoreError> {
@@ -149,6 +164,40 @@ impl Router {
         found.await
     }
 
+    /// Lists the accounts of a domain, or else its team addresses.
+    pub(crate) async fn list_members(
+        &self,
+        name: &DomainName,
+        lists_teams: bool,
+        page: AccountPage,
+    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
+        self.domain_show(name).await?;
+        let members = self
+            .member_pages(name, page.after)
+            .map_ok(move |page| {
+                stream::iter(
+                    page.into_iter()
+                        .filter(move |member| member.is_team == lists_teams),
+                )
+                .map(Ok)
+            })
+            .try_flatten();
+        let (router, name) = (self.clone(), name.clone());
+        let lookups = members.map_ok(move |member| {
+            let (router, name) = (router.clone(), name.clone());
+            async move {
+                let found = router.account_in(&name, member.account).await?;
+                Ok(found.and_then(|(info, actual)| (actual.is_team == lists_teams).then_some(info)))
+            }
+        });
+        Ok(one_page(
+            lookups
+                .try_buffered(CONCURRENT_CALLS_MAX)
+                .try_filter_map(future::ok),
+            page.limit,
+        ))
+    }
+
     /// Returns the domains of all groups, ordered by name.
     pub(crate) async fn all_domains(&self) -> Result<Vec<Domain>, StoreError> {
         let groups = self.groups().into_iter();
@@ -172,23 +221,26 @@ impl Router {
         }
     }
 
-    /// Fails if a domain has accounts or alias domains.
+    /// Fails if a domain has accounts, team addresses or alias domains.
     async fn check_unused(&self, domain: &Domain) -> Result<(), StoreError> {
         let name = &domain.name;
         let is_alias = |other: &Domain| other.settings.alias_of.as_ref() == Some(name);
-        let first = self
-            .domain_accounts(name, AccountPage::default())
-            .await?
-            .try_next()
-            .await?;
-        if first.is_some() || self.all_domains().await?.iter().any(is_alias) {
+        for lists_teams in [false, true] {
+            let mut members = self
+                .list_members(name, lists_teams, AccountPage::default())
+                .await?;
+            if members.try_next().await?.is_some() {
+                return Err(DomainError::InUse.into());
+            }
+        }
+        if self.all_domains().await?.iter().any(is_alias) {
             return Err(DomainError::InUse.into());
         }
         // Drops the entries that interrupted operations have left. Those that stay belong to one in progress.
         self.reconcile_domain(domain).await?;
-        match self.domain_show(name).await?.accounts {
-            0 => Ok(()),
-            _ => Err(StoreError::unavailable(
+        match self.domain_show(name).await?.has_members() {
+            false => Ok(()),
+            true => Err(StoreError::unavailable(
                 "an account of the domain has just changed; try again in five minutes",
             )),
         }
@@ -261,4 +313,17 @@ impl Router {
         }
         Ok(())
     }
+}
+
+/// Ends a list at its limit, or with its first error: a page with a gap would make the next one skip items.
+fn one_page<T: Send + 'static>(
+    items: impl Stream<Item = Result<T, StoreError>> + Send + 'static,
+    limit: Option<u64>,
+) -> BoxStream<Result<T, StoreError>> {
+    let until_error = items.scan(false, |has_failed, item| {
+        let has_failed_before = std::mem::replace(has_failed, item.is_err());
+        future::ready((!has_failed_before).then_some(item))
+    });
+    let limit = limit.and_then(|limit| usize::try_from(limit).ok());
+    until_error.take(limit.unwrap_or(usize::MAX)).boxed()
 }

@@ -502,6 +502,8 @@ pub struct DomainResponse {
     /// Whether every node supports feature level 11.
     #[prost(bool, tag = "4")]
     pub keeps_borders: bool,
+    #[prost(bool, tag = "5")]
+    pub links_complete: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountsNamingRequest {
@@ -546,6 +548,8 @@ pub struct DomainMember {
     pub account: ::prost::bytes::Bytes,
     #[prost(uint64, optional, tag = "2")]
     pub storage_bytes: ::core::option::Option<u64>,
+    #[prost(bool, tag = "3")]
+    pub team: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProposeRequest {
@@ -827,6 +831,24 @@ pub struct BucketAccessResponse {
     #[prost(bool, tag = "4")]
     pub has_room: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainLinksRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Aliases instead of removed accounts.
+    #[prost(bool, tag = "2")]
+    pub aliases: bool,
+    /// The key of the last link of the previous page.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub after: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(uint32, tag = "4")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DomainLinksResponse {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub encoded_links: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
 /// Administration of the groups that one storage node leads. Called by the admin service and by other nodes.
 pub mod node_admin {
     use crate::call::Method;
@@ -938,6 +960,10 @@ pub mod node_admin {
         super::DomainMembersRequest,
         super::DomainMembersResponse,
     > = Method::new("/facteur.node.v1.NodeAdmin/DomainMembers");
+    pub const DOMAIN_LINKS: Method<
+        super::DomainLinksRequest,
+        super::DomainLinksResponse,
+    > = Method::new("/facteur.node.v1.NodeAdmin/DomainLinks");
     /// Carries encoded facteur.admin.v1.AclEntry messages.
     pub const ACL_ENTRIES: Method<
         super::AccountRequest,
@@ -1573,6 +1599,11 @@ pub struct CheckDeliveryRequest {
     #[prost(uint64, tag = "2")]
     pub size: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckDeliveryResponse {
+    #[prost(bool, tag = "1")]
+    pub team: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HomeRequest {
     #[prost(bytes = "bytes", tag = "1")]
@@ -1593,6 +1624,9 @@ pub struct LoginAddressRequest {
 pub struct LoginAddressResponse {
     #[prost(string, tag = "1")]
     pub address: ::prost::alloc::string::String,
+    /// The other logins that may send as a team address.
+    #[prost(string, repeated, tag = "2")]
+    pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliverRequest {
@@ -1609,12 +1643,23 @@ pub struct DeliverRequest {
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub octets: ::core::option::Option<::prost::bytes::Bytes>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedAliasRequest {
+    #[prost(string, tag = "1")]
+    pub alias: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SharedAliasResponse {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub account: ::core::option::Option<::prost::bytes::Bytes>,
+}
 /// Delivery of incoming mail. It can only add messages.
 pub mod delivery {
     use crate::call::Method;
-    pub const CHECK_DELIVERY: Method<super::CheckDeliveryRequest, super::Empty> = Method::new(
-        "/facteur.node.v1.Delivery/CheckDelivery",
-    );
+    pub const CHECK_DELIVERY: Method<
+        super::CheckDeliveryRequest,
+        super::CheckDeliveryResponse,
+    > = Method::new("/facteur.node.v1.Delivery/CheckDelivery");
     pub const UPLOAD_TO_GROUP: Method<
         crate::call::Streamed<super::UploadPiece>,
         super::UploadResponse,
@@ -1629,6 +1674,10 @@ pub mod delivery {
         super::LoginAddressRequest,
         super::LoginAddressResponse,
     > = Method::new("/facteur.node.v1.Delivery/LoginAddress");
+    pub const SHARED_ALIAS: Method<
+        super::SharedAliasRequest,
+        super::SharedAliasResponse,
+    > = Method::new("/facteur.node.v1.Delivery/SharedAlias");
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubmitDirectoryRequest {

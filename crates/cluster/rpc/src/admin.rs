@@ -1,14 +1,15 @@
 //! The admin API, `facteur.admin.v1`. It is public and typed so that third-party tools can use it; unlike the
 //! inter-node services, it carries no internal encodings.
 //!
-//! The calls are declared in `administration`, `scripts`, `tenants`, `backups`, `import` and `export`. The other modules
-//! convert their messages.
+//! The calls are declared in `administration`, `scripts`, `tenants`, `forwarding`, `backups`, `import` and `export`. The
+//! other modules convert their messages.
 
 mod accounts;
 mod administration;
 mod backends;
 mod backups;
 mod export;
+mod forwarding;
 mod import;
 mod logins;
 mod mailboxes;
@@ -41,6 +42,7 @@ const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Registers the admin service for administrators, other storage nodes and the local socket.
 pub fn serve_admin(services: &mut Services, administration: PerActor<dyn Administration>) {
     scripts::routes(services, administration.map(|port| port));
+    forwarding::routes(services, administration.map(|port| port));
     tenants::routes(services, administration.map(|port| port));
     administration::routes(services, administration);
 }

@@ -32,6 +32,11 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
                 let text = format!("{names} would not work after a restart");
                 (text.clone(), text, first.run(advice(check), "config check"))
             }
+            Check::Webhook => (
+                format!("{names} cannot deliver all webhook events"),
+                names,
+                first.run(advice(check), "webhook test"),
+            ),
             _ => (
                 format!("{names} cannot use {}", subject(check)),
                 names,
@@ -58,6 +63,7 @@ fn subject(check: Check) -> &'static str {
         Check::Smarthost => "the smarthost",
         Check::TokenIssuer => "a token issuer",
         Check::Rspamd => "rspamd",
+        Check::Webhook => "the webhook's receiver",
         Check::Backends => "a backend",
         Check::Collector => "the collector",
         Check::Nodes
@@ -92,6 +98,10 @@ pub(super) fn advice(check: Check) -> &'static str {
         Check::TokenIssuer => "Repair the issuer, or correct `[oauth]` and restart the node. Then test it.",
         Check::Rspamd => {
             "Repair rspamd, or correct `[rspamd]` and restart the node. Then test it. Mail is not affected."
+        }
+        Check::Webhook => {
+            "Repair the receiver, or correct `[webhook]` and restart the node. Then test it. Mail is not affected, and events stay \
+             queued for three days."
         }
         Check::Backends => {
             "Repair the backend, or correct `[passthrough]` and restart the process. Remove a backend that has no accounts left. \

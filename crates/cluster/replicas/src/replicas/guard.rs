@@ -53,6 +53,8 @@ impl Replicas {
             | Command::AdmitNode(_)
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
+            | Command::MarkDomainsLinked
+            | Command::IssueApiToken(..)
             | Command::Recall(_)
             | Command::AddApiToken(_)
             | Command::RevokeDomain(_)

@@ -170,6 +170,7 @@ impl Placement {
             lacks_scram: false,
             founding_level: FeatureLevel::NEWEST,
             has_domain_index: false,
+            has_domain_links: false,
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
         }

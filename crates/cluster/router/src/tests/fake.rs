@@ -243,7 +243,7 @@ impl BlobUpload for FakeUpload {
 
 #[async_trait]
 impl NodeDelivery for FakeNode {
-    async fn check_delivery(&self, _: AccountId, _: u64) -> Answer<()> {
+    async fn check_delivery(&self, _: AccountId, _: u64) -> Answer<bool> {
         Err(DOWN)
     }
 
@@ -251,7 +251,7 @@ impl NodeDelivery for FakeNode {
         Err(DOWN)
     }
 
-    async fn login_address(&self, _: AccountId) -> Answer<Address> {
+    async fn sender_logins(&self, _: AccountId) -> Answer<Vec<Address>> {
         Err(DOWN)
     }
 

@@ -53,6 +53,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         lacks_scram: false,
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
+        has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
     }

@@ -5,6 +5,7 @@ use mailstore::address::Address;
 use mailstore::border::AccountMarks;
 use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
+use mailstore::forwarding::Forwarding;
 use mailstore::login::AppPasswordName;
 use mailstore::ports::{AccountAdd, AccountSelector, SecretChange};
 use mailstore::query::AccountInfo;
@@ -139,6 +140,7 @@ impl Wire<Option<proto::Secret>> for Zeroizing<String> {
 impl Wire<proto::Account> for AccountInfo {
     fn into_wire(self) -> proto::Account {
         let account = self.account;
+        let (team, Forwarding { forward, vacation }) = (account.is_team(), self.forwarding);
         let (state, purge_after) = match account.state {
             AccountState::Active => (proto::AccountState::Active, None),
             AccountState::Suspended => (proto::AccountState::Suspended, None),
@@ -163,12 +165,21 @@ impl Wire<proto::Account> for AccountInfo {
             login_rules: OrDefault::encode(self.login_rules),
             app_passwords: self.app_passwords.into_wire(),
             suspended_by_domain: self.is_suspended_by_domain,
+            last_login: self.last_login.into_wire(),
+            from_source: self.is_from_source,
+            team,
+            forward: (!forward.targets.is_empty()).then(|| forward.into_wire()),
+            vacation: vacation.into_wire(),
         }
     }
 
     fn from_wire(wire: proto::Account) -> Result<Self, DecodeError> {
         let account = Account {
-            marks: AccountMarks::default(),
+            marks: if wire.team {
+                AccountMarks::TEAM
+            } else {
+                AccountMarks::default()
+            },
             state: state(wire.state(), wire.purge_after)?,
             id: Wire::from_wire(wire.id)?,
             address: Wire::from_wire(wire.address)?,
@@ -195,6 +206,12 @@ impl Wire<proto::Account> for AccountInfo {
             unsettled_address: None,
             domain_policy: DomainPolicy::default(),
             is_suspended_by_domain: wire.suspended_by_domain,
+            last_login: Wire::from_wire(wire.last_login)?,
+            is_from_source: wire.from_source,
+            forwarding: Forwarding {
+                forward: OrDefault::decode(wire.forward, "forward")?,
+                vacation: Wire::from_wire(wire.vacation)?,
+            },
         })
     }
 }

@@ -21,12 +21,14 @@ mailstore::administration_calls!(admin_service {
     account_remove(account, retention)
         = admin::ACCOUNT_REMOVE(AccountRemoveRequest { account, retention => retention_seconds as Option<Seconds> });
     account_restore(account) = admin::ACCOUNT_RESTORE(account);
+    account_purge(account) = admin::ACCOUNT_PURGE(account);
     account_change_backend(account, change)
         = admin::ACCOUNT_CHANGE_HOME(AccountChangeHomeRequest { account, change as Required });
     // Absent limits would mean unlimited, which must be requested explicitly.
     account_set_limits(account, limits) = admin::ACCOUNT_SET_LIMITS(AccountSetLimitsRequest { account, limits as Required });
     // Absent rules would allow every login, which must be requested explicitly.
     account_allow(account, login_rules) = admin::ACCOUNT_ALLOW(AccountAllowRequest { account, login_rules as Required });
+    account_switch_protocols(account, switch) = admin::ACCOUNT_SWITCH_PROTOCOLS((account, switch));
     app_password_add(account, name, protocols)
         = admin::APP_PASSWORD_ADD(AppPasswordAddRequest { account, name as NewAppPasswordName, protocols });
     app_password_remove(account, name) = admin::APP_PASSWORD_REMOVE(AppPasswordRemoveRequest { account, name });

@@ -2,7 +2,8 @@
 
 use mailstore::account::Credentials;
 use mailstore::error::DecodeError;
-use mailstore::login::{AppPassword, LoginRules, Protocols};
+use mailstore::login::{AppPassword, LoginRules, ProtocolSwitch, Protocols};
+use mailstore::ports::AccountSelector;
 
 use crate::generated::admin as proto;
 use crate::wire::{Wire, decode, encode};
@@ -71,5 +72,26 @@ impl Wire<proto::AppPassword> for AppPassword {
             created,
             used,
         })
+    }
+}
+
+impl Wire<proto::AccountSwitchProtocolsRequest> for (AccountSelector, ProtocolSwitch) {
+    fn into_wire(self) -> proto::AccountSwitchProtocolsRequest {
+        let [on, off] =
+            [self.1.on, self.1.off].map(|protocols| protocols.names().map(str::to_owned).collect());
+        proto::AccountSwitchProtocolsRequest {
+            account: self.0.into_wire(),
+            on,
+            off,
+        }
+    }
+
+    fn from_wire(wire: proto::AccountSwitchProtocolsRequest) -> Result<Self, DecodeError> {
+        let [on, off] =
+            [wire.on, wire.off].map(|names| Protocols::from_wire(Some(proto::Protocols { names })));
+        Ok((
+            Wire::from_wire(wire.account)?,
+            ProtocolSwitch { on: on?, off: off? },
+        ))
     }
 }

@@ -1,6 +1,7 @@
 //! The calls for domains and mailbox rights.
 
 use mailstore::DecodeError;
+use mailstore::links::Holder;
 
 use crate::call::{Collected, Items, admin_service};
 use crate::generated::admin as proto;
@@ -15,6 +16,9 @@ mailstore::tenant_calls!(admin_service {
     domain_set(change) as Items = admin::DOMAIN_SET(change);
     domain_remove(name) = admin::DOMAIN_REMOVE(DomainRequest { name });
     domain_accounts(name, page) as Items = admin::DOMAIN_ACCOUNTS((name, page));
+    domain_removed_accounts(name, page) as Items = admin::DOMAIN_REMOVED_ACCOUNTS((name, page));
+    domain_aliases(name, after, limit) as Items = admin::DOMAIN_ALIASES(DomainAliasesRequest { name, after, limit });
+    address_show(address) = admin::ADDRESS_SHOW(AddressOwnerRequest { address });
     acl_list(account) as Collected = admin::ACL_LIST(account);
     acl_set(account, change) = admin::ACL_SET((account, change));
 });
@@ -24,11 +28,13 @@ messages! {
         default_limits as OrDefault, accounts_max, assigned_bytes_max, is_suspended => suspended, sharing, alias_of,
     };
     Domain => Domain {
-        name, settings as OrDefault, configured, accounts, unlimited_accounts, assigned_bytes as Saturating, policy_version,
+        name, settings as OrDefault, configured, accounts, teams, unlimited_accounts, assigned_bytes as Saturating, policy_version,
         is_policy_pending => policy_pending,
     };
     DomainChange => DomainSetRequest { name, settings as OrDefault, fields };
     (DomainName, AccountPage) [(name, AccountPage { after, limit })] => DomainAccountsRequest { name, after, limit };
+    HeldAddress => HeldAddress { address, is_alias => alias, holder };
+    Holder => Holder { id, address, is_team => team, is_removed => removed };
     AclEntry => AclEntry { mailbox, to => address, rights, denied, is_blocked => blocked };
     (AccountSelector, AclChange) [(account, AclChange { mailbox, to, rights, denied })]
         => AclSetRequest { account, mailbox, to => address, rights, denied };

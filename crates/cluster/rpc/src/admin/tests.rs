@@ -2,6 +2,7 @@
 
 mod backups;
 mod exports;
+mod forwarding;
 mod imports;
 mod recorder;
 mod scripts;

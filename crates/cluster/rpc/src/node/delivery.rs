@@ -15,12 +15,14 @@ use crate::wire::{Wire, wrappers};
 calls! {
     impl NodeDelivery for NodeClient, served by routes;
 
-    fn check_delivery(account: AccountId, size: u64) -> ()
+    fn check_delivery(account: AccountId, size: u64) -> bool
         = delivery::CHECK_DELIVERY(CheckDeliveryRequest { account, size }) for Delivery via checks;
     fn delivery_backend(account: AccountId) -> Option<BackendServer>
         = delivery::HOME(HomeRequest { account }) for Delivery via bulk;
-    fn login_address(account: AccountId) -> Address
+    fn sender_logins(account: AccountId) -> Vec<Address>
         = delivery::LOGIN_ADDRESS(LoginAddressRequest { account }) for Delivery via bulk;
+    fn shared_alias(alias: &Address) -> Option<AccountId>
+        = delivery::SHARED_ALIAS(SharedAliasRequest { alias }) for Delivery via domain_lookups;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome
         = delivery::DELIVER((account, detail, content, envelope)) for Delivery via bulk_calls;
@@ -39,7 +41,27 @@ calls! {
 
 wrappers! {
     HomeResponse { server: Option<String> };
-    LoginAddressResponse { address: String };
+    SharedAliasResponse { account: Option<Bytes> };
+    CheckDeliveryResponse { team: bool };
+}
+
+impl Wire<proto::LoginAddressResponse> for Vec<Address> {
+    fn into_wire(self) -> proto::LoginAddressResponse {
+        let mut logins = self.into_iter().map(Wire::into_wire);
+        proto::LoginAddressResponse {
+            address: logins.next().unwrap_or_default(),
+            others: logins.collect(),
+        }
+    }
+
+    fn from_wire(wire: proto::LoginAddressResponse) -> Result<Self, DecodeError> {
+        let first = Some(wire.address).filter(|address| !address.is_empty());
+        first
+            .into_iter()
+            .chain(wire.others)
+            .map(Wire::from_wire)
+            .collect()
+    }
 }
 
 impl Wire<proto::DeliverRequest> for (AccountId, Option<String>, DeliveryContent, DeliveryEnvelope) {

@@ -2,6 +2,7 @@
 
 use mailstore::border::SourceValues;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::ports::{AclEntry, NodeTenants};
 use mailstore::{AccountId, GroupId};
 
@@ -19,6 +20,8 @@ calls! {
         = node_admin::DOMAINS(AccountsRequest { group }) for AuditedAdmin via slow;
     fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member>
         = node_admin::DOMAIN_MEMBERS(DomainMembersRequest { name, first, limit }) for AuditedAdmin via requests;
+    fn domain_links(name: &DomainName, kind: LinkKind, after: Option<LinkKey>, limit: u32) -> Vec<Link>
+        = node_admin::DOMAIN_LINKS(DomainLinksRequest { name, kind => aliases, after, limit }) for AuditedAdmin via requests;
     fn acl_entries(account: AccountId) -> Vec<AclEntry> as Collected
         = node_admin::ACL_ENTRIES(AccountRequest { account }) for AuditedAdmin via slow;
     fn accounts_naming(group: GroupId, name: &DomainName) -> Vec<AccountId>
@@ -29,13 +32,14 @@ calls! {
 
 messages! {
     DomainLookup => DomainResponse {
-        is_supported => supported, is_complete => complete, keeps_borders, domain => encoded_domain,
+        is_supported => supported, is_complete => complete, keeps_borders, has_links => links_complete, domain => encoded_domain,
     };
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes };
-    Member => DomainMember { account, storage_bytes };
+    Member => DomainMember { account, storage_bytes, is_team => team };
 }
 
 wrappers! {
     AccountsNamingResponse { accounts: Vec<bytes::Bytes> };
+    DomainLinksResponse { encoded_links: Vec<bytes::Bytes> };
     DomainMembersResponse { members: Vec<proto::DomainMember> };
 }

@@ -78,8 +78,7 @@ impl Access {
         match self {
             Self::Session => (&[Role::Proxy], false),
             Self::Login => (&[Role::Proxy, Role::Storage], false),
-            Self::Delivery => (&[Role::Lmtp], false),
-            Self::Upload => (&[Role::Lmtp, Role::Storage], false),
+            Self::Delivery | Self::Upload => (&[Role::Lmtp, Role::Storage], false),
             Self::Replication => (&[Role::Storage], false),
             Self::Admin | Self::AuditedAdmin | Self::TopologyChange => (&[Role::Admin, Role::Storage], true),
             Self::Lookup | Self::TopologyRead | Self::Discovery => {
@@ -93,6 +92,7 @@ impl Access {
         match self {
             Self::Login
             | Self::Lookup
+            | Self::Delivery
             | Self::Upload
             | Self::Replication
             | Self::Admin
@@ -100,9 +100,7 @@ impl Access {
             Self::TopologyRead if peer.excluded_at().is_some() => {
                 Err(Status::permission_denied("removed from the cluster"))
             }
-            Self::Session | Self::Delivery | Self::TopologyChange | Self::TopologyRead | Self::Discovery => {
-                Ok(())
-            }
+            Self::Session | Self::TopologyChange | Self::TopologyRead | Self::Discovery => Ok(()),
         }
     }
 }
@@ -212,7 +210,7 @@ mod tests {
     #[test]
     fn each_role_is_limited_to_its_calls() {
         check(Access::Session, &["proxy"]);
-        check(Access::Delivery, &["lmtp"]);
+        check(Access::Delivery, &["lmtp", "storage"]);
         check(Access::Login, &["proxy", "storage"]);
         check(Access::AuditedAdmin, &["admin", "storage", "local"]);
         check(Access::Upload, &["lmtp", "storage"]);

@@ -13,6 +13,7 @@ use mailstore::flags::Keyword;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::import::Uidl;
 use mailstore::import::tracked::SourceId;
+use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::login::{AppPasswordName, AppPasswordNumber};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueuedMail};
@@ -75,6 +76,7 @@ newtypes! {
     TransferNumber(u64);
 }
 
+scalar!(LinkKind => bool, |kind| kind == Self::Alias, |is_alias| Ok(if is_alias { Self::Alias } else { Self::Removed }));
 scalar!(Uid => u32, |uid| uid.get(), |wire| Self::new(wire).ok_or(DecodeError::Invalid("UID")));
 scalar!(UidValidity => u32, |value| value.get(), |wire| Self::new(wire).ok_or(DecodeError::Invalid("UIDVALIDITY")));
 
@@ -90,6 +92,7 @@ macro_rules! byte_arrays {
 byte_arrays! {
     AccountId: "account id";
     BlobId: "blob id";
+    LinkKey: "link key";
     SessionId: "session id";
     SourceId: "source id";
 }
@@ -141,6 +144,7 @@ encoded! {
     Event: encode_event, decode_event;
     FilterProgram: encode_filter_program, decode_filter_program;
     FilterResult: encode_filter_result, decode_filter_result;
+    Link: encode_link, decode_link;
     QueuedMail: encode_queued_mail, decode_queued_mail;
     Reply: encode_reply, decode_reply;
     RequestId: encode_request_id, decode_request_id;

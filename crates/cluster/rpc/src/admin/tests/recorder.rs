@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::forwarding::{forward, vacation};
 use async_trait::async_trait;
 use futures::StreamExt;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::Address;
 use mailstore::backend::{BackendAssignment, BackendChange, BackendServer, BackendState};
 use mailstore::flags::Keyword;
+use mailstore::forwarding::Forwarding;
+use mailstore::login::ProtocolSwitch;
 use mailstore::login::{
     AppPassword, AppPasswordError, AppPasswordName, AppPasswordNumber, LoginRules, Protocols,
 };
@@ -91,6 +94,12 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
         unsettled_address: None,
         domain_policy: Default::default(),
         is_suspended_by_domain: state == AccountState::Suspended,
+        forwarding: Forwarding {
+            forward: forward(),
+            vacation: Some(vacation()),
+        },
+        is_from_source: true,
+        last_login: Some(Timestamp(8)),
     }
 }
 
@@ -346,6 +355,20 @@ impl Administration for Recorder {
 
     async fn account_restore(&self, account: &AccountSelector) -> Result<(), StoreError> {
         self.record(format!("restore {account:?}")).await;
+        Ok(())
+    }
+
+    async fn account_purge(&self, account: &AccountSelector) -> Result<(), StoreError> {
+        self.record(format!("purge {account:?}")).await;
+        Ok(())
+    }
+
+    async fn account_switch_protocols(
+        &self,
+        account: &AccountSelector,
+        switch: ProtocolSwitch,
+    ) -> Result<(), StoreError> {
+        self.record(format!("switch {account:?} {switch:?}")).await;
         Ok(())
     }
 

@@ -3,8 +3,12 @@
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use mailstore::account::AccountState;
+use mailstore::address::Address;
 use mailstore::domain::{Domain, DomainChange, DomainError, DomainName, DomainSettings};
+use mailstore::links::{HeldAddress, Holder};
+use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::name::MailboxName;
+use mailstore::ports::Administration;
 use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::Rights;
@@ -32,6 +36,21 @@ fn domain() -> Domain {
         assigned_bytes: 6,
         policy_version: 7,
         is_policy_pending: true,
+        teams: 8,
+    }
+}
+
+fn held() -> HeldAddress {
+    let holder = Holder {
+        id: AccountId([3; 16]),
+        address: address("info@example.org"),
+        is_team: true,
+        is_removed: false,
+    };
+    HeldAddress {
+        address: address("sales@example.org"),
+        is_alias: true,
+        holder: Some(holder),
     }
 }
 
@@ -82,6 +101,33 @@ impl TenantAdministration for Recorder {
         Ok(stream::iter([Ok(account(AccountState::Suspended))]).boxed())
     }
 
+    async fn domain_removed_accounts(
+        &self,
+        name: &DomainName,
+        page: AccountPage,
+    ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
+        self.record(format!("removed {name} {page:?}")).await;
+        Ok(stream::empty().boxed())
+    }
+
+    async fn domain_aliases(
+        &self,
+        name: &DomainName,
+        after: Option<Address>,
+        limit: Option<u64>,
+    ) -> Result<BoxStream<Result<HeldAddress, StoreError>>, StoreError> {
+        self.record(format!("aliases {name} {after:?} {limit:?}")).await;
+        Ok(stream::iter([Ok(held())]).boxed())
+    }
+
+    async fn address_show(&self, address: &Address) -> Result<HeldAddress, StoreError> {
+        Ok(HeldAddress {
+            address: address.clone(),
+            holder: None,
+            ..held()
+        })
+    }
+
     async fn acl_list(&self, _: &AccountSelector) -> Result<Vec<AclEntry>, StoreError> {
         Ok(vec![entry()])
     }
@@ -127,5 +173,46 @@ async fn tenant_calls_round_trip() {
     };
     assert_eq!(client.acl_set(&demo(), change.clone()).await, Ok(()));
     served.assert_called(&format!("acl {DEMO} {change:?}")).await;
+    served.finish().await;
+}
+
+#[tokio::test]
+async fn portal_calls_round_trip() {
+    let served = Fixture::start();
+    let (client, name, page) = (&served.client, domain().name, AccountPage::default());
+    assert_eq!(
+        client
+            .domain_removed_accounts(&name, page)
+            .await
+            .expect("a list")
+            .count()
+            .await,
+        0
+    );
+    served.assert_called(&format!("removed {name} {page:?}")).await;
+    let after = Some(held().address);
+    let aliases = client
+        .domain_aliases(&name, after.clone(), Some(2))
+        .await
+        .expect("a list");
+    assert_eq!(aliases.collect::<Vec<_>>().await, [Ok(held())]);
+    served
+        .assert_called(&format!("aliases {name} {after:?} Some(2)"))
+        .await;
+    assert_eq!(
+        client.address_show(&held().address).await,
+        Ok(HeldAddress {
+            holder: None,
+            ..held()
+        })
+    );
+    assert_eq!(client.account_purge(&demo()).await, Ok(()));
+    served.assert_called(&format!("purge {DEMO}")).await;
+    let switch = ProtocolSwitch {
+        on: Protocols::NONE,
+        off: Protocols::named(["pop3"]).expect("a protocol"),
+    };
+    assert_eq!(client.account_switch_protocols(&demo(), switch).await, Ok(()));
+    served.assert_called(&format!("switch {DEMO} {switch:?}")).await;
     served.finish().await;
 }

@@ -1,0 +1,53 @@
+//! The calls for team addresses, forwards and vacation replies.
+
+use mailstore::error::DecodeError;
+use mailstore::forwarding::parse_target;
+
+use super::accounts::NewAddress;
+use crate::call::{Items, admin_service};
+use crate::generated::admin as proto;
+use crate::wire::{Format, Required, Wire, messages};
+
+mailstore::forwarding_calls!(admin_service {
+    via calls;
+
+    team_add(address, targets) = admin::TEAM_ADD(TeamAddRequest { address as NewAddress, targets });
+    team_change(team, change) = admin::TEAM_CHANGE(TeamChangeRequest { team, change as Required });
+    team_remove(team) = admin::TEAM_REMOVE(team);
+    domain_teams(name, page) as Items = admin::DOMAIN_TEAMS((name, page));
+    forward_set(account, forward) = admin::FORWARD_SET(ForwardSetRequest { account, forward as Required });
+    vacation_set(account, vacation) = admin::VACATION_SET(VacationSetRequest { account, vacation as Option<Checked> });
+});
+
+messages! {
+    Forward => Forward { targets, keeps_copy };
+    TargetChange => TargetChange { replaces, added, removed };
+    Vacation => Vacation { subject, text, start, end };
+}
+
+impl Wire<Vec<String>> for Targets {
+    fn into_wire(self) -> Vec<String> {
+        self.into_iter().map(Wire::into_wire).collect()
+    }
+
+    fn from_wire(wire: Vec<String>) -> Result<Self, DecodeError> {
+        wire.iter()
+            .map(|text| parse_target(text).ok_or(DecodeError::Invalid("target")))
+            .collect()
+    }
+}
+
+/// A vacation reply that is to be stored.
+struct Checked;
+
+impl Format<Vacation, proto::Vacation> for Checked {
+    fn encode(vacation: Vacation) -> proto::Vacation {
+        vacation.into_wire()
+    }
+
+    fn decode(wire: proto::Vacation, field: &'static str) -> Result<Vacation, DecodeError> {
+        Vacation::from_wire(wire)?
+            .checked()
+            .map_err(|_| DecodeError::Invalid(field))
+    }
+}
