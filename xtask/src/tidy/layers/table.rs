@@ -38,6 +38,7 @@ pub const TABLE: &[Row] = &[
     row(2, "backup", &["mailstore", "mailstore-engine", "packs"]),
     row(3, "oauth", &["sasl", "http-client", "mailstore", "tls"]),
     row(3, "userdb", &["sasl", "mailstore", "tls"]),
+    row(3, "webhook", &["http-client", "mailstore"]),
     row(3, "smarthost", &["sasl", "lmtp-wire", "mailstore", "tls"]),
     row(2, "router", &["encryption", "mailstore", "rpc", "topology"]),
     row(
@@ -161,6 +162,7 @@ pub const TABLE: &[Row] = &[
             "smarthost",
             "tls",
             "topology",
+            "webhook",
         ],
     ),
     row(
@@ -353,6 +355,7 @@ pub const TABLE: &[Row] = &[
             "topology",
             "userdb",
             "wal",
+            "webhook",
         ],
     ),
     row(
