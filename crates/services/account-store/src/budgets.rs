@@ -82,7 +82,7 @@ impl AccountLimit {
                 "its scripts pause, and incoming mail is kept unfiltered (`sieve.cpu_per_hour_max`)"
             }
             Self::ScriptRecipients => {
-                "its scripts send nothing, and the messages are kept (`sieve.recipients_per_hour_max`)"
+                "its scripts send nothing and the messages are kept, or the external copies of a team address wait (`sieve.recipients_per_hour_max`)"
             }
         }
     }
@@ -185,14 +185,38 @@ impl AccountStore {
     /// Counts the recipients of mail that scripts are about to queue. Returns `false`, and reports the limit, if there are too
     /// many.
     pub fn admit_recipients(&self, account: AccountId, recipients: usize) -> bool {
-        let capacity = self.options().budgets.script_recipients;
-        let cost = Cost::of(recipients as u64, capacity.into(), HOUR);
         let (key, now) = ((account, Bucket::Recipients), self.environment().uptime());
-        let is_admitted = capacity == 0 || self.budgets().buckets.lock().try_take(key, cost, now);
+        let cost = self.recipients_cost(recipients);
+        let is_admitted = cost.is_none_or(|cost| self.budgets().buckets.lock().try_take(key, cost, now));
         if !is_admitted {
             self.report_limit(account, AccountLimit::ScriptRecipients);
         }
         is_admitted
+    }
+
+    /// Returns how long the external copies of a team address have to wait, because earlier ones have overdrawn its budget.
+    #[must_use]
+    pub fn copies_pause(&self, team: AccountId) -> Duration {
+        let (key, now) = ((team, Bucket::Recipients), self.environment().uptime());
+        self.recipients_cost(0).map_or(Duration::ZERO, |cost| {
+            self.budgets().buckets.lock().wait(key, cost, now)
+        })
+    }
+
+    /// Counts external copies of a team address that are about to be sent, and reports the limit if the next ones have to wait.
+    pub fn charge_copies(&self, team: AccountId, recipients: usize) {
+        if let Some(cost) = self.recipients_cost(recipients) {
+            let (key, now) = ((team, Bucket::Recipients), self.environment().uptime());
+            self.budgets().buckets.lock().take(key, cost, now);
+        }
+        if !self.copies_pause(team).is_zero() {
+            self.report_limit(team, AccountLimit::ScriptRecipients);
+        }
+    }
+
+    fn recipients_cost(&self, recipients: usize) -> Option<Cost> {
+        let capacity = self.options().budgets.script_recipients;
+        (capacity > 0).then(|| Cost::of(recipients as u64, capacity.into(), HOUR))
     }
 
     /// Counts and logs that an account has reached a limit.

@@ -7,6 +7,7 @@ use mailstore::domain::DomainCommand;
 use mailstore::flags::FlagOperation;
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
+use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
 use mailstore::rights::Grantee;
 use mailstore::transfer::TransferCommand;
@@ -44,9 +45,15 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
 fn required_level(command: &Command) -> FeatureLevel {
     match command {
         _ if has_fallbacks(command.without_context()) => FeatureLevel::SAFEGUARDS,
-        Command::Account(AccountCommand::Border(_) | AccountCommand::Pack(_))
+        Command::Account(
+            AccountCommand::Border(_)
+            | AccountCommand::Pack(_)
+            | AccountCommand::Forwarding(_)
+            | AccountCommand::Webhook(_)
+            | AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)),
+        )
         | Command::Address(AddressCommand::TakeOver { .. })
-        | Command::Domain(DomainCommand::Create(..)) => FeatureLevel::BORDERS,
+        | Command::Domain(DomainCommand::Create(..) | DomainCommand::ChangeLinks(_)) => FeatureLevel::BORDERS,
         Command::Domain(_)
         | Command::Account(AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_)) => {
             FeatureLevel::TENANTS
@@ -408,6 +415,7 @@ mod tests {
                 content: mailstore::ports::DeliveryContent::Inline(bytes::Bytes::new()),
                 notify_owner: true,
                 fallback: Some(Box::default()),
+                team_copy: None,
             }],
             ..NewDelivery::default()
         };

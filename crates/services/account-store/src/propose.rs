@@ -11,6 +11,7 @@ use mailstore::policy::{EntryPolicy, Origin};
 use mailstore::script::ScriptCommand;
 use mailstore::transfer::TransferCommand;
 use mailstore::urlauth::AccessKey;
+use mailstore::webhook::EventKinds;
 use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
 use replicas::random;
 use topology::FeatureLevel;
@@ -111,13 +112,8 @@ impl AccountStore {
                 Subject::Account(account) => Some(*account),
                 Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
             };
-            let origin = (self.feature_level() >= FeatureLevel::TENANTS).then_some(origin);
-            let has_policy = self.feature_level() >= FeatureLevel::POLICIES;
             let mut entry = Entry {
-                policy: has_policy.then(|| EntryPolicy {
-                    has_wide_limits: self.feature_level() >= FeatureLevel::BORDERS,
-                    ..self.options().policy.for_command(&command, origin)
-                }),
+                policy: self.policy_for(&command, origin),
                 subject,
                 request,
                 time: self.steady_now(),
@@ -138,6 +134,27 @@ impl AccountStore {
                 _ => {}
             }
             reply
+        })
+    }
+
+    /// Returns the policy of an entry, as far as every node supports it.
+    fn policy_for(&self, command: &Command, origin: Origin) -> Option<EntryPolicy> {
+        let level = self.feature_level();
+        (level >= FeatureLevel::POLICIES).then(|| {
+            let policy = self
+                .options()
+                .policy
+                .for_command(command, (level >= FeatureLevel::TENANTS).then_some(origin));
+            let has_wide_limits = level >= FeatureLevel::BORDERS;
+            EntryPolicy {
+                has_wide_limits,
+                events: if has_wide_limits {
+                    policy.events
+                } else {
+                    EventKinds::default()
+                },
+                ..policy
+            }
         })
     }
 
@@ -266,6 +283,8 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::DropShares(_)
         | AccountCommand::Border(_)
         | AccountCommand::Pack(_)
+        | AccountCommand::Forwarding(_)
+        | AccountCommand::Webhook(_)
         | AccountCommand::ChangeLogin(_) => false,
     }
 }

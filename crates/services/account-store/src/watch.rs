@@ -112,6 +112,7 @@ fn account_of(event: &Event) -> Option<AccountId> {
         | Event::AccountChanged { account, .. }
         | Event::TransferBegun { account }
         | Event::OutgoingAdded { account }
+        | Event::WebhookQueued { account }
         | Event::ImapSieveEventQueued { account } => Some(account),
         Event::SlotOwned { .. } | Event::SlotReleased { .. } => None,
     }
@@ -158,6 +159,7 @@ impl WatchHub {
                 // These are invisible to mailbox watchers.
                 Event::TransferBegun { .. }
                 | Event::OutgoingAdded { .. }
+                | Event::WebhookQueued { .. }
                 | Event::ImapSieveEventQueued { .. }
                 | Event::SlotOwned { .. } => continue,
                 Event::MailboxChanged { account, mailbox, .. }

@@ -4,6 +4,7 @@
 //! The filter must not run again: it would find its own tracking records and decide differently.
 
 mod siblings;
+mod team;
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use mailstore::ids::RequestId;
 use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
+use mailstore::ports::Overlap;
 use mailstore::ports::{DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
@@ -52,8 +54,8 @@ pub struct Inbound {
 
 impl Inbound {
     /// Checks that the account accepts a message of this size now, allowing for the quota grace. A message too large for
-    /// any account is rejected as such when it arrives.
-    pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<(), StoreError> {
+    /// any account is rejected as such when it arrives. Returns whether the account is a team address.
+    pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError> {
         let size = size.min(self.message_bytes_max);
         let size = size.saturating_sub(self.grace_bytes);
         self.store
@@ -62,7 +64,10 @@ impl Inbound {
         let now = self.store.steady_now();
         self.store
             .read_account(account, move |rows| match tables::backend(rows, now)? {
-                None => tables::check_append(rows, &MailboxName::inbox(), size),
+                None => {
+                    tables::check_append(rows, &MailboxName::inbox(), size)?;
+                    Ok(read::team_targets(rows)?.is_some())
+                }
                 Some(_) => Err(ON_BACKEND),
             })
             .await
@@ -105,12 +110,16 @@ impl Inbound {
         Box::pin(async move {
             let name = self.delivery_request_id(envelope, detail);
             let recorded = self.recorded(account, name).await?;
-            if recorded.is_none() && self.delivery_backend(account).await?.is_some() {
-                return Ok(DeliveryOutcome::Deferred(ON_BACKEND));
-            }
             let delivered = match recorded {
                 Some(outcome) => outcome.map(|()| DeliveryOutcome::Done),
                 None => {
+                    let now = self.store.steady_now();
+                    let kind = self.store.read_account(account, move |rows| {
+                        Ok((tables::backend(rows, now)?, read::team_targets(rows)?))
+                    });
+                    let (None, targets) = kind.await? else {
+                        return Ok(DeliveryOutcome::Deferred(ON_BACKEND));
+                    };
                     let (content, bytes, inline_blobs) = match content {
                         DeliveryContent::Stored(stored) => (stored, None, Vec::new()),
                         DeliveryContent::Inline(bytes) => {
@@ -121,7 +130,7 @@ impl Inbound {
                             (stored, Some(bytes), inline_blobs)
                         }
                     };
-                    let incoming = Incoming {
+                    let mut incoming = Incoming {
                         store: &self.store,
                         sender_rewriting: self.outbox.sender_rewriting(),
                         bytes,
@@ -130,9 +139,18 @@ impl Inbound {
                         detail,
                         detail_names: detail_names(detail, self.detail_filing.as_ref()),
                         content,
+                        identity: envelope.transaction,
                         envelope,
                     };
-                    self.decide(&incoming, name, &inline_blobs).await
+                    if envelope.overlap != Overlap::None || targets.is_some() {
+                        incoming.identity = team::message_key(&incoming).await?.0;
+                    }
+                    match targets {
+                        Some(targets) => {
+                            Box::pin(self.queue_copies(&incoming, &targets, name, inline_blobs)).await
+                        }
+                        None => self.decide(&incoming, name, &inline_blobs).await,
+                    }
                 }
             };
             match delivered {
@@ -197,7 +215,9 @@ impl Inbound {
                 .await?;
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
             let made = store_generated_content(incoming, &decision).await?;
-            let has_siblings = name.is_some() && !incoming.envelope.is_sole_recipient_of_account;
+            let envelope = incoming.envelope;
+            let has_siblings = name.is_some()
+                && (!envelope.is_sole_recipient_of_account || envelope.overlap != Overlap::None);
             let log = DecisionLog::new(&decision);
             let delivery = self
                 .delivery_for_recipient(incoming, decision, has_siblings)

@@ -35,6 +35,8 @@ pub struct Incoming<'a> {
     pub(crate) detail_names: Vec<MailboxName>,
     /// The blob id and size of the content.
     pub content: StoredBlob,
+    /// What its copies in one account have in common: its transaction, or its key if a team address is involved.
+    pub(crate) identity: [u8; 16],
     /// Its envelope.
     pub envelope: &'a DeliveryEnvelope,
 }
@@ -75,6 +77,7 @@ impl<'a> Incoming<'a> {
             detail: None,
             detail_names: Vec::new(),
             content,
+            identity: envelope.transaction,
             envelope,
         }
     }

@@ -5,7 +5,7 @@
 //! | Modules | Purpose |
 //! |---|---|
 //! | `inbound`, `imapsieve` | Run the filter on incoming and on stored messages, and commit its decision |
-//! | `outgoing`, `transfers`, `quota_warnings`, `script_failures`, `spam_training` | Work through queues in the background |
+//! | `outgoing`, `transfers`, `quota_warnings`, `script_failures`, `spam_training`, `webhooks` | Work through queues in the background |
 //! | `filter` | The [`DeliveryFilter`] trait and its implementations |
 //! | `sieve_filter`, `owner_notices`, `fallback` | Run scripts; store notices and the messages of failed actions |
 //! | `copies`, `mail_log` | Build delivery commands and log their effects |
@@ -33,6 +33,7 @@ mod sieve_filter;
 mod spam_training;
 mod srs;
 mod transfers;
+mod webhooks;
 mod work_queue;
 
 pub use decision::{ActionOrigins, Decision, Keep, SharedKeep};
@@ -52,3 +53,4 @@ pub use sieve_filter::{
 pub use spam_training::{SpamClass, SpamFilter, SpamTraining};
 pub use srs::SenderRewriting;
 pub use transfers::Transfers;
+pub use webhooks::{WebhookHealth, WebhookOptions, Webhooks};

@@ -6,6 +6,7 @@ use mail_message::entity::fields_named;
 use mailstore::command::{NewDelivery, Subject};
 use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
+use mailstore::outgoing::OutgoingMail;
 use mailstore::query::MailboxRef;
 use mailstore::{AccountId, BlobId, MailboxId, StoreError, Uid, UidSet};
 use mailstore_engine::read;
@@ -39,7 +40,7 @@ impl DecisionLog {
             fcc: fcc.map(|bytes| BlobId::of(bytes)).collect(),
             is_dropped: !decision.keeps_it()
                 && decision.shared.iter().all(|shared| shared.is_fcc)
-                && !decision.outgoing.iter().any(|mail| mail.notify_owner),
+                && !decision.outgoing.iter().any(passes_on),
         }
     }
 
@@ -63,7 +64,7 @@ impl DecisionLog {
                 ..base.clone()
             });
         }
-        for mail in delivery.outgoing.iter().filter(|mail| mail.notify_owner) {
+        for mail in delivery.outgoing.iter().filter(|mail| passes_on(mail)) {
             let fallback = mail.fallback.as_ref().and_then(|fallback| fallback.copy.as_ref());
             events.extend(mail.recipients.iter().map(|to| MailEvent {
                 event: "redirected",
@@ -152,4 +153,9 @@ fn find_copy(
         }
     }
     Ok((Some(mailbox.id), None))
+}
+
+/// Returns whether outgoing mail carries the message itself, and not a reply to it.
+fn passes_on(mail: &OutgoingMail) -> bool {
+    mail.notify_owner || mail.team_copy.is_some()
 }

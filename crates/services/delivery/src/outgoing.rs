@@ -12,9 +12,9 @@ mod bounce;
 mod fallback;
 mod original;
 mod report;
-mod schedule;
 mod send;
 mod status;
+mod team_copies;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -23,6 +23,7 @@ use account_store::AccountStore;
 use futures::future::BoxFuture;
 use mailstore::command::Subject;
 use mailstore::outgoing::OutgoingQueue;
+use mailstore::outgoing::Route;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -38,8 +39,8 @@ use tokio_util::sync::CancellationToken;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
 use crate::queues::{AccountQueue, AllQueuesDue, find_queues};
+use crate::queues::{QueueStatus, Schedule};
 use crate::srs::SenderRewriting;
-use schedule::{QueueStatus, Schedule};
 
 /// Maximum number of discovered accounts waiting to be scheduled.
 const FOUND_MAX: usize = 64;
@@ -79,7 +80,10 @@ pub struct Outbox {
     smarthost: Option<Arc<dyn Smarthost>>,
     fallbacks: Fallbacks,
     notifier: OwnerNotifier,
+    /// The queues with mail for the smarthost.
     schedule: Schedule,
+    /// The queues with copies for targets that may be local.
+    local_schedule: Schedule,
     recipients: OnceLock<Counter<u64>>,
     returned: OnceLock<Counter<u64>>,
     /// The last connection error, for administrators.
@@ -110,6 +114,7 @@ impl Outbox {
             fallbacks,
             notifier,
             schedule: Schedule::default(),
+            local_schedule: Schedule::default(),
             recipients: OnceLock::new(),
             returned: OnceLock::new(),
             send_error: Mutex::default(),
@@ -188,6 +193,10 @@ impl Outbox {
             .build();
     }
 
+    pub(crate) fn has_smarthost(&self) -> bool {
+        self.smarthost.is_some()
+    }
+
     /// Returns the number of queued messages and the age of the oldest.
     fn outgoing_waiting(&self) -> (u64, Duration) {
         let leads = |group| self.store.replication().leads(group);
@@ -213,7 +222,9 @@ impl Outbox {
                     self.schedule_found(queues)
                 )
             };
-            let senders = (0..self.options.senders).map(|_| self.run_sender(router, stop));
+            let senders = (0..self.options.senders).map(|_| {
+                futures::future::join(self.run_sender(router, stop), self.run_local_sender(router, stop))
+            });
             let shutdown_deadline = async {
                 stop.cancelled().await;
                 tokio::time::sleep(SHUTDOWN_GRACE).await;
@@ -229,16 +240,24 @@ impl Outbox {
 
     async fn schedule_found(&self, mut found: mpsc::Receiver<AccountQueue>) {
         while let Some(queue) = found.recv().await {
-            if let Some(queue_status) = self.queue_status(queue).await {
-                self.schedule.found(queue, queue_status);
+            for (route, schedule) in [
+                (Route::Smarthost, &self.schedule),
+                (Route::Local, &self.local_schedule),
+            ] {
+                if let Some(queue_status) = self.queue_status(queue, route).await {
+                    schedule.found(queue, queue_status);
+                }
             }
         }
     }
 
     /// Returns when a queue is next due, or `None` if it is empty or held, or another node leads it.
-    async fn queue_status(&self, queue: AccountQueue) -> Option<QueueStatus> {
-        match self.outgoing_in(queue).await {
-            Ok(found) => found.as_ref().map(QueueStatus::from),
+    async fn queue_status(&self, queue: AccountQueue, route: Route) -> Option<QueueStatus> {
+        match self.outgoing_in(queue, route).await {
+            Ok(found) => found.map(|found| QueueStatus {
+                due: self.due_within_budget(queue, &found.next),
+                ..QueueStatus::from(&found)
+            }),
             Err(error) => {
                 tracing::info!(account = %queue.account, %error, "failed to read an outgoing queue; will retry");
                 let now = self.store.steady_now();
@@ -251,12 +270,17 @@ impl Outbox {
         }
     }
 
-    /// Returns the state of a queue, if this node leads it. The queue of a suspended or removed account is held.
-    async fn outgoing_in(&self, queue: AccountQueue) -> Result<Option<OutgoingQueue>, StoreError> {
-        let query = |rows: &dyn ReadRows| match read::is_active(rows)? {
-            true => Ok(read::outgoing_queue(rows)?),
-            false => Ok(None),
-        };
+    /// Returns the state of a queue, if this node leads it. A suspended or removed account sends nothing to the smarthost.
+    async fn outgoing_in(
+        &self,
+        queue: AccountQueue,
+        route: Route,
+    ) -> Result<Option<OutgoingQueue>, StoreError> {
+        let query =
+            move |rows: &dyn ReadRows| match route == Route::Smarthost && read::is_outgoing_held(rows)? {
+                true => Ok(None),
+                false => Ok(read::outgoing_queue(rows, route)?),
+            };
         let found = self
             .store
             .query_group(queue.group, Subject::Account(queue.account), query);
@@ -281,7 +305,7 @@ impl Outbox {
                 continue;
             };
             let sent = self.send_next(router, queue, &mut connection).await;
-            let queue_status = self.queue_status(queue).await;
+            let queue_status = self.queue_status(queue, Route::Smarthost).await;
             let schedule = &self.schedule;
             schedule.release(queue, queue_status, self.store.steady_now());
             let Err(send_error) = sent else {

@@ -1,9 +1,10 @@
-//! Per-account work queues: transfers, outgoing mail and IMAPSIEVE events.
+//! Per-account work queues: transfers, outgoing mail, IMAPSIEVE events and webhook events.
 //!
 //! The leader of an account's group processes its queues. It learns of non-empty queues from applied entries
 //! (`due.rs`), and from one scan when it becomes leader of a group or receives slots. It never polls.
 
 mod due;
+mod schedule;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use tokio::sync::mpsc;
 use due::Due;
 
 pub use due::{AllQueuesDue, QueuesDue};
+pub(crate) use schedule::{QueueStatus, Schedule};
 
 /// Delay before a failed scan of a group is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

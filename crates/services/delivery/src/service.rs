@@ -18,6 +18,7 @@ use crate::quota_warnings::{QuotaWarner, QuotaWarnings};
 use crate::script_failures::ScriptFailures;
 use crate::spam_training::{SpamFilter, SpamTraining};
 use crate::transfers::Transfers;
+use crate::webhooks::Webhooks;
 
 /// Limits and policies of delivery.
 #[derive(Clone, Debug)]
@@ -65,6 +66,8 @@ pub struct DeliveryService {
     pub script_failures: Arc<ScriptFailures>,
     /// Trains the spam filter.
     pub spam_training: SpamTraining,
+    /// Sends events to the operator's receiver.
+    pub webhooks: Arc<Webhooks>,
 }
 
 impl DeliveryService {
@@ -118,6 +121,7 @@ impl DeliveryService {
             quota_warner: QuotaWarner::new(store.clone(), notifier, options.quota_warnings),
             script_failures,
             spam_training: SpamTraining::new(store.clone(), parts.spam_filter),
+            webhooks: Arc::new(Webhooks::new(store.clone())),
         }
     }
 

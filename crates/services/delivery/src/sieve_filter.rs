@@ -9,6 +9,7 @@ mod decide;
 mod destination;
 mod effort;
 mod environment;
+mod generated;
 mod lists;
 mod prefetch;
 mod shared;
@@ -27,6 +28,7 @@ use consensus::CallCost;
 use jiff::tz::TimeZone;
 use mailstore::address::Address;
 use mailstore::fallback::ScriptLine;
+use mailstore::forwarding::Forwarding;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::ScriptDiagnostic;
 use mailstore::query::AccountInfo;
@@ -135,6 +137,10 @@ impl SieveFilter {
         }
     }
 
+    pub(crate) fn allows_redirects(&self) -> bool {
+        self.options.run.redirects_max > 0
+    }
+
     /// Returns the compile errors of a user's script. Blocks.
     pub(crate) fn diagnostics(&self, script: &[u8]) -> Vec<ScriptDiagnostic> {
         let Err(errors) = self.compiled.check(script) else {
@@ -213,14 +219,18 @@ impl SieveFilter {
         let has_others = site.has_any();
         let asked = incoming.query(move |rows| {
             let own = read::active_script(rows)?;
-            if own.is_none() && !has_others {
+            if own.is_none() && !has_others && read::forwarding(rows)? == Forwarding::default() {
                 return Ok(None);
             }
             Ok(Some((own, tables::account_info(rows)?)))
         });
-        let Some((own, info)) = asked.await? else {
+        let Some((own, mut info)) = asked.await? else {
             return Ok(None);
         };
+        if !self.allows_redirects() {
+            info.forwarding.forward.targets.clear();
+        }
+        let generated = generated::script(&info.forwarding, incoming.store.environment().now())?;
         let own = match own {
             Some(script)
                 if incoming
@@ -235,7 +245,7 @@ impl SieveFilter {
             None => None,
         };
         let domain = environment::domain_of(info.account.address.as_str());
-        let scripts = site.chain(&domain.unwrap_or_default(), own);
+        let scripts = site.chain(&domain.unwrap_or_default(), generated.into_iter().chain(own));
         Ok((!scripts.is_empty()).then_some((scripts, info)))
     }
 
@@ -340,6 +350,10 @@ impl SieveFilter {
             name_style: self.options.name_style.clone(),
             shared: SharedMailboxes::new(self.options.public_account.clone()),
             site_scripts: Vec::new(),
+            forwarding: match incoming.is_stored {
+                true => Forwarding::default(),
+                false => account.forwarding.clone(),
+            },
         })
     }
 
@@ -371,7 +385,8 @@ impl SieveFilter {
         scripts: Vec<NamedScript>,
         mut context: ScriptEnvironment,
     ) -> Result<RunResult, StoreError> {
-        let options = self.options.run.clone();
+        let mut options = self.options.run.clone();
+        generated::adapt(&mut options, &context.forwarding, owner.store.environment().now());
         let effort = effort(&scripts, &context.message);
         let cpu_time = owner.store.environment().cpu_clock();
         let work = match context.trigger {

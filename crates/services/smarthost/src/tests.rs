@@ -37,6 +37,7 @@ fn mail(recipients: &[&str]) -> OutgoingMail {
         address: (*address).to_owned(),
         reports: None,
         original: None,
+        account: None,
     });
     OutgoingMail {
         sender: "ada@example.org".to_owned(),
@@ -48,6 +49,7 @@ fn mail(recipients: &[&str]) -> OutgoingMail {
         content: DeliveryContent::Inline(Bytes::new()),
         notify_owner: false,
         fallback: None,
+        team_copy: None,
     }
 }
 

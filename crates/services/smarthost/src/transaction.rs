@@ -50,6 +50,7 @@ impl SmtpConnection {
             address: recipient.to_owned(),
             reports: None,
             original: None,
+            account: None,
         };
         let command = match rcpt(&self.session.offers, &recipient) {
             Ok(command) => command,

@@ -1,4 +1,5 @@
 //! Deduplicates actions when several recipients of a transaction resolve to one account, by aliases or subaddresses.
+//! Copies that come through team addresses count as such recipients.
 //!
 //! Scripts run for each recipient, and their decisions are merged: each mailbox and each redirect address gets the
 //! message once. The first delivery records its actions, and the others skip them.
@@ -20,7 +21,7 @@ const REPLY: &str = "reply";
 
 /// Returns the tracking key of an action in a transaction.
 pub(super) fn once_key(incoming: &Incoming<'_>, kind: &str, target: &str) -> TrackingKey {
-    TrackingKey::of(&[kind.as_bytes(), &incoming.envelope.transaction, target.as_bytes()])
+    TrackingKey::of(&[kind.as_bytes(), &incoming.identity, target.as_bytes()])
 }
 
 impl Inbound {

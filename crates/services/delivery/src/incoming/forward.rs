@@ -19,6 +19,17 @@ const REDIRECTED_FROM: &str = "X-Sieve-Redirected-From";
 const DELIVERED_MAX: usize = 2;
 
 impl Incoming<'_> {
+    /// Builds the mail by which a team address passes the message on, without recipients. Returns `None` on a mail loop.
+    pub(crate) async fn passed_on(&self) -> Result<Option<OutgoingMail>, StoreError> {
+        let mail = self.forwarded(Vec::new(), None).await?;
+        // Only the copies that leave the cluster get another sender.
+        Ok(mail.map(|mail| OutgoingMail {
+            sender: self.envelope.sender.clone(),
+            notify_owner: false,
+            ..mail
+        }))
+    }
+
     /// Builds the redirect of the message, or of a script's modified version, leaving its bytes unchanged. Returns
     /// `None` on a mail loop; the caller then keeps the message.
     ///
@@ -29,7 +40,7 @@ impl Incoming<'_> {
     /// If the message cannot be read, or the modified version cannot be stored.
     pub async fn forwarded(
         &self,
-        to: OutgoingRecipient,
+        recipients: Vec<OutgoingRecipient>,
         changed: Option<Bytes>,
     ) -> Result<Option<OutgoingMail>, StoreError> {
         let (header, account) = (self.bytes(0, HEADER_BYTES_MAX).await?, self.account().await?);
@@ -52,7 +63,7 @@ impl Incoming<'_> {
             sender: self
                 .sender_rewriting
                 .map_or_else(|| sender.clone(), |rewriting| rewriting.rewritten(sender, now)),
-            recipients: vec![to],
+            recipients,
             reported: None,
             envelope_id: None,
             deliver_by: None,
@@ -60,6 +71,7 @@ impl Incoming<'_> {
             content,
             notify_owner: true,
             fallback: None,
+            team_copy: None,
         }))
     }
 }

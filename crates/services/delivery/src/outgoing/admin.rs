@@ -8,6 +8,7 @@ use futures::stream::try_unfold;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::command::{Command, Subject};
 use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
+use mailstore::outgoing::{Route, TeamCopy};
 use mailstore::ports::{BoxStream, QueueScope};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -86,7 +87,7 @@ impl Outbox {
         let (now, send_error) = (self.store.steady_now(), self.send_error.lock().clone());
         let query = move |rows: &dyn ReadRows| {
             let address = tables::account(rows)?.address;
-            let hold = (!read::is_active(rows)?).then(|| HELD.to_owned());
+            let hold = read::is_outgoing_held(rows)?.then(|| HELD.to_owned());
             let found = read::outgoing_after(rows, after, PAGE_MESSAGES)?;
             let is_full = found.len() == PAGE_MESSAGES && filter.number.is_none();
             let next = found.last().filter(|_| is_full).map(|last| QueueCursor {
@@ -112,6 +113,12 @@ impl Outbox {
                 last_result: hold
                     .clone()
                     .or(send_error.clone().filter(|_| outgoing.due <= now))
+                    .filter(|_| {
+                        outgoing
+                            .mail
+                            .team_copy
+                            .is_none_or(|copy| copy == TeamCopy::Relayed)
+                    })
                     .or(outgoing.last_result),
             });
             Ok::<_, StoreError>((page.collect(), next))
@@ -135,10 +142,10 @@ impl Outbox {
             report: false,
             discard: true,
         };
-        let next = |rows: &dyn ReadRows| match read::is_active(rows)? {
-            // It has been restored in the meantime.
-            true => Ok(None),
-            false => Ok(read::next_outgoing(rows)?),
+        let next = |rows: &dyn ReadRows| match read::is_outgoing_held(rows)? {
+            true => Ok(read::next_outgoing(rows, Route::Smarthost)?),
+            // It has been restored in the meantime, or is a team address that is still passing mail on.
+            false => Ok(None),
         };
         while let Some(outgoing) = self.store.read_account(account, next).await? {
             self.remove(account, outgoing.number, removal).await?;

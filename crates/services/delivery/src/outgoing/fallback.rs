@@ -9,7 +9,7 @@ use mailstore::message::EmailId;
 use mailstore::outgoing::{Outgoing, OutgoingMail};
 use mailstore::ports::DeliveryContent;
 use mailstore::script::TrackingKey;
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use replicas::random;
 
@@ -65,10 +65,10 @@ impl Outbox {
             self.log_missing_smarthost();
             "The message was not sent: no smarthost is configured."
         } else {
-            let queue = self
+            let queued = self
                 .store
-                .read_account(account, |rows| Ok(read::outgoing_queue(rows)?));
-            let queued = queue.await?.map_or(0, |queue| queue.waiting);
+                .read_account(account, |rows| Ok(read::outgoing_count(rows)?))
+                .await?;
             if queued as usize + decision.outgoing.len() <= OUTGOING_MAX as usize {
                 return Ok(decision);
             }
@@ -101,11 +101,20 @@ impl Outbox {
         let Some((recipient, status)) = statuses.iter().find(|(_, status)| status.is_failure()) else {
             return Ok(());
         };
+        if outgoing.mail.team_copy.is_some() && !outgoing.mail.sender.is_empty() {
+            // A removed team address keeps nothing, so the copy waits until the sender can be told.
+            let state = self.store.read_account(account, tables::account).await?.state;
+            if matches!(state, AccountState::Removed { .. }) {
+                return Err(Rejection::AccountNotActive.into());
+            }
+        }
         let reason = status.refusal().map(reason).unwrap_or_default();
         let cause = format!("The message was not sent to {}: {reason}", recipient.address);
         let (fallback, inline_blobs) = match &outgoing.mail.fallback {
             Some(fallback) => (Fallback::clone(fallback), Vec::new()),
-            None if is_redirect(&outgoing.mail) => self.derive_fallback(account, outgoing).await?,
+            None if is_redirect(&outgoing.mail) || outgoing.mail.team_copy.is_some() => {
+                self.derive_fallback(account, outgoing).await?
+            }
             None => return Ok(()),
         };
         self.fallbacks
@@ -113,8 +122,8 @@ impl Outbox {
             .await
     }
 
-    /// Returns the fallback of a redirect that was queued below feature level 7. Nothing records whether its script also stored
-    /// the message, so the account is searched for it.
+    /// Returns the fallback of a team copy, or of a redirect that was queued below feature level 7. Nothing records whether the
+    /// account has the message, so it is searched for it.
     async fn derive_fallback(
         &self,
         account: AccountId,

@@ -54,6 +54,7 @@ impl Report<'_> {
                 address: self.outgoing.mail.sender.clone(),
                 reports: Some(DsnNotify::NONE),
                 original: None,
+                account: None,
             }],
             // If it cannot be delivered, the account's owner gets it in full.
             reported: Some(DsnReturn::Full),
@@ -63,6 +64,7 @@ impl Report<'_> {
             content: DeliveryContent::Inline(self.message_bytes().into()),
             notify_owner: true,
             fallback: None,
+            team_copy: None,
         }
     }
 
@@ -187,6 +189,12 @@ pub(super) fn reason(refusal: &Refusal) -> String {
     let explanation = match (&refusal.reply, refusal.status.as_str()) {
         (Some(reply), _) => return shortened(&reply.to_string()),
         (None, "4.4.1") => "the next server cannot be reached",
+        (None, "4.2.2") => "the mailbox is full",
+        (None, "4.3.0") => "the mailbox is temporarily unavailable",
+        (None, "4.4.5") => "the team address has sent too much mail",
+        (None, "5.1.1") => "there is no such address",
+        (None, "5.4.6") => "the address passes its mail on in a circle",
+        (None, "5.7.1") => "the recipient has rejected it",
         (None, STOPPED) => "an administrator removed it from the queue",
         (None, "5.1.3" | "5.1.7") => "the mail address is invalid",
         (None, "5.3.3") => "the next server cannot guarantee delivery in time",
@@ -227,6 +235,7 @@ mod tests {
             address: address.to_owned(),
             reports: None,
             original: Some("rfc822;ada@example.org".to_owned()),
+            account: None,
         }
     }
 
@@ -250,6 +259,7 @@ mod tests {
                 content: DeliveryContent::Inline(Bytes::new()),
                 notify_owner: true,
                 fallback: None,
+                team_copy: None,
             },
             created: Timestamp(1_767_225_600_000),
             attempts: 3,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use mailstore::command::{Command, Subject};
+use mailstore::outgoing::Route;
 use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient};
 use mailstore::ports::DeliveryContent;
 use mailstore::time::Timestamp;
@@ -37,9 +38,9 @@ pub(super) enum SendFailure {
 pub(super) struct Attempt {
     pub(super) outgoing: Outgoing,
     /// The number of attempts, including this one.
-    count: u32,
+    pub(super) count: u32,
     /// Until when no other attempt starts.
-    until: Timestamp,
+    pub(super) until: Timestamp,
     /// Whether the smarthost is unreachable, so that no DSN can be sent either.
     pub(super) is_unreachable: bool,
 }
@@ -74,11 +75,20 @@ impl Outbox {
         queue: AccountQueue,
         kept: &mut Option<Box<dyn Connection>>,
     ) -> Result<(), SendFailure> {
-        let found = self.outgoing_in(queue).await.map_err(SendFailure::Storage)?;
+        let found = self
+            .outgoing_in(queue, Route::Smarthost)
+            .await
+            .map_err(SendFailure::Storage)?;
         let now = self.store.steady_now();
-        let Some(outgoing) = found.map(|found| found.next).filter(|next| next.due <= now) else {
+        let Some(outgoing) = found
+            .map(|found| found.next)
+            .filter(|next| self.due_within_budget(queue, next) <= now)
+        else {
             return Ok(());
         };
+        if self.give_up_throttled(router, queue, &outgoing).await {
+            return Ok(());
+        }
         let connected = self.connected(kept.take()).await;
         self.record_connection(connected.as_ref().err());
         let mut connection = match connected {
@@ -103,6 +113,9 @@ impl Outbox {
             return Err(SendFailure::Storage(error));
         }
         let mail = &attempt.outgoing.mail;
+        if mail.team_copy.is_some() && attempt.count == 1 {
+            self.store.charge_copies(queue.account, mail.recipients.len());
+        }
         let sent = tokio::time::timeout(time, self.send(queue, mail, &mut *connection)).await;
         let results = match sent.unwrap_or(Err(SmarthostError::Timeout(time))) {
             Ok(results) => {
@@ -139,8 +152,8 @@ impl Outbox {
                 return has_given_up;
             };
             after = Some(outgoing.number);
-            if outgoing.due > now {
-                // The previous leader may still be sending it.
+            if outgoing.due > now || outgoing.mail.route() == Route::Local {
+                // The previous leader may still be sending it, or it needs no smarthost.
                 continue;
             }
             let unreachable = RecipientResult::Deferred(Refusal::local("4.4.1"));
@@ -209,7 +222,7 @@ impl Outbox {
 
     /// Commits the result of an attempt, together with the DSN for the sender. Failed recipients stay queued until
     /// their failure could be reported.
-    async fn finish_attempt(
+    pub(super) async fn finish_attempt(
         &self,
         router: &Router,
         queue: AccountQueue,
@@ -233,7 +246,11 @@ impl Outbox {
             matches!(status, RecipientStatus::Deferred(_))
         };
         let (mut waiting, mut settled): (Vec<_>, Vec<_>) = statuses.into_iter().partition(is_deferred);
-        let handled = match self.keep_if_failed(queue.account, outgoing, &settled).await {
+        // A team address has nobody who would read a kept message, so the sender is told instead, if that is possible.
+        let can_bounce = !outgoing.mail.sender.is_empty() && self.has_smarthost() && !attempt.is_unreachable;
+        let is_reported = outgoing.mail.team_copy.is_some() && can_bounce;
+        let failed = if is_reported { &[] } else { settled.as_slice() };
+        let handled = match self.keep_if_failed(queue.account, outgoing, failed).await {
             Ok(()) => self.report_status(queue, attempt, &settled).await,
             Err(error) => Err(error),
         };
@@ -326,13 +343,13 @@ impl Outbox {
             result,
             reply = reply.map(|reply| reply.code),
             status = refusal.map(|refusal| refusal.status.as_str()),
-            "mail of a script"
+            "mail of a {}", if attempt.outgoing.mail.team_copy.is_some() { "team address" } else { "script" }
         );
     }
 }
 
 /// Returns the timeout of an attempt to send a message.
-fn attempt_timeout(mail: &OutgoingMail) -> Duration {
+pub(super) fn attempt_timeout(mail: &OutgoingMail) -> Duration {
     let bytes = match &mail.content {
         DeliveryContent::Stored(stored) => stored.size.into(),
         DeliveryContent::Inline(bytes) => bytes.len() as u64,

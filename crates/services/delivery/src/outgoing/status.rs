@@ -88,6 +88,7 @@ mod tests {
                     address: String::new(),
                     reports: *reports,
                     original: None,
+                    account: None,
                 })
             });
             assert_eq!(reported.collect::<Vec<_>>(), reports, "{status:?}");

@@ -27,6 +27,8 @@ pub struct AllQueuesDue {
     pub(crate) outgoing: QueuesDue,
     /// IMAPSIEVE events.
     pub(crate) imapsieve_events: QueuesDue,
+    /// Events for the webhook.
+    pub(crate) webhook_events: QueuesDue,
     /// Unfinished restores, which the leader finds in the same way and reports.
     pub restores: QueuesDue,
 }
@@ -57,6 +59,7 @@ impl AllQueuesDue {
             Event::TransferBegun { account } => self.transfers.account(account),
             Event::OutgoingAdded { account } => self.outgoing.account(account),
             Event::ImapSieveEventQueued { account } => self.imapsieve_events.account(account),
+            Event::WebhookQueued { account } => self.webhook_events.account(account),
             Event::SlotOwned { slot } => self.slot(slot),
             // The account may have been resumed or restored, which releases its held queues.
             Event::AccountChanged {
@@ -79,6 +82,7 @@ impl AllQueuesDue {
         self.transfers.slot(slot);
         self.outgoing.slot(slot);
         self.imapsieve_events.slot(slot);
+        self.webhook_events.slot(slot);
         self.restores.slot(slot);
     }
 
@@ -87,6 +91,7 @@ impl AllQueuesDue {
         self.transfers.group(group);
         self.outgoing.group(group);
         self.imapsieve_events.group(group);
+        self.webhook_events.group(group);
         self.restores.group(group);
     }
 }

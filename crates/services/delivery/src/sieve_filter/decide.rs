@@ -271,8 +271,9 @@ impl<'a> DecisionBuilder<'a> {
             address: redirect.to.clone(),
             reports: redirect.notify.as_deref().map(DsnNotify::named),
             original: None,
+            account: None,
         };
-        let Some(mut forwarded) = self.incoming.forwarded(to, changed).await? else {
+        let Some(mut forwarded) = self.incoming.forwarded(vec![to], changed).await? else {
             self.record_failure(&redirect.origin, ("redirect", &redirect.to), "mail loop detected");
             return Ok(false);
         };
@@ -324,6 +325,7 @@ impl<'a> DecisionBuilder<'a> {
             address,
             reports: is_silent.then_some(DsnNotify::NONE),
             original: None,
+            account: None,
         });
         self.decision.outgoing.push(OutgoingMail {
             sender: outgoing.from,
@@ -335,6 +337,7 @@ impl<'a> DecisionBuilder<'a> {
             content,
             notify_owner: false,
             fallback: None,
+            team_copy: None,
         });
         Ok(())
     }

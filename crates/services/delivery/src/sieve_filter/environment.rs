@@ -10,6 +10,7 @@ use mailstore::address::{Address, split_address};
 use mailstore::annotation::{Annotation, EntryName};
 use mailstore::domain::DomainName;
 use mailstore::flags::Keyword;
+use mailstore::forwarding::Forwarding;
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
@@ -72,6 +73,8 @@ pub struct ScriptEnvironment {
     pub shared: SharedMailboxes,
     /// Whether each script is the site's. [`Self::run`] sets it.
     pub site_scripts: Vec<bool>,
+    /// The forward and vacation reply that a generated script carries out.
+    pub forwarding: Forwarding,
 }
 
 /// A mailbox as scripts see it.

@@ -184,7 +184,7 @@ impl Site {
 
     /// Returns the scripts that run for a user of a domain, with the user's own in the middle.
     #[must_use]
-    pub fn chain(&self, domain: &str, own: Option<NamedScript>) -> Vec<NamedScript> {
+    pub fn chain(&self, domain: &str, own: impl IntoIterator<Item = NamedScript>) -> Vec<NamedScript> {
         let of_domain = Path::new(DOMAINS).join(domain);
         let before = self.folder(BEFORE).chain(self.folder(of_domain.join(BEFORE)));
         let after = self.folder(of_domain.join(AFTER)).chain(self.folder(AFTER));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::MailEvent;
 use futures::{StreamExt, TryStreamExt, stream};
-use mailstore::command::{Command, Entry, Subject};
+use mailstore::command::{Command, Subject};
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::rights::SharingNotice;
 use mailstore::transfer::{
@@ -173,17 +173,8 @@ impl Transfers {
         queue: AccountQueue,
         command: TransferCommand,
     ) -> Result<(), StoreError> {
-        let entry = Entry {
-            subject: Subject::Account(queue.account),
-            request: None,
-            time: self.store.steady_now(),
-            command: Command::Transfer(command),
-            inline_blobs: Vec::new(),
-            policy: None,
-        };
         self.store
-            .replication()
-            .propose(queue.group, entry)
+            .propose_for(Subject::Account(queue.account), None, Command::Transfer(command))
             .await
             .map(drop)
     }

@@ -1,0 +1,293 @@
+//! Passes on the mail that team addresses have queued.
+//!
+//! Every target is first looked up in this cluster. A local one gets its copy by the path of incoming mail, where the message's
+//! key makes a repeated attempt harmless, so no attempt is committed beforehand. The others are queued again for the smarthost.
+//! A deferred copy is queued again too, bound to its account.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::command::{Command, Subject};
+use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient, Route, TeamCopy};
+use mailstore::ports::{
+    Delivery, DeliveryEnvelope, DeliveryOutcome, MessageKey, Overlap, Recipient, RecipientRefusal,
+};
+use mailstore::time::Timestamp;
+use mailstore::{Rejection, StoreError};
+use replicas::random;
+use router::Router;
+use smarthost::{RecipientResult, Refusal};
+use tokio_util::sync::CancellationToken;
+
+use super::original::Original;
+use super::send::{Attempt, attempt_timeout};
+use super::{Outbox, PAUSE_MIN};
+use crate::owner_notices::date;
+use crate::queues::AccountQueue;
+
+/// Maximum size of one piece of an upload.
+const PIECE_BYTES_MAX: usize = 64 * 1024;
+
+impl Outbox {
+    /// Passes on one entry at a time, earliest due first, until the token is cancelled.
+    pub(super) async fn run_local_sender(&self, router: &Router, stop: &CancellationToken) {
+        let next = || stop.run_until_cancelled(self.local_schedule.next(|| self.store.steady_now()));
+        while let Some(queue) = next().await {
+            let Some(passed) = stop
+                .run_until_cancelled(Box::pin(self.pass_on_next(router, queue)))
+                .await
+            else {
+                return;
+            };
+            let mut status = self.queue_status(queue, Route::Local).await;
+            let now = self.store.steady_now();
+            if let (Err(error), Some(status)) = (passed, &mut status) {
+                tracing::info!(account = %queue.account, %error, "failed to pass on mail of a team address; will retry");
+                status.due = status.due.max(now.after(PAUSE_MIN));
+            }
+            self.local_schedule.release(queue, status, now);
+        }
+    }
+
+    async fn pass_on_next(&self, router: &Router, queue: AccountQueue) -> Result<(), StoreError> {
+        let next = self
+            .outgoing_in(queue, Route::Local)
+            .await?
+            .map(|found| found.next);
+        let Some(mut outgoing) = next.filter(|next| next.due <= self.store.steady_now()) else {
+            return Ok(());
+        };
+        let mut targets = std::mem::take(&mut outgoing.mail.recipients);
+        let unbound = targets.iter().filter(|target| target.account.is_none());
+        let unbound: BTreeSet<_> = unbound.map(|target| target.address.clone()).collect();
+        let resolved = join_all(targets.iter_mut().map(|target| resolve(router, target))).await;
+        let (mut external, mut local, mut results) = (Vec::new(), Vec::new(), Vec::new());
+        for (found, target) in resolved.into_iter().zip(targets) {
+            match found {
+                Ok(None) => external.push(target),
+                Ok(Some(recipient)) => local.push((target, recipient)),
+                Err(refusal) => results.push((target, refused(refusal))),
+            }
+        }
+        if !external.is_empty() {
+            self.hand_over(queue, &outgoing, external).await?;
+        }
+        if let (Some(TeamCopy::Local(key)), false) = (outgoing.mail.team_copy, local.is_empty()) {
+            let (targets, recipients): (Vec<_>, Vec<_>) = local.into_iter().unzip();
+            let mut outcomes = vec![deferred(); targets.len()];
+            let stored = self.store_copies(router, (queue, &outgoing.mail, key), &recipients, &mut outcomes);
+            if let Err(error) = stored.await {
+                tracing::info!(account = %queue.account, %error, "failed to store the copies of a team address; deferring them");
+            }
+            results.extend(targets.into_iter().zip(outcomes));
+        }
+        let bound = results.extract_if(.., |(target, result)| {
+            matches!(result, RecipientResult::Deferred(_))
+                && target.account.is_some()
+                && unbound.contains(&target.address)
+        });
+        let recipients: Vec<_> = bound.map(|(target, _)| target).collect();
+        if !recipients.is_empty() {
+            self.requeue(
+                queue,
+                &outgoing,
+                OutgoingMail {
+                    recipients,
+                    ..outgoing.mail.clone()
+                },
+            )
+            .await?;
+        }
+        let outcomes;
+        (outgoing.mail.recipients, outcomes) = results.into_iter().unzip();
+        self.finish_attempt(router, queue, &self.attempt_on(outgoing), outcomes)
+            .await;
+        Ok(())
+    }
+
+    fn attempt_on(&self, outgoing: Outgoing) -> Attempt {
+        let until = self.store.steady_now().after(attempt_timeout(&outgoing.mail));
+        Attempt {
+            count: outgoing.attempts.saturating_add(1),
+            until,
+            is_unreachable: false,
+            outgoing,
+        }
+    }
+
+    /// Moves targets to the smarthost's route.
+    async fn hand_over(
+        &self,
+        queue: AccountQueue,
+        outgoing: &Outgoing,
+        targets: Vec<OutgoingRecipient>,
+    ) -> Result<(), StoreError> {
+        let (sender, now) = (&outgoing.mail.sender, self.store.environment().now());
+        let mail = OutgoingMail {
+            sender: self
+                .sender_rewriting()
+                .map_or_else(|| sender.clone(), |rewriting| rewriting.rewritten(sender, now)),
+            recipients: targets,
+            team_copy: Some(TeamCopy::Relayed),
+            ..outgoing.mail.clone()
+        };
+        self.requeue(queue, outgoing, mail).await
+    }
+
+    /// Moves the recipients of `mail` from an entry of the queue to a new one, atomically.
+    async fn requeue(
+        &self,
+        queue: AccountQueue,
+        from: &Outgoing,
+        mail: OutgoingMail,
+    ) -> Result<(), StoreError> {
+        let settle = OutgoingCommand::Settle {
+            number: from.number,
+            recipients: mail
+                .recipients
+                .iter()
+                .map(|target| target.address.clone())
+                .collect(),
+            report: Some(Box::new(mail)),
+        };
+        self.store
+            .propose_for(Subject::Account(queue.account), None, Command::Outgoing(settle))
+            .await
+            .map(drop)
+    }
+
+    /// Delivers the message, and replaces the outcome of each recipient that has one.
+    async fn store_copies(
+        &self,
+        router: &Router,
+        (queue, mail, key): (AccountQueue, &OutgoingMail, MessageKey),
+        recipients: &[Recipient],
+        outcomes: &mut [RecipientResult],
+    ) -> Result<(), StoreError> {
+        let original = Original::read(&self.store, queue, mail).await?;
+        // As after LMTP, the search for a loop begins below the first `Received`.
+        let (host, now) = (&self.options.host_name, date(self.store.environment().now()));
+        let with = if original.is_international() {
+            " with UTF8LMTP"
+        } else {
+            ""
+        };
+        let trace = format!(
+            "Return-Path: <{}>\r\nReceived: by {host} (team address){with}; {now}\r\n",
+            mail.sender
+        );
+        let mut upload = router
+            .upload(recipients, trace.len() as u64 + original.size())
+            .await?;
+        let mut content = stream::iter([Ok(trace.into())]).chain(original.into_stream(&self.store, queue));
+        while let Some(mut bytes) = content.try_next().await? {
+            while !bytes.is_empty() {
+                upload
+                    .push(bytes.split_to(bytes.len().min(PIECE_BYTES_MAX)))
+                    .await?;
+            }
+        }
+        // A transaction begins with its time. Each attempt is one of its own, because a refusal is recorded for it.
+        let mut transaction: [u8; 16] = random(self.store.environment());
+        transaction[..6].copy_from_slice(&self.store.steady_now().0.to_be_bytes()[2..]);
+        let envelope = DeliveryEnvelope {
+            sender: mail.sender.clone(),
+            transaction,
+            overlap: Overlap::FromTeam(key),
+            ..DeliveryEnvelope::default()
+        };
+        let mut delivered = upload.deliver(envelope).await?;
+        while let Some((index, outcome)) = delivered.next().await {
+            if let Some((result, recipient)) = outcomes.get_mut(index).zip(recipients.get(index)) {
+                *result = result_of(&outcome, recipient);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when an entry may be sent. External copies also wait for the budget of their team address.
+    pub(super) fn due_within_budget(&self, queue: AccountQueue, outgoing: &Outgoing) -> Timestamp {
+        let pause = self.store.copies_pause(queue.account);
+        match outgoing.mail.team_copy == Some(TeamCopy::Relayed) && !pause.is_zero() {
+            true => outgoing.due.max(self.store.steady_now().after(pause)),
+            false => outgoing.due,
+        }
+    }
+
+    /// Returns external copies to their sender if they have spent their whole lifetime waiting for the budget, so that the
+    /// backlog cannot fill the queue for good. Returns whether it did.
+    pub(super) async fn give_up_throttled(
+        &self,
+        router: &Router,
+        queue: AccountQueue,
+        outgoing: &Outgoing,
+    ) -> bool {
+        let is_over = outgoing.created.after(self.options.lifetime) <= self.store.steady_now();
+        // While the smarthost is unreachable, nobody can be told.
+        let is_throttled = is_over
+            && outgoing.mail.team_copy.is_some()
+            && outgoing.attempts == 0
+            && self.has_smarthost()
+            && self.send_error.lock().is_none();
+        if is_throttled {
+            let results =
+                vec![RecipientResult::Deferred(Refusal::local("4.4.5")); outgoing.mail.recipients.len()];
+            self.finish_attempt(router, queue, &self.attempt_on(outgoing.clone()), results)
+                .await;
+        }
+        is_throttled
+    }
+}
+
+/// Returns the local recipient of a copy, and binds the target to its account. Returns `None` for the smarthost.
+async fn resolve(
+    router: &Router,
+    target: &mut OutgoingRecipient,
+) -> Result<Option<Recipient>, RecipientRefusal> {
+    let address = EnvelopeAddress::parse(&target.address).ok_or(RecipientRefusal::Unknown)?;
+    let recipient = match (router.resolve_target(&address).await, target.account) {
+        (Ok(Some(found)), bound) if bound.is_none_or(|account| account == found.account) => found,
+        // The account has been renamed or removed since the first attempt.
+        (Ok(_) | Err(RecipientRefusal::Unknown), Some(account)) => Recipient {
+            address,
+            account,
+            detail: None,
+            backend: None,
+            is_team: false,
+        },
+        (other, _) => return other,
+    };
+    target.account = Some(recipient.account);
+    router.check_target(recipient).await
+}
+
+fn deferred() -> RecipientResult {
+    RecipientResult::Deferred(Refusal::local("4.3.0"))
+}
+
+/// A full mailbox is tried again for as long as any other copy.
+fn refused(refusal: RecipientRefusal) -> RecipientResult {
+    match refusal {
+        RecipientRefusal::Unknown => RecipientResult::Refused(Refusal::local("5.1.1")),
+        RecipientRefusal::OverQuota => RecipientResult::Deferred(Refusal::local("4.2.2")),
+        RecipientRefusal::NoSpace | RecipientRefusal::Temporary => deferred(),
+    }
+}
+
+fn result_of(outcome: &DeliveryOutcome, recipient: &Recipient) -> RecipientResult {
+    match outcome {
+        DeliveryOutcome::Done => RecipientResult::Accepted { reports: false },
+        DeliveryOutcome::RejectedByScript(_) if recipient.is_team => {
+            RecipientResult::Refused(Refusal::local("5.4.6"))
+        }
+        DeliveryOutcome::RejectedByScript(_) => RecipientResult::Refused(Refusal::local("5.7.1")),
+        DeliveryOutcome::Refused(Rejection::OverQuota) => refused(RecipientRefusal::OverQuota),
+        DeliveryOutcome::Refused(Rejection::MessageTooLarge) => {
+            RecipientResult::Refused(Refusal::local("5.3.4"))
+        }
+        // If the account is gone, the next attempt finds that out.
+        DeliveryOutcome::Refused(_) | DeliveryOutcome::Deferred(_) => deferred(),
+    }
+}

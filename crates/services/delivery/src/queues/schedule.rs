@@ -1,0 +1,225 @@
+//! Schedules the queues of accounts by due time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use mailstore::GroupId;
+use mailstore::outgoing::OutgoingQueue;
+use mailstore::time::Timestamp;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::queues::AccountQueue;
+
+/// The accounts with queued work that this node has discovered. Holds one entry per account, regardless of its queue
+/// length.
+#[derive(Default)]
+pub(crate) struct Schedule {
+    queues: Mutex<Queues>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct Queues {
+    known: BTreeMap<AccountQueue, Entry>,
+    /// The unclaimed queues, ordered by due time.
+    order: BTreeSet<(Timestamp, AccountQueue)>,
+}
+
+struct Entry {
+    status: QueueStatus,
+    holder: Holder,
+}
+
+/// The last known state of a queue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct QueueStatus {
+    /// When it is next due.
+    pub(crate) due: Timestamp,
+    /// The number of queued messages, and when the oldest was queued.
+    pub(crate) waiting: u32,
+    pub(crate) oldest: Timestamp,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Holder {
+    Nobody,
+    /// Claimed by a sender task.
+    Sender,
+    /// Claimed, and more mail may have been queued since the sender read it.
+    StaleSender,
+}
+
+impl From<&OutgoingQueue> for QueueStatus {
+    fn from(queue: &OutgoingQueue) -> Self {
+        Self {
+            due: queue.next.due,
+            waiting: queue.waiting,
+            oldest: queue.oldest,
+        }
+    }
+}
+
+impl Schedule {
+    /// Adds a discovered queue. If it is claimed, records that it may hold more mail.
+    pub(crate) fn found(&self, queue: AccountQueue, status: QueueStatus) {
+        let mut queues = self.queues.lock();
+        let known = queues.known.get_mut(&queue);
+        match known.filter(|entry| entry.holder != Holder::Nobody) {
+            Some(entry) => entry.holder = Holder::StaleSender,
+            None => queues.put(queue, status),
+        }
+        drop(queues);
+        self.changed.notify_waiters();
+    }
+
+    /// Waits for the earliest queue to be due and claims it until it is released.
+    pub(crate) async fn next(&self, now: impl Fn() -> Timestamp) -> AccountQueue {
+        loop {
+            // Subscribe first, so that no change is missed.
+            let changed = self.changed.notified();
+            let due = match self.queues.lock().take(now()) {
+                Ok(queue) => return queue,
+                Err(due) => due,
+            };
+            let left = due.map_or(Duration::MAX, |due| {
+                Duration::from_millis(due.0.saturating_sub(now().0))
+            });
+            let _ = tokio::time::timeout(left, changed).await;
+        }
+    }
+
+    /// Releases a queue with its latest state; `None` if it is empty or another node leads it.
+    pub(crate) fn release(&self, queue: AccountQueue, status: Option<QueueStatus>, now: Timestamp) {
+        let mut queues = self.queues.lock();
+        let entry = queues.known.remove(&queue);
+        let behind = entry.filter(|entry| entry.holder == Holder::StaleSender);
+        let again = behind.map(|entry| QueueStatus {
+            due: now,
+            ..status.unwrap_or(entry.status)
+        });
+        if let Some(status) = again.or(status) {
+            queues.put(queue, status);
+        }
+        drop(queues);
+        self.changed.notify_waiters();
+    }
+
+    /// Returns the number of queued messages in the groups that this node leads, and when the oldest was queued.
+    pub(crate) fn waiting(&self, leads: impl Fn(GroupId) -> bool) -> (u64, Option<Timestamp>) {
+        let queues = self.queues.lock();
+        let led = queues.known.iter().filter(|(queue, _)| leads(queue.group));
+        let statuses = led.map(|(_, entry)| entry.status);
+        statuses.fold((0, None), |(waiting, oldest), status| {
+            let oldest = oldest.map_or(status.oldest, |oldest| status.oldest.min(oldest));
+            (waiting + u64::from(status.waiting), Some(oldest))
+        })
+    }
+}
+
+impl Queues {
+    /// Inserts a queue as unclaimed, ordered by its due time.
+    fn put(&mut self, queue: AccountQueue, status: QueueStatus) {
+        let holder = Holder::Nobody;
+        if let Some(before) = self.known.insert(queue, Entry { status, holder }) {
+            self.order.remove(&(before.status.due, queue));
+        }
+        self.order.insert((status.due, queue));
+    }
+
+    /// Claims the earliest queue.
+    ///
+    /// # Errors
+    /// If none is due: the next due time, if there is one.
+    fn take(&mut self, now: Timestamp) -> Result<AccountQueue, Option<Timestamp>> {
+        let Some((due, queue)) = self.order.first().copied() else {
+            return Err(None);
+        };
+        if due > now {
+            return Err(Some(due));
+        }
+        self.order.pop_first();
+        if let Some(entry) = self.known.get_mut(&queue) {
+            entry.holder = Holder::Sender;
+        }
+        Ok(queue)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use mailstore::AccountId;
+
+    use super::*;
+
+    fn queue(number: u8) -> AccountQueue {
+        AccountQueue {
+            group: GroupId(number.into()),
+            account: AccountId([number; 16]),
+        }
+    }
+
+    fn status(due: u64) -> QueueStatus {
+        QueueStatus {
+            due: Timestamp(due),
+            waiting: 2,
+            oldest: Timestamp(due / 2),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn earliest_due_queue_is_claimed_first_and_once() {
+        let schedule = Schedule::default();
+        for (number, due) in [(1, 30), (2, 10), (3, 20)] {
+            schedule.found(queue(number), status(due));
+        }
+        schedule.found(queue(1), status(5));
+        let next = |now| schedule.next(|| Timestamp(now)).now_or_never();
+        assert_eq!(
+            [next(20), next(20), next(20)],
+            [1, 2, 3].map(|number| Some(queue(number)))
+        );
+        assert_eq!(next(99), None);
+        assert_eq!(schedule.waiting(|_| true), (6, Some(Timestamp(2))));
+        assert_eq!(
+            schedule.waiting(|group| group == GroupId(3)),
+            (2, Some(Timestamp(10)))
+        );
+        schedule.release(queue(1), None, Timestamp(20));
+        schedule.release(queue(2), Some(status(40)), Timestamp(20));
+        assert_eq!((next(39), next(40)), (None, Some(queue(2))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn mail_queued_while_claimed_is_not_missed() {
+        let schedule = Schedule::default();
+        let next = || schedule.next(|| Timestamp(20)).now_or_never();
+        for last in [None, Some(status(99))] {
+            schedule.found(queue(1), status(10));
+            assert_eq!(next(), Some(queue(1)));
+            schedule.found(queue(1), status(10));
+            assert_eq!(next(), None);
+            schedule.release(queue(1), last, Timestamp(20));
+            assert_eq!(next(), Some(queue(1)));
+            schedule.release(queue(1), None, Timestamp(20));
+            assert_eq!(next(), None);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiter_wakes_on_due_time_and_on_new_queue() {
+        let (schedule, begun) = (Schedule::default(), tokio::time::Instant::now());
+        let now = || Timestamp(u64::try_from(begun.elapsed().as_millis()).expect("a short time"));
+        schedule.found(queue(1), status(60_000));
+        let finding = async {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            schedule.found(queue(2), status(10_000));
+        };
+        let (first, ()) = tokio::join!(schedule.next(now), finding);
+        assert_eq!(first, queue(2));
+        assert!(now() < Timestamp(20_000));
+        assert_eq!(schedule.next(now).await, queue(1));
+        assert!(now() >= Timestamp(60_000));
+    }
+}

@@ -1,0 +1,265 @@
+//! Sends the queued events ([`mailstore::webhook`]) of the accounts whose groups this node leads.
+//!
+//! An account's events go one at a time, in order. What the receiver has confirmed is kept in memory and committed every few
+//! seconds, so the next leader may repeat some. A failed attempt costs no log entry, and nothing here can delay mail.
+
+mod health;
+mod next;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use account_store::AccountStore;
+use futures::future::{BoxFuture, join_all};
+use mailstore::StoreError;
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::time::Timestamp;
+use mailstore::webhook::{EventNumber, WebhookCommand};
+use mailstore_engine::read;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use webhook::{Notice, Receiver};
+
+use health::Attempts;
+pub use health::WebhookHealth;
+use next::Unconfirmed;
+
+use crate::queues::{AccountQueue, AllQueuesDue, QueueStatus, Schedule, find_queues};
+
+/// Number of concurrent requests, each for another account.
+const SENDERS: u32 = 16;
+/// Maximum number of discovered accounts waiting to be scheduled.
+const FOUND_MAX: usize = 64;
+/// How long confirmed events stay queued before one entry removes them, and how many may.
+const COMMIT_DELAY: Duration = Duration::from_secs(10);
+const UNCOMMITTED_MAX: u32 = 1_000;
+/// The age at which an event is dropped.
+const LIFETIME: Duration = Duration::from_hours(3 * 24);
+/// The pause after a failure, which doubles with each further one, and its maximum.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(15);
+
+/// Where events go.
+#[derive(Clone)]
+pub struct WebhookOptions {
+    /// The receiver.
+    pub receiver: Arc<dyn Receiver>,
+    /// Whether it is told the sender and subject of new messages.
+    pub includes_headers: bool,
+}
+
+/// Sends events to the operator's receiver.
+pub struct Webhooks {
+    store: AccountStore,
+    options: OnceLock<WebhookOptions>,
+    schedule: Schedule,
+    progress: Mutex<BTreeMap<AccountQueue, Progress>>,
+    attempts: Attempts,
+}
+
+/// What this node knows of a queue beyond its rows.
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    /// The last event that the receiver has confirmed.
+    confirmed: EventNumber,
+    /// How many confirmed events are still queued, and when they are to be removed.
+    uncommitted: Option<(u32, Timestamp)>,
+    /// The failures since the last success, and when the next attempt is due.
+    failures: u32,
+    retry: Timestamp,
+    /// The dropped events that the metric has counted.
+    counted_lost: u64,
+}
+
+impl Webhooks {
+    pub(crate) fn new(store: AccountStore) -> Self {
+        Self {
+            store,
+            options: OnceLock::new(),
+            schedule: Schedule::default(),
+            progress: Mutex::default(),
+            attempts: Attempts::default(),
+        }
+    }
+
+    /// Sets the receiver. Call it before [`run`](Self::run); only the first call has an effect.
+    pub fn enable(&self, options: WebhookOptions) {
+        self.options.get_or_init(|| options);
+    }
+
+    /// Sends events until the token is cancelled. Without a receiver it returns at once.
+    pub fn run<'a>(&'a self, due: &'a AllQueuesDue, stop: &'a CancellationToken) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some(options) = self.options.get() else { return };
+            let (found, queues) = mpsc::channel(FOUND_MAX);
+            let work = async {
+                tokio::join!(
+                    find_queues(&self.store, &due.webhook_events, read::has_events, found),
+                    self.schedule_found(queues),
+                    join_all((0..SENDERS).map(|_| self.run_sender(options)))
+                )
+            };
+            // The next leader repeats what is not committed.
+            let _ = stop.run_until_cancelled(work).await;
+        })
+    }
+
+    async fn schedule_found(&self, mut found: mpsc::Receiver<AccountQueue>) {
+        while let Some(queue) = found.recv().await {
+            if self.store.replication().leads(queue.group)
+                && let Some(status) = self.status(queue).await
+            {
+                self.schedule.found(queue, status);
+            }
+        }
+    }
+
+    async fn run_sender(&self, options: &WebhookOptions) {
+        loop {
+            let queue = self.schedule.next(|| self.store.steady_now()).await;
+            if self.update(queue, |_| {}).retry > self.store.steady_now() {
+                // A new event does not shorten the pause after a failure.
+                self.release(queue).await;
+                continue;
+            }
+            let stepped = self.step(options, queue).await;
+            let now = self.store.steady_now();
+            if let Err(error) = &stepped {
+                tracing::debug!(account = %queue.account, %error, "failed to read or commit webhook events; will retry");
+            }
+            let has_failed = stepped != Ok(true);
+            self.update(queue, |progress| {
+                progress.failures = if has_failed {
+                    progress.failures.saturating_add(1)
+                } else {
+                    0
+                };
+                progress.retry = if has_failed {
+                    now.after(pause(progress.failures))
+                } else {
+                    now
+                };
+            });
+            self.release(queue).await;
+            // A million accounts must not each find out that the receiver is down.
+            if let Some(failures) = self.attempts.failures_while_down().filter(|_| has_failed) {
+                tokio::time::sleep(pause(failures / SENDERS)).await;
+            }
+        }
+    }
+
+    async fn release(&self, queue: AccountQueue) {
+        let status = self.status(queue).await;
+        if status.is_none() {
+            self.progress.lock().remove(&queue);
+        }
+        self.schedule.release(queue, status, self.store.steady_now());
+    }
+
+    /// Commits what is confirmed if that is due, and makes one attempt. Returns `false` if the receiver has failed.
+    async fn step(&self, options: &WebhookOptions, queue: AccountQueue) -> Result<bool, StoreError> {
+        let (progress, now) = (self.update(queue, |_| {}), self.store.steady_now());
+        if progress
+            .uncommitted
+            .is_some_and(|(count, due)| due <= now || count >= UNCOMMITTED_MAX)
+        {
+            self.commit(queue, WebhookCommand::Acknowledge(progress.confirmed))
+                .await?;
+            self.update(queue, |progress| progress.uncommitted = None);
+        }
+        let Unconfirmed { queued, lost, first } = self.unconfirmed(queue, progress.confirmed).await?;
+        if queued.lost.is_none() {
+            self.update(queue, |progress| progress.counted_lost = 0);
+        }
+        let (number, notice) = match (lost, first) {
+            (_, Some(event)) if event.time.after(LIFETIME) <= now => {
+                let expire = WebhookCommand::Expire(now.before(LIFETIME).after(PAUSE_MIN));
+                return self.commit(queue, expire).await.map(|()| true);
+            }
+            (Some((address, lost)), _) => (lost.through, Notice::Lost(queue.account, address, lost)),
+            (None, Some(event)) => {
+                let headers = match options.includes_headers {
+                    true => self.headers(queue, &event).await,
+                    false => None,
+                };
+                (
+                    event.number,
+                    Notice::Event(queue.account, Box::new(event), headers),
+                )
+            }
+            (None, None) => return Ok(true),
+        };
+        let sent = options
+            .receiver
+            .send(&notice, self.store.environment().now())
+            .await;
+        self.attempts.record(sent.as_ref().err(), progress.failures > 0);
+        if sent.is_ok() {
+            self.update(queue, |progress| {
+                let (count, due) = progress.uncommitted.unwrap_or((0, now.after(COMMIT_DELAY)));
+                (progress.confirmed, progress.uncommitted) = (number, Some((count + 1, due)));
+            });
+        }
+        Ok(sent.is_ok())
+    }
+
+    /// Returns when a queue next needs a sender; `None` if it is empty, or another node leads it.
+    async fn status(&self, queue: AccountQueue) -> Option<QueueStatus> {
+        let progress = self.progress.lock().get(&queue).copied().unwrap_or_default();
+        let (now, never) = (self.store.steady_now(), Timestamp(u64::MAX));
+        let Unconfirmed { queued, lost, first } = match self.unconfirmed(queue, progress.confirmed).await {
+            Ok(found) => found,
+            Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return None,
+            Err(_) => {
+                return Some(QueueStatus {
+                    due: now.after(pause(progress.failures)),
+                    waiting: 0,
+                    oldest: never,
+                });
+            }
+        };
+        let (uncommitted, commit_due) = progress.uncommitted.unwrap_or((0, now));
+        let (due, oldest) = match (lost, first) {
+            (None, None) if queued.waiting == 0 && queued.lost.is_none() => return None,
+            (None, None) => (commit_due, never),
+            (None, Some(event)) => (now, event.time),
+            (Some((_, lost)), _) => {
+                if progress.counted_lost == 0 {
+                    tracing::warn!(account = %queue.account, "dropping webhook events: they are too many, or three days old");
+                }
+                self.update(queue, |progress| {
+                    self.attempts
+                        .count_dropped(lost.count.saturating_sub(progress.counted_lost), now);
+                    progress.counted_lost = progress.counted_lost.max(lost.count);
+                });
+                (now, lost.time)
+            }
+        };
+        Some(QueueStatus {
+            due: due.max(progress.retry),
+            waiting: queued.waiting.saturating_sub(uncommitted),
+            oldest,
+        })
+    }
+
+    fn update(&self, queue: AccountQueue, change: impl FnOnce(&mut Progress)) -> Progress {
+        let mut all = self.progress.lock();
+        let progress = all.entry(queue).or_default();
+        change(progress);
+        *progress
+    }
+
+    async fn commit(&self, queue: AccountQueue, command: WebhookCommand) -> Result<(), StoreError> {
+        let command = Command::Account(AccountCommand::Webhook(command));
+        self.store
+            .propose_for(Subject::Account(queue.account), None, command)
+            .await
+            .map(drop)
+    }
+}
+
+fn pause(failures: u32) -> Duration {
+    PAUSE_MIN.saturating_mul(1 << failures.min(8)).min(PAUSE_MAX)
+}
