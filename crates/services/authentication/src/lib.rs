@@ -13,6 +13,7 @@ mod login_account;
 mod masters;
 mod provisioning;
 mod sessions;
+mod shared_addresses;
 
 pub use authenticator::{Authenticator, LoginOptions};
 pub use provisioning::Provisioner;

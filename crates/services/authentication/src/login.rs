@@ -4,6 +4,7 @@ mod admission;
 mod backend;
 mod exchange;
 mod external_credential;
+mod last_login;
 mod source_check;
 
 use std::sync::Arc;
@@ -26,7 +27,10 @@ impl Authenticator {
         account: Option<AccountId>,
         request: LoginRequest,
     ) -> BoxFuture<'_, Result<Box<dyn SaslExchange>, StoreError>> {
-        Box::pin(self.new_exchange(account, request))
+        Box::pin(async move {
+            let (store, exchange) = (self.store.clone(), self.new_exchange(account, request).await?);
+            Ok(Box::new(last_login::Recorded { store, exchange }) as _)
+        })
     }
 
     async fn new_exchange(

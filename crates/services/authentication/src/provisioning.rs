@@ -8,7 +8,7 @@ use account_store::{AccountStore, tables};
 use futures::future::BoxFuture;
 use mailstore::account::{Account, Credentials, QuotaLimits};
 use mailstore::address::{Address, AddressRecord, AddressState};
-use mailstore::border::SourceValues;
+use mailstore::border::{AccountMarks, SourceValues};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
@@ -22,7 +22,7 @@ use topology::FeatureLevel;
 const NOT_RENAMED: StoreError =
     StoreError::limit("the account cannot take its address from the identity source");
 /// A domain in which no user has an address (RFC 2606).
-const NO_DOMAIN: &str = "facteur.invalid";
+pub(crate) const NO_DOMAIN: &str = "facteur.invalid";
 /// Maximum number of aliases by which the owner of an account is looked for.
 const ALIAS_LOOKUPS_MAX: usize = 16;
 
@@ -33,11 +33,25 @@ pub struct Provisioner {
 }
 
 impl Provisioner {
-    /// Looks a user up in the identity sources.
+    /// Looks a user up in the identity sources. An address that several users share names none.
     ///
     /// # Errors
     /// [`ReachedLimit::SourceTimeout`], or an internal error if the user's data cannot be decoded.
     pub(crate) async fn look_up_in_sources(
+        &self,
+        query: &IdentityQuery,
+        account: Option<&Account>,
+    ) -> Result<Option<KnownUser>, StoreError> {
+        match self.ask_sources(query, account).await? {
+            Some(KnownUser {
+                profile: Some(shared),
+                ..
+            }) if !shared.members.is_empty() => Err(ReachedLimit::SourceTimeout.into()),
+            user => Ok(user),
+        }
+    }
+
+    pub(crate) async fn ask_sources(
         &self,
         query: &IdentityQuery,
         account: Option<&Account>,
@@ -70,7 +84,9 @@ impl Provisioner {
                 state: AddressState::Active,
             });
         }
-        if let Some(record) = router.record_in_use(&profile.address).await? {
+        if let Some(record) = router.record_in_use(&profile.address).await?
+            && !Box::pin(router.dissolve_source_team(record.account)).await?
+        {
             Box::pin(self.check_holder(&record, &profile)).await?;
             return Ok(record);
         }
@@ -325,10 +341,14 @@ impl Provisioner {
     pub fn check_owner(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
-            if !sasl::are_at_source(&account.credentials) {
-                return Ok(());
-            }
-            match Box::pin(self.follow_owner(&account)).await {
+            let followed = if account.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
+                Box::pin(self.follow_members(&account)).await
+            } else if sasl::are_at_source(&account.credentials) {
+                Box::pin(self.follow_owner(&account)).await
+            } else {
+                Ok(())
+            };
+            match followed {
                 Err(StoreError::Limit(ReachedLimit::SourceTimeout)) => Ok(()),
                 checked => checked,
             }
@@ -378,8 +398,15 @@ impl Provisioner {
         address: &'a Address,
     ) -> BoxFuture<'a, Result<Option<AddressRecord>, StoreError>> {
         Box::pin(async move {
-            let Some(profile) = self.find_recipient(address, None).await? else {
-                return Ok(None);
+            let profile = match self.find_recipient(address, None).await {
+                Ok(Some(profile)) => profile,
+                Ok(None) => return Ok(None),
+                Err(error) => {
+                    return Box::pin(self.provision_shared(address))
+                        .await?
+                        .map(Some)
+                        .ok_or(error);
+                }
             };
             let (wanted, is_tied) = (
                 Address::candidates(profile.address.as_str()),

@@ -23,7 +23,7 @@ use crate::guard::Claimant;
 use crate::login_account::LoginAccount;
 use crate::provisioning::has_address;
 
-/// Returns the account that a login request names, if it exists.
+/// Returns the account that a login request names, if it exists. For logins, a team address does not.
 pub(super) async fn account_at(
     authenticator: &Authenticator,
     account: Option<AccountId>,
@@ -36,7 +36,7 @@ pub(super) async fn account_at(
         .read_account(account, LoginAccount::read)
         .await
     {
-        Ok(found) => Ok(Some(found)),
+        Ok(found) => Ok(Some(found).filter(|found| !found.account.is_team())),
         Err(StoreError::Rejected(_)) => Ok(None),
         Err(error) => Err(error),
     }

@@ -19,14 +19,12 @@ use sasl::{
 use tokio::time::Instant;
 
 use super::admission::{PendingLogin, account_at};
+use super::last_login::USE_INTERVAL;
 use super::source_check::{check_profile, identity_query, is_temporary};
 use crate::authenticator::{Authenticator, scram_of};
 use crate::guard::{CheckOutcome, Claimant};
 use crate::login_account::LoginAccount;
 use crate::provisioning::has_address;
-
-/// Minimum interval between updates of an app password's last use.
-const USE_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// An authenticated user whom their source admits, and their account if this node leads it.
 pub(super) type AdmittedUser = Result<(Address, Option<LoginAccount>), LoginFailure>;

@@ -1,0 +1,57 @@
+//! Records the logins of an account's owner, with at most one entry a day.
+
+use std::time::Duration;
+
+use account_store::AccountStore;
+use async_trait::async_trait;
+use bytes::Bytes;
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::login::LoginChange;
+use mailstore::ports::{SaslExchange, SaslOutcome};
+use mailstore::{AccountId, StoreError};
+use mailstore_engine::read;
+use topology::FeatureLevel;
+
+/// How old the recorded use of an account or app password may become.
+pub(super) const USE_INTERVAL: Duration = Duration::from_hours(24);
+/// How long a login waits for its record.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// An exchange whose success is recorded. A failure to do so does not fail the login.
+pub(super) struct Recorded {
+    pub(super) store: AccountStore,
+    pub(super) exchange: Box<dyn SaslExchange>,
+}
+
+#[async_trait]
+impl SaslExchange for Recorded {
+    async fn respond(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError> {
+        let outcome = self.exchange.respond(message).await?;
+        if let SaslOutcome::Success { login, .. } = &outcome
+            && login.master.is_none()
+            && self.store.feature_level() >= FeatureLevel::BORDERS
+            && let Ok(Err(error)) = tokio::time::timeout(WAIT_MAX, record(&self.store, login.account)).await
+        {
+            tracing::debug!(account = %login.account, %error, "failed to record a login; the next one tries again");
+        }
+        Ok(outcome)
+    }
+}
+
+async fn record(store: &AccountStore, account: AccountId) -> Result<(), StoreError> {
+    let now = store.steady_now();
+    let is_due = store.read_account(account, move |rows| {
+        // A user of a backend may have no account.
+        Ok(match read::last_login(rows)? {
+            Some(last) => last.after(USE_INTERVAL) <= now,
+            None => read::is_active(rows)?,
+        })
+    });
+    if is_due.await? {
+        let command = Command::Account(AccountCommand::ChangeLogin(LoginChange::RecordLogin(now)));
+        store
+            .propose_for(Subject::Account(account), None, command)
+            .await?;
+    }
+    Ok(())
+}
