@@ -7,7 +7,7 @@ mod quota;
 mod table;
 #[cfg(test)]
 mod tests;
-mod text;
+pub(crate) mod text;
 mod value;
 
 use std::collections::HashMap;

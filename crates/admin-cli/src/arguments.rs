@@ -10,11 +10,13 @@ use clap::{Args, Subcommand};
 
 use crate::commands::account::AccountCommand;
 use crate::commands::acl::AclCommand;
+use crate::commands::address::AddressCommand;
 use crate::commands::alias::AliasCommand;
 use crate::commands::backup::BackupArguments;
 use crate::commands::cluster::ClusterCommand;
 use crate::commands::doctor::DoctorArguments;
 use crate::commands::domain::DomainCommand;
+use crate::commands::forwarding::{ForwardCommand, VacationCommand};
 use crate::commands::group::GroupCommand;
 use crate::commands::layout::LayoutCommand;
 use crate::commands::mailbox::MailboxCommand;
@@ -25,6 +27,7 @@ use crate::commands::quota::QuotaCommand;
 use crate::commands::restore::RestoreArguments;
 use crate::commands::session::SessionCommand;
 use crate::commands::sieve::ScriptCommand;
+use crate::commands::team::TeamCommand;
 use crate::commands::token::TokenCommand;
 use crate::commands::undelete::UndeleteCommand;
 use crate::connection::ConnectionArguments;
@@ -38,6 +41,16 @@ pub enum AdminCommand {
     Account(CommandGroup<AccountCommand>),
     /// Manage aliases: additional addresses that deliver to an account
     Alias(CommandGroup<AliasCommand>),
+    /// Manage team addresses: addresses that deliver to several local or external targets
+    #[command(after_help = examples::TEAM)]
+    Team(CommandGroup<TeamCommand>),
+    /// Forward the mail of an account
+    Forward(CommandGroup<ForwardCommand>),
+    /// Manage the vacation reply of an account
+    #[command(after_help = examples::VACATION)]
+    Vacation(CommandGroup<VacationCommand>),
+    /// Find out who has an address
+    Address(CommandGroup<AddressCommand>),
     /// Manage domains: their default quota, limits, sharing policy, suspension and aliases
     #[command(after_help = examples::DOMAIN)]
     Domain(CommandGroup<DomainCommand>),
@@ -118,6 +131,10 @@ impl AdminCommand {
         match self {
             Self::Account(family) => &family.common,
             Self::Alias(family) => &family.common,
+            Self::Team(family) => &family.common,
+            Self::Forward(family) => &family.common,
+            Self::Vacation(family) => &family.common,
+            Self::Address(family) => &family.common,
             Self::Domain(family) => &family.common,
             Self::Acl(family) => &family.common,
             Self::Mailbox(family) => &family.common,

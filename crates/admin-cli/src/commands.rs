@@ -3,11 +3,13 @@
 pub(crate) mod account;
 mod account_file;
 pub(crate) mod acl;
+pub(crate) mod address;
 pub(crate) mod alias;
 pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod doctor;
 pub(crate) mod domain;
+pub(crate) mod forwarding;
 pub(crate) mod group;
 pub(crate) mod layout;
 pub(crate) mod login;
@@ -24,6 +26,7 @@ pub(crate) mod session;
 pub(crate) mod sieve;
 mod slots;
 pub(crate) mod status;
+pub(crate) mod team;
 mod text_index;
 pub(crate) mod token;
 mod transfer;
@@ -49,6 +52,21 @@ fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
         path: file.to_owned(),
         source,
     })
+}
+
+/// Reads a text file in any common encoding, or standard input for `-`.
+fn read_text(file: &Path, console: &mut Console<'_>) -> Result<String, CliError> {
+    let decoded = crate::account_file::text::decode(&read(file, console)?, None);
+    decoded
+        .map(|decoded| decoded.text)
+        .map_err(|error| invalid(format!("{}: {error}", file.display())))
+}
+
+fn invalid(message: String) -> CliError {
+    CliError::Explained {
+        message,
+        exit: crate::Exit::Data,
+    }
 }
 
 /// Formats an account as it was given on the command line.

@@ -399,6 +399,8 @@ fn exit_of_topology(rejection: topology::Rejection) -> Exit {
         | Refusal::TokenExists
         | Refusal::NoSuchToken
         | Refusal::TooManyTokens
+        | Refusal::BeyondIssuer
+        | Refusal::TooManyIssued
         | Refusal::NoChange => Exit::Data,
     }
 }
@@ -408,7 +410,8 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
         Rejection::NoSuchAccount | Rejection::NoSuchAddress => Exit::NoUser,
         Rejection::Domain(DomainError::Missing) => Exit::NoHost,
         Rejection::Domain(DomainError::InUse | DomainError::IsAlias | DomainError::Suspended)
-        | Rejection::Border(_) => Exit::Data,
+        | Rejection::Border(_)
+        | Rejection::Forwarding(_) => Exit::Data,
         Rejection::AccountExists
         | Rejection::AddressTaken
         | Rejection::MailboxExists

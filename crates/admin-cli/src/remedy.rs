@@ -18,6 +18,7 @@ use crate::commands::queue::QueueCommand;
 use crate::commands::quota::QuotaCommand;
 use crate::commands::session::SessionCommand;
 use crate::commands::sieve::ScriptCommand;
+use crate::commands::team::TeamCommand;
 use crate::commands::undelete::UndeleteCommand;
 use crate::commands::{domain, named};
 use crate::error::CliError;
@@ -39,9 +40,15 @@ impl<'a> Subject<'a> {
             AdminCommand::Account(family) => Self::of_account_command(&family.command),
             AdminCommand::Alias(family) => match &family.command {
                 AliasCommand::Add { account, alias } => Self::of(account).with_address(alias),
-                AliasCommand::List { account } => Self::account(account.as_ref()),
+                AliasCommand::List { account, .. } => Self::account(account.as_ref()),
                 AliasCommand::Remove { alias } => Self::default().with_address(alias),
             },
+            AdminCommand::Team(family) => match &family.command {
+                TeamCommand::Add { address, .. } => Self::default().with_address(address),
+                _ => Self::default(),
+            },
+            AdminCommand::Forward(family) => Self::of(family.command.account()),
+            AdminCommand::Vacation(family) => Self::of(family.command.account()),
             AdminCommand::Mailbox(family) => match &family.command {
                 MailboxCommand::List(account) => Self::of(account),
                 MailboxCommand::Create { account, name, .. }
@@ -105,6 +112,7 @@ impl<'a> Subject<'a> {
             | AccountCommand::Suspend(account)
             | AccountCommand::Resume(account)
             | AccountCommand::Remove { account, .. }
+            | AccountCommand::Purge { account, .. }
             | AccountCommand::Restore(account)
             | AccountCommand::AppPassword(AppPasswordCommand::List(account)) => Self::of(account),
             AccountCommand::Allow(arguments) => Self::of(&arguments.account),

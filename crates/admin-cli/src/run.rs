@@ -13,6 +13,7 @@ use crate::commands::{
     account, acl, alias, backup, cluster, doctor, domain, group, layout, mailbox, node, offload, queue,
     quota, restore, session, status, token, undelete,
 };
+use crate::commands::{address, forwarding, team};
 use crate::console::{Console, Escaping};
 use crate::error::{CliError, Exit};
 use crate::remedy::Subject;
@@ -86,6 +87,14 @@ async fn dispatch(
     match command {
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,
         AdminCommand::Alias(family) => alias::run(&family.command, format, service, console).await?,
+        AdminCommand::Team(family) => team::run(&family.command, format, service, console).await?,
+        AdminCommand::Forward(family) => {
+            forwarding::forward(&family.command, format, service, console).await?
+        }
+        AdminCommand::Vacation(family) => {
+            forwarding::vacation(&family.command, format, service, console).await?
+        }
+        AdminCommand::Address(family) => address::run(&family.command, format, service, console).await?,
         AdminCommand::Domain(family) => domain::run(&family.command, format, service, console).await?,
         AdminCommand::Acl(family) => acl::run(&family.command, format, service, console).await?,
         AdminCommand::Mailbox(family) => mailbox::run(&family.command, format, service, console).await?,

@@ -5,15 +5,15 @@ use host::text_file::{detect_utf16, with_line_feeds};
 
 use super::AccountFileError;
 
-pub(super) struct Text {
+pub(crate) struct Text {
     /// Lines end with `\n`.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// The assumed encoding, if it could not be detected.
     pub(super) guessed: Option<&'static str>,
 }
 
 /// Decodes a file using, in order: its byte-order mark, the given encoding, detected UTF-8 or UTF-16, or Windows-1252.
-pub(super) fn decode(bytes: &[u8], requested: Option<&'static Encoding>) -> Result<Text, AccountFileError> {
+pub(crate) fn decode(bytes: &[u8], requested: Option<&'static Encoding>) -> Result<Text, AccountFileError> {
     let marked = Encoding::for_bom(bytes);
     let (encoding, bytes) = match marked {
         Some((encoding, length)) => (Some(encoding), bytes.get(length..).unwrap_or_default()),

@@ -44,3 +44,7 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountSelector, &'static str>
 pub(crate) fn parse_domain(text: &str) -> Result<DomainName, &'static str> {
     DomainName::parse(text).ok_or("expected a domain name such as example.org")
 }
+
+pub(crate) fn parse_target(text: &str) -> Result<Address, &'static str> {
+    mailstore::forwarding::parse_target(text).ok_or("expected a mail address such as anna@example.org")
+}

@@ -24,6 +24,18 @@ Examples:
   facteur domain suspend example.org
   facteur account list --domain example.org --limit 100";
 
+pub(crate) const TEAM: &str = "\
+Examples:
+  facteur team add info@example.org anna@example.org ben@example.net
+  facteur team set all@example.org --file staff.txt
+  facteur team include info@example.org cleo@example.org
+  facteur team list --domain example.org";
+
+pub(crate) const VACATION: &str = "\
+Examples:
+  facteur vacation set anna@example.org --file note.txt --from 2027-08-01 --until 2027-08-14
+  facteur vacation remove anna@example.org";
+
 pub(crate) const ACL: &str = "\
 Examples:
   facteur acl list anna@example.org

@@ -18,6 +18,23 @@ pub(crate) fn until(text: &str) -> Result<PointInTime, &'static str> {
     parse(text, Time::MAX, TimeZone::system).ok_or(EXPECTED)
 }
 
+/// Parses the start of a period, which may be in the future.
+pub(crate) fn start_of_period(text: &str) -> Result<Timestamp, &'static str> {
+    absolute(parse_point_in_time(text))
+}
+
+/// Parses the end of such a period. A date means the end of that day.
+pub(crate) fn end_of_period(text: &str) -> Result<Timestamp, &'static str> {
+    absolute(until(text))
+}
+
+fn absolute(parsed: Result<PointInTime, &'static str>) -> Result<Timestamp, &'static str> {
+    match parsed {
+        Ok(PointInTime::At(time)) => Ok(time),
+        _ => Err("expected a time such as 2027-08-01T09:00:00+02:00 or 2027-08-01"),
+    }
+}
+
 fn parse(text: &str, time_of_date: Time, zone: fn() -> TimeZone) -> Option<PointInTime> {
     let text = text.trim();
     if let Ok(duration) = humantime::parse_duration(text) {

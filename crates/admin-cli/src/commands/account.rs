@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use mailstore::account::AccountState;
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
+use mailstore::forwarding::ForwardingError;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountAdd, AccountPage, AccountSelector, Administration, SecretChange};
 use mailstore::query::AccountInfo;
@@ -91,6 +93,13 @@ pub enum AccountCommand {
     },
     /// Restore a removed account that has not been purged yet
     Restore(AccountArgument),
+    /// Delete a removed account before its retention period ends, and release its addresses
+    Purge {
+        #[command(flatten)]
+        account: AccountArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
     #[command(flatten)]
     Migration(MigrationCommand),
 }
@@ -101,6 +110,9 @@ pub struct AccountListArguments {
     /// Only the accounts of this domain, ordered by ID and without removed ones
     #[arg(long, value_parser = parse_domain)]
     pub(crate) domain: Option<DomainName>,
+    /// Only the removed accounts of the domain, which can still be restored
+    #[arg(long, requires = "domain")]
+    pub(crate) removed: bool,
     /// List at most this many accounts of the domain
     #[arg(long, value_name = "COUNT", requires = "domain", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
@@ -158,6 +170,9 @@ pub(crate) async fn run(
         AccountCommand::List(arguments) => list_accounts(arguments, format, (service, console)).await,
         AccountCommand::Show(argument) => {
             let info = service.account_show(&argument.account).await?;
+            if info.account.is_team() {
+                return Err(StoreError::from(ForwardingError::IsTeam).into());
+            }
             show(&AccountView::from(&info), format, console)
         }
         AccountCommand::Passwd {
@@ -181,14 +196,9 @@ pub(crate) async fn run(
             account,
             keep,
             consent,
-        } => {
-            let name = named(&account.account);
-            let loss = format!(
-                "{name} will stop accepting mail and logins, and its mail will be purged when the \
-                 retention period ends."
-            );
-            consent.obtain(console.prompt, &loss, Answer::Given(&name))?;
-            remove(&account.account, *keep, format, (service, console)).await
+        } => remove(&account.account, (*keep, *consent), format, (service, console)).await,
+        AccountCommand::Purge { account, consent } => {
+            purge(&account.account, *consent, format, (service, console)).await
         }
         AccountCommand::Restore(argument) => restore(&argument.account, format, (service, console)).await,
         AccountCommand::Migration(command) => migration::run(command, format, service, console).await,
@@ -205,10 +215,15 @@ async fn list_accounts(
 ) -> Result<(), CliError> {
     let (after, limit) = (arguments.after, arguments.limit);
     let accounts = match &arguments.domain {
-        Some(name) => service
-            .domain_accounts(name, AccountPage { after, limit })
-            .await
-            .map_err(|error| domain::explain(error, name))?,
+        Some(name) => match arguments.removed {
+            true => {
+                service
+                    .domain_removed_accounts(name, AccountPage { after, limit })
+                    .await
+            }
+            false => service.domain_accounts(name, AccountPage { after, limit }).await,
+        }
+        .map_err(|error| domain::explain(error, name))?,
         None => service.account_list().await?,
     };
     let views = |info: &AccountInfo| vec![AccountView::from(info)];
@@ -395,6 +410,13 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
         ("Mailboxes", mailboxes),
         ("Created", account.created.clone()),
     ]);
+    fields.extend(account.last_login.clone().map(|time| ("Last login", time)));
+    fields.extend(
+        account
+            .from_source
+            .then(|| ("Password", "in an identity source".to_owned())),
+    );
+    fields.extend((!account.forward.is_empty()).then(|| ("Forward", account.forward.join(", "))));
     if let Some(protocols) = &account.protocols {
         fields.push(("Protocols", protocols.join(", ")));
     }
@@ -420,28 +442,61 @@ async fn suspend(
 
 async fn remove(
     account: &AccountSelector,
-    keep: Option<Duration>,
+    (keep, consent): (Option<Duration>, ConsentArguments),
     format: Format,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
+    let name = named(account);
+    let loss = format!(
+        "{name} will stop accepting mail and logins, and its mail will be purged when the retention period ends."
+    );
+    consent.obtain(console.prompt, &loss, Answer::Given(&name))?;
     let purge_after = time(service.account_remove(account, keep).await?);
     match format {
-        Format::Table => {
-            let name = named(account);
-            match keep.is_some_and(|keep| keep.is_zero()) {
-                true => writeln!(
-                    console.output,
-                    "Removed {name} permanently; its mail is purged in about a day."
-                )?,
-                false => writeln!(
-                    console.output,
-                    "Removed {name}; it can be restored until {purge_after}."
-                )?,
-            }
-        }
+        Format::Table => match keep.is_some_and(|keep| keep.is_zero()) {
+            true => writeln!(
+                console.output,
+                "Removed {name} permanently; its mail is purged in about a day."
+            )?,
+            false => writeln!(
+                console.output,
+                "Removed {name}; it can be restored until {purge_after}."
+            )?,
+        },
         Format::Json => json::write_value(console.output, &json!({ "purge_after": purge_after }))?,
     }
     Ok(())
+}
+
+async fn purge(
+    account: &AccountSelector,
+    consent: ConsentArguments,
+    format: Format,
+    (service, console): CommandContext<'_, '_, '_>,
+) -> Result<(), CliError> {
+    let (name, info) = (named(account), service.account_show(account).await?);
+    if !matches!(info.account.state, AccountState::Removed { .. }) {
+        return Err(super::invalid(format!(
+            "{name} is not removed; run `facteur account remove {name}` first"
+        )));
+    }
+    consent.obtain(
+        console.prompt,
+        &format!("The mail of {name} will be deleted for good."),
+        Answer::Open(&name),
+    )?;
+    let purged = AccountSelector::Id(info.account.id);
+    service.account_purge(&purged).await?;
+    let sentence = match service.account_show(&purged).await {
+        Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {
+            format!("Purged {name}; its addresses are free.")
+        }
+        _ => format!(
+            "The addresses of {name} are free. Its data is not deleted yet: that follows in the background, once its queued mail and \
+             webhook events are sent or dropped."
+        ),
+    };
+    confirm(format, console, &sentence)
 }
 
 fn parse_account_id(text: &str) -> Result<AccountId, &'static str> {

@@ -3,10 +3,13 @@
 use clap::Subcommand;
 use futures::StreamExt;
 use mailstore::address::Address;
+use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
 
 use super::named;
-use crate::arguments::addresses::{AccountArgument, parse_account, parse_address, parse_new_alias};
+use crate::arguments::addresses::{
+    AccountArgument, parse_account, parse_address, parse_domain, parse_new_alias,
+};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::list::list;
@@ -25,11 +28,14 @@ pub enum AliasCommand {
         #[arg(value_name = "ADDRESS", value_parser = parse_new_alias)]
         alias: Address,
     },
-    /// List the aliases of one account or of all accounts
+    /// List the aliases of one account, in one domain, or of all accounts
     List {
         /// Account address or ID
         #[arg(value_parser = parse_account)]
         account: Option<AccountSelector>,
+        /// Only the aliases in this domain, whichever accounts have them
+        #[arg(long, conflicts_with = "account", value_parser = parse_domain)]
+        domain: Option<DomainName>,
     },
     /// Remove an alias and release its address
     Remove {
@@ -57,7 +63,14 @@ pub(crate) async fn run(
             let name = named(&account.account);
             confirm(format, console, &format!("Added the alias {alias} to {name}."))
         }
-        AliasCommand::List { account } => {
+        AliasCommand::List {
+            domain: Some(name), ..
+        } => {
+            let aliases = service.domain_aliases(name, None, None).await;
+            let aliases = aliases.map_err(|error| super::domain::explain(error, name))?;
+            list(aliases, AliasView::of_held, (COLUMNS, row), (format, console)).await
+        }
+        AliasCommand::List { account, .. } => {
             let accounts = match account {
                 Some(account) => futures::stream::iter([Ok(service.account_show(account).await?)]).boxed(),
                 None => service.account_list().await?,

@@ -1,6 +1,7 @@
 //! `facteur domain`.
 
 mod settings;
+mod usage;
 
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
@@ -17,6 +18,7 @@ use crate::arguments::addresses::parse_domain;
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::arguments::size::human;
 use crate::cluster_service::ClusterService;
+use crate::commands::alias::AliasCommand;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::list::list_all;
@@ -39,6 +41,8 @@ pub enum DomainCommand {
     List,
     /// Show a domain
     Show(DomainArgument),
+    /// Add up what the accounts of a domain use, by reading each of them
+    Usage(DomainArgument),
     /// Change a domain's settings; omitted ones are unchanged
     Set {
         #[command(flatten)]
@@ -50,7 +54,7 @@ pub enum DomainCommand {
     Suspend(DomainArgument),
     /// Lift a domain's suspension; accounts that were suspended individually stay so
     Resume(DomainArgument),
-    /// Remove a domain that has neither accounts nor alias domains
+    /// Remove a domain that has no accounts, team addresses or alias domains
     Remove {
         #[command(flatten)]
         domain: DomainArgument,
@@ -86,6 +90,9 @@ struct DomainView {
     accounts: u64,
     accounts_limit: Option<u64>,
     unlimited_accounts: u64,
+    /// Omitted if it has no team addresses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    teams: Option<u64>,
     assigned_bytes: u64,
     assigned_bytes_limit: Option<u64>,
     default_storage_bytes: Option<u64>,
@@ -113,6 +120,7 @@ impl From<&Domain> for DomainView {
             accounts: domain.accounts,
             accounts_limit: settings.accounts_max,
             unlimited_accounts: domain.unlimited_accounts,
+            teams: Some(domain.teams).filter(|teams| *teams > 0),
             assigned_bytes: u64::try_from(domain.assigned_bytes).unwrap_or(u64::MAX),
             assigned_bytes_limit: settings.assigned_bytes_max,
             default_storage_bytes: settings.default_limits.storage_bytes,
@@ -142,6 +150,9 @@ pub(crate) async fn run(
             );
         }
         DomainCommand::Show(argument) => return show(&argument.domain, format, service, console).await,
+        DomainCommand::Usage(argument) => {
+            return usage::show(&argument.domain, format, service, console).await;
+        }
         DomainCommand::Add { domain, settings } => {
             let change = settings.change_of(domain);
             check_target(&change, service).await?;
@@ -212,28 +223,42 @@ async fn check_has_accounts(name: &DomainName, service: &dyn Administration) -> 
     }
 }
 
-/// Fails at once if the command needs domains, and an upgrade is not finalized. The server would wait for them, because a
-/// new cluster has them within moments.
+/// Fails at once if the command needs a feature level, and an upgrade is not finalized. The server would wait for it, because a
+/// new cluster has it within moments.
 pub(crate) async fn check_available(
     command: &AdminCommand,
     cluster: &dyn ClusterService,
 ) -> Result<(), CliError> {
-    let needs_domains = match command {
-        AdminCommand::Domain(_) => true,
-        AdminCommand::Account(family) => {
-            matches!(&family.command, AccountCommand::List(list) if list.domain.is_some())
+    let domains = (
+        FeatureLevel::TENANTS,
+        "domains need `facteur cluster finalize-upgrade`",
+    );
+    let newer = (
+        FeatureLevel::BORDERS,
+        "this command needs `facteur cluster finalize-upgrade`",
+    );
+    let (level, refusal) = match command {
+        AdminCommand::Domain(_) => domains,
+        AdminCommand::Team(_) | AdminCommand::Forward(_) | AdminCommand::Vacation(_) => newer,
+        AdminCommand::Alias(family)
+            if matches!(family.command, AliasCommand::List { domain: Some(_), .. }) =>
+        {
+            newer
         }
-        AdminCommand::Acl(family) => {
-            matches!(&family.command, AclCommand::Set { entry, .. } if entry.grantee.as_str().starts_with("*@"))
+        AdminCommand::Account(family) => match &family.command {
+            AccountCommand::Purge { .. } => newer,
+            AccountCommand::List(list) if list.removed => newer,
+            AccountCommand::List(list) if list.domain.is_some() => domains,
+            _ => return Ok(()),
+        },
+        AdminCommand::Acl(family) if matches!(&family.command, AclCommand::Set { entry, .. } if entry.grantee.as_str().starts_with("*@")) => {
+            domains
         }
-        _ => false,
+        _ => return Ok(()),
     };
-    let is_too_early =
-        |known: Topology| known.feature_level.max(known.founding_level) < FeatureLevel::TENANTS;
-    match needs_domains && cluster.topology().await?.is_some_and(is_too_early) {
-        true => Err(CliError::InvalidState(
-            "domains need `facteur cluster finalize-upgrade`",
-        )),
+    let is_too_early = |known: Topology| known.feature_level.max(known.founding_level) < level;
+    match cluster.topology().await?.is_some_and(is_too_early) {
+        true => Err(CliError::InvalidState(refusal)),
         false => Ok(()),
     }
 }
@@ -413,6 +438,7 @@ async fn show(
         ),
         ("Sharing", view.sharing.map_or_else(site, str::to_owned)),
     ];
+    fields.extend(view.teams.map(|teams| ("Team addresses", number(teams))));
     fields.extend(view.alias_of.map(|target| ("Alias of", target)));
     fields.extend(
         view.aliases

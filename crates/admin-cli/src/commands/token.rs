@@ -29,7 +29,7 @@ pub enum TokenCommand {
     Add(NewToken),
     /// List the tokens, without their secrets
     List,
-    /// Revoke a token
+    /// Revoke a token, and all that were issued with it through the API
     Revoke {
         /// Name of the token
         name: String,
@@ -101,7 +101,17 @@ pub(crate) async fn run(
                 .cluster
                 .submit(Command::RevokeApiToken(name.clone()))
                 .await??;
-            confirm(format, console, &format!("Revoked the token {name}."))
+            let issued = topology
+                .api_tokens
+                .values()
+                .filter(|token| token.stems_from(name) && token.name != *name)
+                .count();
+            let others = if issued > 0 {
+                format!(", and {issued} that descended from it")
+            } else {
+                String::new()
+            };
+            confirm(format, console, &format!("Revoked the token {name}{others}."))
         }
     }
 }

@@ -4,6 +4,7 @@ use jiff::Timestamp as Instant;
 use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::backend::{BackendAssignment, BackendState};
+use mailstore::links::{HeldAddress, Holder};
 use mailstore::login::{AppPassword, Protocols};
 use mailstore::mailbox::SpecialUse;
 use mailstore::outgoing::QueuedMail;
@@ -42,6 +43,15 @@ pub(crate) struct AccountView {
     /// Whether it is only suspended because its domain is; omitted if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) suspended_by_domain: bool,
+    /// Accurate to a day; omitted if none is recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_login: Option<String>,
+    /// Whether an identity source holds its password; omitted if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) from_source: bool,
+    /// The targets of its forward; omitted if it has none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) forward: Vec<String>,
 }
 
 /// The migration state of an account that has or had a backend.
@@ -117,6 +127,15 @@ impl From<&AccountInfo> for AccountView {
             created: time(account.created),
             aliases: info.aliases.iter().map(ToString::to_string).collect(),
             suspended_by_domain: info.is_suspended_by_domain,
+            last_login: info.last_login.map(time),
+            from_source: info.is_from_source,
+            forward: info
+                .forwarding
+                .forward
+                .targets
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             protocols: some_protocols(info.login_rules.protocols),
             networks: info
                 .login_rules
@@ -165,6 +184,16 @@ pub(crate) struct AliasView {
 }
 
 impl AliasView {
+    /// Returns an alias in a domain.
+    pub(crate) fn of_held(held: &HeldAddress) -> Vec<Self> {
+        let view = |holder: &Holder| Self {
+            alias: held.address.to_string(),
+            address: holder.address.to_string(),
+            account: holder.id.to_string(),
+        };
+        held.holder.iter().map(view).collect()
+    }
+
     /// Returns the aliases of an account.
     pub(crate) fn each(info: &AccountInfo) -> Vec<Self> {
         let view = |alias: &Address| Self {

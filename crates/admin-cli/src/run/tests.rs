@@ -75,13 +75,16 @@ mod commands {
         cluster,
         doctor,
         domain,
+        forwarding,
         layout,
         login,
         node,
         passthrough,
+        portal,
         quorum,
         quota,
         slots,
+        team,
         text_index,
         token
     );
@@ -271,8 +274,10 @@ async fn domain_commands_name_the_missing_step_of_an_upgrade() {
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
 /// whose arguments name the target proceeds, unless it is irreversible.
-const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 11] = [
+const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 13] = [
     ("account remove demo@example.org", "demo@example.org", None),
+    ("account purge gone@example.org", "gone@example.org", Some("64")),
+    ("team remove info@example.org", "info@example.org", None),
     ("domain remove example.net", "example.net", None),
     ("mailbox delete demo@example.org Drafts", "Drafts", None),
     ("sieve put demo@example.org main -", "main", None),
@@ -292,11 +297,17 @@ async fn exit_code(command: &str, typed: &[&str]) -> Option<String> {
     node.activate("main", "redirect \"eve@example.com\";").await;
     node.deliver("Queued").await;
     let (router, cluster) = (node.world.router(), FakeCluster::default());
-    run_case(
-        &Case::typed("domain add example.net", &[]),
-        services(&router, &cluster),
-    )
-    .await;
+    node.world
+        .add_account("gone@example.org", "password")
+        .await
+        .expect("an account");
+    for setup in [
+        "domain add example.net",
+        "account remove gone@example.org",
+        "team add info@example.org demo@example.org",
+    ] {
+        run_case(&Case::typed(setup, &[]), services(&router, &cluster)).await;
+    }
     let text = run_case(&Case::typed(command, typed), services(&router, &cluster)).await;
     let code = text.lines().last()?.strip_prefix('[')?.strip_suffix(']')?;
     Some(code.to_owned())

@@ -8,12 +8,13 @@ use axum::extract::{Path, State};
 use axum::http::header::LOCATION;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
-use mailstore::Rejection;
 use mailstore::account::{AccountState, QuotaLimits};
 use mailstore::address::Address;
+use mailstore::forwarding::ForwardingError;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountAdd, AccountSelector, Administration};
 use mailstore::query::AccountInfo;
+use mailstore::{Rejection, StoreError};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -68,7 +69,7 @@ pub(crate) async fn existing(ports: &Guard, account: &AccountSelector) -> Result
     unless_removed(ports.account_show(account).await?)
 }
 
-/// Fails for a removed account. Any other error is left to the change itself, so that the audit log names that.
+/// Fails for a removed account and a team address. Any other error is left to the change itself, so that the audit log names that.
 pub(crate) async fn changeable(ports: &Guard, account: AccountSelector) -> Result<AccountSelector, Problem> {
     if let Ok(info) = ports.account_show(&account).await {
         unless_removed(info)?;
@@ -77,6 +78,9 @@ pub(crate) async fn changeable(ports: &Guard, account: AccountSelector) -> Resul
 }
 
 fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
+    if info.account.is_team() {
+        return Err(Rejection::from(ForwardingError::IsTeam).into());
+    }
     let AccountState::Removed { purge_after } = info.account.state else {
         return Ok(info);
     };
@@ -109,6 +113,7 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(suspend_account))
         .routes(routes!(resume_account))
         .routes(routes!(restore_account))
+        .routes(routes!(purge_account))
         .routes(routes!(rename_account))
         .routes(routes!(update_quota))
         .routes(routes!(add_alias, delete_alias))
@@ -159,7 +164,15 @@ async fn get_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Resu
 #[utoipa::path(delete, path = "/v1/accounts/{account}", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account is removed.")))]
 async fn delete_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
-    ports.account_remove(&path.selector()?, None).await?;
+    let account = path.selector()?;
+    if ports
+        .account_show(&account)
+        .await
+        .is_ok_and(|info| info.account.is_team())
+    {
+        return Err(Rejection::from(ForwardingError::IsTeam).into());
+    }
+    ports.account_remove(&account, None).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -169,6 +182,22 @@ async fn delete_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> R
 async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     ports.account_restore(&path.selector()?).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Purge a removed account before its retention period ends
+///
+/// Its addresses are free at once, and its mail cannot be restored. Only a site administrator may do this.
+#[utoipa::path(post, path = "/v1/accounts/{account}/purge", tag = "accounts", params(AccountPath),
+    responses((status = 204, description = "The account is gone.")))]
+async fn purge_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
+    match ports.account_purge(&path.selector()?).await {
+        Err(StoreError::Rejected(Rejection::AccountState)) => Err(Problem::new(
+            StatusCode::CONFLICT,
+            "conflict",
+            "the account is not removed",
+        )),
+        purged => Ok(purged.map(|()| StatusCode::NO_CONTENT)?),
+    }
 }
 
 /// Suspend an account and end its sessions

@@ -14,7 +14,7 @@ use http_server::Origin;
 use logins::Logins;
 use mailstore::ports::{AccountSelector, LoginFailure};
 use sasl::Mechanism;
-use topology::{ApiToken, FeatureLevel};
+use topology::{ApiToken, FeatureLevel, Topology};
 use zeroize::Zeroizing;
 
 use crate::problem::Problem;
@@ -41,12 +41,16 @@ fn origin(parts: &Parts) -> Result<&Origin, Problem> {
 }
 
 impl Shared {
+    pub(crate) fn topology(&self) -> Result<Arc<Topology>, Problem> {
+        (self.parts.topology)().ok_or_else(|| Problem::unavailable("the node is starting"))
+    }
+
     /// Returns the valid token of a request.
     pub(crate) fn token(&self, headers: &HeaderMap) -> Result<ApiToken, Problem> {
         let refuse = |code, detail| Problem::unauthenticated(BEARER, code, detail);
         let secret = credentials(headers, "Bearer");
         let secret = secret.ok_or_else(|| refuse("no_token", "send `Authorization: Bearer TOKEN`"))?;
-        let topology = (self.parts.topology)().ok_or_else(|| Problem::unavailable("the node is starting"))?;
+        let topology = self.topology()?;
         match tokens::find(&topology, secret, self.parts.environment.now()) {
             Ok(token) => Ok(token.clone()),
             Err(TokenFault::Unknown) => Err(refuse("invalid_token", "the token is unknown or was revoked")),

@@ -5,18 +5,18 @@ use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
-use futures::TryStreamExt;
+use futures::{TryStreamExt, future};
 use mailstore::account::QuotaLimits;
 use mailstore::domain::{self, DomainChange, DomainError, DomainField, DomainName, DomainSettings};
-use mailstore::ports::{AccountPage, TenantAdministration};
+use mailstore::ports::TenantAdministration;
 use mailstore::sharing::SharingPolicy;
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{Rejection, StoreError};
 use serde::{Deserialize, Serialize};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 use utoipa_axum::routes;
 
 use crate::callers::Admin;
-use crate::input::{self, Body, Paging, amount, object, present, present_amount};
+use crate::input::{self, Body, DomainPath, Paging, amount, object, present, present_amount};
 use crate::problem::Problem;
 use crate::routes::Routes;
 use crate::views::{Account, Page, Quota};
@@ -44,7 +44,16 @@ pub(crate) struct Domain {
     /// The domain whose accounts receive its mail.
     alias_of: Option<String>,
     accounts: u64,
+    /// The number of team addresses, which `accounts_max` limits separately.
+    teams: u64,
     assigned_bytes: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct DomainUsage {
+    accounts: u64,
+    storage_bytes: u64,
+    messages: u64,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -83,13 +92,6 @@ pub(crate) struct DomainUpdate {
     #[serde(deserialize_with = "present")]
     #[schema(value_type = Option<String>)]
     alias_of: Option<Option<String>>,
-}
-
-#[derive(Deserialize, IntoParams)]
-#[into_params(parameter_in = Path)]
-pub(crate) struct DomainPath {
-    #[param(example = "example.org")]
-    domain: String,
 }
 
 impl TryFrom<String> for Sharing {
@@ -135,6 +137,7 @@ impl From<domain::Domain> for Domain {
             sharing: settings.sharing.map(Sharing::from),
             alias_of: settings.alias_of.map(|name| name.to_string()),
             accounts: domain.accounts,
+            teams: domain.teams,
             assigned_bytes: u64::try_from(domain.assigned_bytes).unwrap_or(u64::MAX),
         }
     }
@@ -181,6 +184,8 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(list_domains, create_domain))
         .routes(routes!(get_domain, update_domain, delete_domain))
         .routes(routes!(list_accounts))
+        .routes(routes!(list_removed_accounts))
+        .routes(routes!(get_domain_usage))
 }
 
 /// List the caller's domains by name
@@ -242,12 +247,7 @@ async fn create_domain(
 #[utoipa::path(get, path = "/v1/domains/{domain}", tag = "domains", params(DomainPath),
     responses((status = 200, description = "The domain.", body = Domain)))]
 async fn get_domain(Admin(ports): Admin, Path(path): Path<DomainPath>) -> Result<Json<Domain>, Problem> {
-    Ok(Json(
-        ports
-            .domain_show(&input::domain("domain", &path.domain)?)
-            .await?
-            .into(),
-    ))
+    Ok(Json(ports.domain_show(&path.name()?).await?.into()))
 }
 
 /// Change the settings of a domain, or suspend it
@@ -258,7 +258,7 @@ async fn update_domain(
     Path(path): Path<DomainPath>,
     Body(update): Body<DomainUpdate>,
 ) -> Result<Json<Domain>, Problem> {
-    let name = input::domain("domain", &path.domain)?;
+    let name = path.name()?;
     let change = update.change_of(name.clone())?;
     if !change.fields.is_empty() {
         let mut progress = ports.domain_set(change).await?;
@@ -271,9 +271,7 @@ async fn update_domain(
 #[utoipa::path(delete, path = "/v1/domains/{domain}", tag = "domains", params(DomainPath),
     responses((status = 204, description = "The domain is removed.")))]
 async fn delete_domain(Admin(ports): Admin, Path(path): Path<DomainPath>) -> Result<StatusCode, Problem> {
-    ports
-        .domain_remove(&input::domain("domain", &path.domain)?)
-        .await?;
+    ports.domain_remove(&path.name()?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -285,17 +283,50 @@ async fn list_accounts(
     Path(path): Path<DomainPath>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<Account>>, Problem> {
-    let limit = paging.limit()?;
-    let cursor = |text: &str| {
-        AccountId::from_hex(text).ok_or_else(|| Problem::invalid("`after` is not the `next` of a page"))
-    };
-    let page = AccountPage {
-        after: paging.after.as_deref().map(cursor).transpose()?,
-        limit: Some(u64::from(limit) + 1),
-    };
     let accounts = ports
-        .domain_accounts(&input::domain("domain", &path.domain)?, page)
+        .domain_accounts(&path.name()?, input::account_page(&paging)?)
         .await?;
     let items = accounts.map_ok(Account::from).try_collect().await?;
-    Ok(Json(Page::of(items, limit, |account| account.id.clone())))
+    Ok(Json(Page::of(items, paging.limit()?, |account| {
+        account.id.clone()
+    })))
+}
+
+/// List the removed accounts of a domain that can still be restored, by id
+#[utoipa::path(get, path = "/v1/domains/{domain}/removed-accounts", tag = "accounts", params(DomainPath, Paging),
+    responses((status = 200, description = "One page.", body = Page<Account>)))]
+async fn list_removed_accounts(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+    Query(paging): Query<Paging>,
+) -> Result<Json<Page<Account>>, Problem> {
+    let accounts = ports
+        .domain_removed_accounts(&path.name()?, input::account_page(&paging)?)
+        .await?;
+    let items = accounts.map_ok(Account::from).try_collect().await?;
+    Ok(Json(Page::of(items, paging.limit()?, |account| {
+        account.id.clone()
+    })))
+}
+
+/// Add up what the accounts of a domain use
+///
+/// It reads each of them. Removed accounts do not count.
+#[utoipa::path(get, path = "/v1/domains/{domain}/usage", tag = "domains", params(DomainPath),
+    responses((status = 200, description = "The sums.", body = DomainUsage)))]
+async fn get_domain_usage(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+) -> Result<Json<DomainUsage>, Problem> {
+    let accounts = ports.domain_accounts(&path.name()?, Default::default()).await?;
+    let sum = accounts
+        .try_fold(domain::DomainUsage::default(), |sum, info| {
+            future::ok(sum.plus(&info.account))
+        })
+        .await?;
+    Ok(Json(DomainUsage {
+        accounts: sum.accounts,
+        storage_bytes: sum.usage.storage_bytes,
+        messages: sum.usage.messages,
+    }))
 }

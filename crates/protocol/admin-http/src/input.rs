@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use futures::StreamExt;
 use http_server::READ_TIMEOUT;
-use mailstore::AccountId;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
-use mailstore::ports::{AccountSelector, SecretChange};
+use mailstore::forwarding::{ForwardingError, Targets, parse_target};
+use mailstore::ports::{AccountPage, AccountSelector, SecretChange};
+use mailstore::time::Timestamp;
+use mailstore::{AccountId, Rejection};
 use sasl::{AuthError, PasswordHash};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
@@ -19,8 +21,9 @@ use utoipa::IntoParams;
 
 use crate::problem::Problem;
 
-/// Maximum size of a request body.
+/// Maximum size of a request body, and of one that may list all targets of a team address.
 pub(crate) const BODY_BYTES_MAX: usize = 64 * 1024;
+const TEAM_BYTES_MAX: usize = 320 * 1024;
 /// How long the rest of an oversized body is discarded. A client that is still sending would miss the response.
 const LINGER: Duration = Duration::from_secs(1);
 const PAGE_DEFAULT: u16 = 100;
@@ -41,7 +44,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
                 detail,
             ));
         }
-        let bytes = read(request.into_body()).await?;
+        let bytes_max = bytes_max(request.uri());
+        let bytes = read(request.into_body(), bytes_max).await?;
         let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
         if !text.trim_ascii_start().starts_with(b"{") {
             return Err(Problem::malformed("the body must be a JSON object in UTF-8"));
@@ -62,7 +66,7 @@ pub(crate) fn has_type(headers: &HeaderMap, expected: &str) -> bool {
 /// Buffers the body of a request, within the limits on size and time.
 pub(crate) async fn buffered(request: Request) -> Result<Request, Problem> {
     let (head, body) = request.into_parts();
-    let bytes = timeout(READ_TIMEOUT, read(body)).await;
+    let bytes = timeout(READ_TIMEOUT, read(body, bytes_max(&head.uri))).await;
     let bytes = bytes.map_err(|_| {
         Problem::new(
             StatusCode::REQUEST_TIMEOUT,
@@ -73,13 +77,21 @@ pub(crate) async fn buffered(request: Request) -> Result<Request, Problem> {
     Ok(Request::from_parts(head, bytes?.into()))
 }
 
-pub(crate) async fn read(body: axum::body::Body) -> Result<Vec<u8>, Problem> {
+fn bytes_max(uri: &Uri) -> usize {
+    if uri.path().starts_with("/v1/teams") {
+        TEAM_BYTES_MAX
+    } else {
+        BODY_BYTES_MAX
+    }
+}
+
+pub(crate) async fn read(body: axum::body::Body, bytes_max: usize) -> Result<Vec<u8>, Problem> {
     let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
     while let Some(chunk) = chunks.next().await {
         bytes.extend_from_slice(&chunk.map_err(|error| Problem::malformed(error.to_string()))?);
-        if bytes.len() > BODY_BYTES_MAX {
+        if bytes.len() > bytes_max {
             let _ = timeout(LINGER, async { while let Some(Ok(_)) = chunks.next().await {} }).await;
-            let detail = format!("the body exceeds {BODY_BYTES_MAX} bytes");
+            let detail = format!("the body exceeds {bytes_max} bytes");
             return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", detail));
         }
     }
@@ -142,6 +154,33 @@ impl Paging {
     }
 }
 
+/// Reads a page of accounts, with one more if there is a next page.
+pub(crate) fn account_page(paging: &Paging) -> Result<AccountPage, Problem> {
+    let cursor = |text: &str| AccountId::from_hex(text).ok_or_else(not_a_cursor);
+    Ok(AccountPage {
+        after: paging.after.as_deref().map(cursor).transpose()?,
+        limit: Some(u64::from(paging.limit()?) + 1),
+    })
+}
+
+pub(crate) fn not_a_cursor() -> Problem {
+    Problem::invalid("`after` is not the `next` of a page")
+}
+
+/// The domain in a path.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(crate) struct DomainPath {
+    #[param(example = "example.org")]
+    domain: String,
+}
+
+impl DomainPath {
+    pub(crate) fn name(&self) -> Result<DomainName, Problem> {
+        domain("domain", &self.domain)
+    }
+}
+
 /// The account in a path.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
@@ -196,6 +235,31 @@ pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<S
         },
         _ => Err(Problem::invalid("give either `password` or `password_hash`")),
     }
+}
+
+/// Parses the targets of a team address or a forward.
+pub(crate) fn targets(field: &str, texts: &[String], count_max: usize) -> Result<Targets, Problem> {
+    if texts.len() > count_max {
+        return Err(Rejection::from(ForwardingError::TooManyTargets).into());
+    }
+    let parse = |(index, text): (usize, &String)| {
+        parse_target(text).ok_or_else(|| {
+            Problem::invalid(format!(
+                "`{field}[{index}]` is not an address such as anna@example.org"
+            ))
+        })
+    };
+    texts.iter().enumerate().map(parse).collect()
+}
+
+/// Parses a time in RFC 3339 format.
+pub(crate) fn time(field: &str, text: &str) -> Result<Timestamp, Problem> {
+    let time = text
+        .parse::<jiff::Timestamp>()
+        .ok()
+        .and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    time.map(Timestamp)
+        .ok_or_else(|| Problem::invalid(format!("`{field}` is not a time such as 2027-08-01T09:00:00Z")))
 }
 
 #[cfg(test)]

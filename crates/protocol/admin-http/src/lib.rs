@@ -7,17 +7,22 @@
 #![deny(missing_docs)]
 
 mod accounts;
+mod addresses;
 mod callers;
 mod credentials;
 mod domains;
+mod forwarding;
 mod input;
 mod locks;
 mod problem;
+mod protocols;
 mod role;
 mod routes;
 mod self_service;
 mod sessions;
+mod teams;
 mod throttle;
+mod tokens;
 mod undelete;
 mod unused_input;
 mod views;

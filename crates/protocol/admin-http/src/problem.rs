@@ -6,6 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use mailstore::border::BorderError;
 use mailstore::domain::DomainError;
+use mailstore::forwarding::ForwardingError;
 use mailstore::login::AppPasswordError;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
@@ -123,7 +124,15 @@ impl From<Rejection> for Problem {
             }
             Rejection::Border(BorderError::Crosses) => (conflict, "crosses_border"),
             Rejection::Border(BorderError::SetBySource) => (conflict, "set_by_source"),
-            Rejection::Secret | Rejection::Name(_) => return Self::invalid(rejection.to_string()),
+            Rejection::Forwarding(ForwardingError::IsTeam) => (missing, "no_such_account"),
+            Rejection::Forwarding(ForwardingError::NotTeam) => (missing, "no_such_team"),
+            Rejection::Forwarding(ForwardingError::Circular) => (conflict, "circular"),
+            Rejection::Forwarding(ForwardingError::NoSmarthost | ForwardingError::SwitchedOff) => {
+                (conflict, "not_offered")
+            }
+            Rejection::Forwarding(ForwardingError::TooManyTargets | ForwardingError::NoTargets)
+            | Rejection::Secret
+            | Rejection::Name(_) => return Self::invalid(rejection.to_string()),
             _ => (conflict, "conflict"),
         };
         Self::new(status, code, rejection.to_string())

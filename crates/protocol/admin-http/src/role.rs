@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin_access::Ports;
+use admin_access::{Ports, TokenStore};
 use http_server::{HttpOptions, HttpServer};
 use listener::{ConnectionLimits, Connections, Environment, Limit};
 use logins::{LoginMetrics, LoginOptions, Logins};
@@ -47,7 +47,9 @@ pub struct ApiParts {
     pub authentication: Arc<dyn Authentication>,
     /// Returns the newest known topology, which holds the tokens.
     pub topology: Box<dyn Fn() -> Option<Arc<Topology>> + Send + Sync>,
-    /// The clock against which tokens expire.
+    /// Changes the tokens.
+    pub tokens: Box<dyn TokenStore>,
+    /// The clock against which tokens expire, and the source of their secrets.
     pub environment: Arc<dyn Environment>,
 }
 

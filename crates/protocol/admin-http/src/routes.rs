@@ -22,7 +22,10 @@ use crate::input::{BODY_BYTES_MAX, buffered, has_type};
 use crate::problem::{PROBLEM_JSON, Problem};
 use crate::role::Shared;
 use crate::throttle::Sender;
-use crate::{accounts, credentials, domains, self_service, sessions, undelete, unused_input};
+use crate::{
+    accounts, addresses, credentials, domains, forwarding, protocols, self_service, sessions, teams, tokens,
+    undelete, unused_input,
+};
 
 /// The routes of one module.
 pub(crate) type Routes = OpenApiRouter<Arc<Shared>>;
@@ -59,6 +62,11 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .merge(credentials::routes())
         .merge(sessions::routes())
         .merge(undelete::routes())
+        .merge(addresses::routes())
+        .merge(protocols::routes())
+        .merge(teams::routes())
+        .merge(forwarding::routes())
+        .merge(tokens::routes())
         .merge(self_service::routes())
         .split_for_parts();
     // A series that begins with its first event would hide that event from `rate()`.

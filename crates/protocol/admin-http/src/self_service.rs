@@ -63,9 +63,10 @@ pub(crate) fn routes() -> Routes {
 
 /// Change one's own password
 ///
-/// Ends the account's sessions. App passwords stay valid.
+/// Ends the account's sessions. App passwords stay valid. The fields may also be sent as a form, which this document does not
+/// declare, because generators of clients fail on two media types.
 #[utoipa::path(post, path = "/v1/me/password", tag = "self-service", security(()),
-    request_body(content((PasswordChange = "application/json"), (PasswordChange = "application/x-www-form-urlencoded"))),
+    request_body = PasswordChange,
     responses((status = 204, description = "The password is changed.")))]
 async fn change_own_password(
     State(shared): State<Arc<Shared>>,

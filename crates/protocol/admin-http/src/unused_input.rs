@@ -27,7 +27,7 @@ pub(crate) async fn refuse(
             return Err(Problem::malformed("this operation takes no query parameters"));
         }
         if operation.request_body.is_none() {
-            let body = input::read(std::mem::take(request.body_mut())).await?;
+            let body = input::read(std::mem::take(request.body_mut()), input::BODY_BYTES_MAX).await?;
             if !matches!(body.trim_ascii(), b"" | b"{}") {
                 return Err(Problem::malformed("this operation takes no body"));
             }

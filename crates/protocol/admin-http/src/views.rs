@@ -1,7 +1,7 @@
 //! The JSON objects that several operations share.
 
 use mailstore::account::{AccountState, QuotaLimits};
-use mailstore::login::AppPassword as StoredAppPassword;
+use mailstore::login::{AppPassword as StoredAppPassword, Protocols};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -95,6 +95,29 @@ impl From<QuotaLimits> for Quota {
     }
 }
 
+/// The protocols that an account may use.
+#[derive(Serialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "one switch for each protocol")]
+pub(crate) struct Switches {
+    imap: bool,
+    pop3: bool,
+    managesieve: bool,
+    /// Sending mail.
+    submission: bool,
+}
+
+impl From<Protocols> for Switches {
+    fn from(protocols: Protocols) -> Self {
+        let [imap, pop3, managesieve, submission] = Protocols::NAMES.map(|name| protocols.contains(name));
+        Self {
+            imap,
+            pop3,
+            managesieve,
+            submission,
+        }
+    }
+}
+
 /// What counts against the quota.
 #[derive(Serialize, ToSchema)]
 struct Usage {
@@ -124,6 +147,13 @@ pub(crate) struct Account {
     quota: Quota,
     usage: Usage,
     created: Time,
+    /// The last login of its owner, accurate to a day; `null` if none is recorded.
+    last_login: Option<Time>,
+    /// Whether an identity source holds its password, and may determine its address and quota.
+    from_source: bool,
+    protocols: Switches,
+    /// For a removed account, when its data is deleted.
+    purge_after: Option<Time>,
 }
 
 impl From<AccountInfo> for Account {
@@ -146,6 +176,13 @@ impl From<AccountInfo> for Account {
                 mailboxes: info.mailboxes,
             },
             created: account.created.into(),
+            last_login: info.last_login.map(Time::from),
+            from_source: info.is_from_source,
+            protocols: info.login_rules.protocols.into(),
+            purge_after: match account.state {
+                AccountState::Removed { purge_after } => Some(purge_after.into()),
+                AccountState::Active | AccountState::Suspended => None,
+            },
         }
     }
 }

@@ -91,7 +91,7 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
             "The value is too long",
         ),
         Rejection::TooManyAnnotations => (ResponseCode::MetadataTooMany, "No room for more annotations"),
-        Rejection::NotPermitted | Rejection::Border(_) => (
+        Rejection::NotPermitted | Rejection::Border(_) | Rejection::Forwarding(_) => (
             ResponseCode::NoPerm,
             "The owner of the mailbox does not permit this",
         ),

@@ -132,6 +132,7 @@ impl Status {
             | Rejection::BeingRestored
             | Rejection::ImpliedMessageLimit
             | Rejection::Border(_)
+            | Rejection::Forwarding(_)
             | Rejection::Domain(_)
             | Rejection::SlotMoving
             | Rejection::WrongGroup

@@ -100,7 +100,11 @@ impl Lookups {
                 Ok(name.to_string())
             }
             DirectoryQuery::Sender(Some(address)) => {
-                Ok(self.directory.sender_login(address).await?.to_string())
+                let logins = self.directory.sender_logins(address).await?;
+                let logins: Vec<_> = logins.iter().map(ToString::to_string).collect();
+                Some(logins.join(","))
+                    .filter(|list| !list.is_empty())
+                    .ok_or(RecipientRefusal::Unknown)
             }
             DirectoryQuery::Domain(_) | DirectoryQuery::Sender(None) => Err(RecipientRefusal::Unknown),
         }

@@ -142,6 +142,7 @@ impl BackendMailRelay {
             address: address.quoted(),
             reports: None,
             original: None,
+            account: None,
         });
         let envelope = OutgoingMail {
             sender: mail.envelope.sender.clone(),
@@ -154,6 +155,7 @@ impl BackendMailRelay {
             content: DeliveryContent::Inline(Bytes::new()),
             notify_owner: false,
             fallback: None,
+            team_copy: None,
         };
         let message = Message {
             mail: &envelope,

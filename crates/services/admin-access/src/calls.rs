@@ -5,6 +5,10 @@ use std::fmt::Display;
 
 use mailstore::domain::DomainField;
 
+use crate::details::{
+    describe_change, describe_domain, describe_forward, describe_grant, describe_limits, describe_rules,
+    describe_switch, describe_targets,
+};
 use crate::guard::{Guard, Progress, name_of};
 use crate::policy::Call;
 use crate::policy::Need::{self, Provision, Site, Support, View};
@@ -51,9 +55,12 @@ mailstore::administration_calls!(guarded {
         = logged(if retention.is_some() { Site } else { Provision }, Account(account))
             .with_any(retention.map(|retention| format!("retention {retention:?}")));
     account_restore(account) = logged(Provision, Account(account));
+    account_purge(account) = logged(Site, Account(account));
     account_change_backend(account, change) = logged(Site, Account(account)).with(format!("{change:?}"));
     account_set_limits(account, limits) = logged(Provision, Account(account)).with(describe_limits(limits));
-    account_allow(account, rules) = logged(Provision, Account(account)).with(describe_rules(&rules));
+    // It would also lift what the site has imposed.
+    account_allow(account, rules) = logged(Site, Account(account)).with(describe_rules(&rules));
+    account_switch_protocols(account, switch) = logged(Provision, Account(account)).with(describe_switch(switch));
     // Unlike a new password, an app password would let the help desk read mail without the owner noticing.
     app_password_add(account, name, protocols) = logged(Provision, Account(account)).or_owner().with(name.as_str());
     app_password_remove(account, name) = logged(Support, Account(account)).or_owner().with(name.as_str());
@@ -88,8 +95,24 @@ mailstore::tenant_calls!(guarded {
             .with(describe_domain(&change.fields, &change.settings)), then follow;
     domain_remove(name) = logged(Site, Target::Domain(name));
     domain_accounts(name, page) = quiet(View, Target::Domain(name));
+    domain_removed_accounts(name, page) = quiet(View, Target::Domain(name));
+    domain_aliases(name, after, limit) = quiet(View, Target::Domain(name)), then hide_foreign_holders;
+    address_show(address) = quiet(View, New(address)), then hide_foreign_holder;
     acl_list(account) = quiet(Site, Account(account));
     acl_set(account, change) = logged(Site, Account(account)).with(describe_grant(&change));
+});
+
+mailstore::forwarding_calls!(guarded {
+    by administration;
+
+    team_add(address, targets) = logged(Provision, New(&address)).with(describe_targets(&targets));
+    team_change(team, change) = logged(Provision, Account(team)).with(describe_change(&change));
+    team_remove(team) = logged(Provision, Account(team));
+    domain_teams(name, page) = quiet(View, Target::Domain(name));
+    // A help desk may end a forward, but with a new one it could read mail.
+    forward_set(account, forward) = logged(if forward.targets.is_empty() { Support } else { Provision }, Account(account))
+        .or_owner().with(describe_forward(&forward));
+    vacation_set(account, vacation) = logged(Support, Account(account)).or_owner().with(if vacation.is_some() { "on" } else { "off" });
 });
 
 mailstore::script_calls!(guarded {
@@ -134,7 +157,7 @@ mailstore::backup_calls!(guarded {
 });
 
 /// A call that is logged only if it is denied.
-fn quiet(need: Need, target: Target<'_>) -> Call<'_> {
+pub(crate) fn quiet(need: Need, target: Target<'_>) -> Call<'_> {
     Call {
         need,
         target,
@@ -147,7 +170,7 @@ fn quiet(need: Need, target: Target<'_>) -> Call<'_> {
 }
 
 /// A call that changes something or reads mail.
-fn logged(need: Need, target: Target<'_>) -> Call<'_> {
+pub(crate) fn logged(need: Need, target: Target<'_>) -> Call<'_> {
     Call {
         is_audited: true,
         ..quiet(need, target)
@@ -165,7 +188,7 @@ impl<'a> Call<'a> {
         self
     }
 
-    fn with(self, detail: impl Display) -> Self {
+    pub(crate) fn with(self, detail: impl Display) -> Self {
         self.with_any(Some(detail))
     }
 
@@ -212,46 +235,6 @@ fn for_fields(fields: &[DomainField]) -> Need {
         true => Provision,
         false => Site,
     }
-}
-
-fn describe_limits(limits: QuotaLimits) -> String {
-    let [bytes, messages, mailboxes] = [limits.storage_bytes, limits.messages, limits.mailboxes]
-        .map(|limit| limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string()));
-    format!("{bytes} bytes, {messages} messages, {mailboxes} mailboxes")
-}
-
-fn describe_domain(fields: &[DomainField], settings: &DomainSettings) -> String {
-    fn pair(name: &str, value: Option<impl Display>) -> String {
-        value.map_or_else(|| format!("{name} unset"), |value| format!("{name} {value}"))
-    }
-    let defaults = settings.default_limits;
-    let pairs = fields.iter().map(|field| match field {
-        DomainField::DefaultStorage => pair("default storage_bytes", defaults.storage_bytes),
-        DomainField::DefaultMessages => pair("default messages", defaults.messages),
-        DomainField::DefaultMailboxes => pair("default mailboxes", defaults.mailboxes),
-        DomainField::AccountsMax => pair("accounts_max", settings.accounts_max),
-        DomainField::AssignedMax => pair("assigned_bytes_max", settings.assigned_bytes_max),
-        DomainField::Suspended => pair("suspended", Some(settings.is_suspended)),
-        DomainField::Sharing => pair("sharing", settings.sharing.map(|policy| policy.as_str())),
-        DomainField::AliasOf => pair("alias_of", settings.alias_of.as_ref()),
-    });
-    pairs.collect::<Vec<_>>().join(", ")
-}
-
-fn describe_rules(rules: &LoginRules) -> String {
-    let protocols: Vec<_> = rules.protocols.names().collect();
-    format!(
-        "protocols [{}], networks {:?}",
-        protocols.join(", "),
-        rules.networks
-    )
-}
-
-fn describe_grant(change: &AclChange) -> String {
-    let to = change.to.as_ref().map_or("anyone", Address::as_str);
-    let [rights, denied] = [change.rights, change.denied]
-        .map(|rights| rights.map_or_else(|| "unchanged".to_owned(), |rights| format!("\"{rights}\"")));
-    format!("{} for {to}: rights {rights}, denied {denied}", change.mailbox)
 }
 
 fn restoring(request: &RestoreRequest) -> Call<'_> {

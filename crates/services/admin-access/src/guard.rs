@@ -10,10 +10,12 @@ use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::border::Agent;
 use mailstore::domain::Domain;
+use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic};
 use mailstore::undelete::DeletedMail;
 
+use crate::issued_tokens::TokenError;
 use crate::policy::{Authority, Call, Policy, Target};
 
 /// How long a call waits for the address under which the audit log names its account.
@@ -192,6 +194,18 @@ impl Permit<'_> {
         self.finish(result)
     }
 
+    pub(crate) fn finish_token(
+        mut self,
+        result: Result<Result<(), topology::Rejection>, StoreError>,
+    ) -> Result<(), TokenError> {
+        if let Ok(Err(rejection)) = &result
+            && let Some(entry) = self.entry.take()
+        {
+            entry.finish(Outcome::Failed, Some(rejection));
+        }
+        self.finish(result)?.map_err(TokenError::Refused)
+    }
+
     pub(crate) fn keep_own_domains(
         self,
         mut result: Result<Vec<Domain>, StoreError>,
@@ -200,6 +214,22 @@ impl Permit<'_> {
             domains.retain(|domain| self.authority.covers(Some(&domain.name)));
         }
         self.finish(result)
+    }
+
+    pub(crate) fn hide_foreign_holder(
+        self,
+        result: Result<HeldAddress, StoreError>,
+    ) -> Result<HeldAddress, StoreError> {
+        let authority = self.authority;
+        self.finish(result.map(|held| authority.view_of(held)))
+    }
+
+    pub(crate) fn hide_foreign_holders(self, result: Outcomes<HeldAddress>) -> Outcomes<HeldAddress> {
+        let authority = self.authority.clone();
+        self.finish(result.map(|all| {
+            all.map(move |held| held.map(|held| authority.view_of(held)))
+                .boxed()
+        }))
     }
 
     /// Senders and subjects are mail, which only site administrators may read.

@@ -8,7 +8,9 @@
 
 mod calls;
 mod cluster_changes;
+mod details;
 mod guard;
+mod issued_tokens;
 mod policy;
 #[cfg(test)]
 mod tests;
@@ -16,4 +18,5 @@ pub mod tokens;
 
 pub use cluster_changes::audit_cluster_change;
 pub use guard::{Guard, Ports};
+pub use issued_tokens::{TokenError, TokenStore, visible_tokens};
 pub use policy::Authority;

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use mailstore::address::Address;
 use mailstore::border::{AccountMarks, Agent};
 use mailstore::domain::DomainName;
+use mailstore::links::HeldAddress;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -46,7 +47,7 @@ pub(crate) enum Target<'a> {
     Account(&'a AccountSelector),
     /// An address in use, and the account that has it.
     Held(&'a Address),
-    /// An address that is about to be assigned.
+    /// An address that may be free, whoever has it.
     New(&'a Address),
 }
 
@@ -130,6 +131,13 @@ impl Authority {
             Self::Admin(..) if self.covers(None) => Agent::Site,
             Self::Admin(..) => Agent::Customer,
         }
+    }
+
+    /// Removes a holder in another domain, which is another customer's business.
+    pub(crate) fn view_of(&self, mut held: HeldAddress) -> HeldAddress {
+        held.holder
+            .take_if(|holder| !self.covers(DomainName::of(&holder.address).as_ref()));
+        held
     }
 
     /// Returns whether a domain is in scope. `None` stands for the whole site, which includes names without a domain.

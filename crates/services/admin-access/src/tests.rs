@@ -9,6 +9,8 @@ use async_trait::async_trait;
 use audit::{Actor, Via};
 use mailstore::address::Address;
 use mailstore::domain::{DomainChange, DomainField, DomainName};
+use mailstore::forwarding::Forward;
+use mailstore::ports::ForwardingAdministration;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{
     AccountSelector, Administration, Export, Import, ScriptAdministration, TenantAdministration,
@@ -32,11 +34,12 @@ const REMOVED: &str = "removed.example";
 const STAFF: &str = "staff.example";
 
 /// The calls of each role, in addition to those of the role before it.
-const READ_ONLY: &str =
-    "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts";
-const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick";
+const READ_ONLY: &str = "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts \
+    domain_removed_accounts domain_aliases domain_teams address_show";
+const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick vacation_set";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
-                            account_set_limits account_allow alias_add alias_remove app_password_add domain_set";
+                            account_set_limits account_switch_protocols alias_add alias_remove app_password_add domain_set \
+    team_add team_change team_remove forward_set";
 
 pub(crate) struct Storage;
 
@@ -72,6 +75,7 @@ async fn call_each(guard: &Guard, domain: &str) -> Outcomes {
         CallEach::<dyn Administration>::call_each(guard, domain).await,
         CallEach::<dyn TenantAdministration>::call_each(guard, domain).await,
         CallEach::<dyn ScriptAdministration>::call_each(guard, domain).await,
+        CallEach::<dyn ForwardingAdministration>::call_each(guard, domain).await,
         CallEach::<dyn Import>::call_each(guard, domain).await,
         CallEach::<dyn Export>::call_each(guard, domain).await,
         CallEach::<dyn Backups>::call_each(guard, domain).await,
@@ -188,11 +192,14 @@ async fn only_site_admin_changes_or_creates_a_master_user() {
 }
 
 #[tokio::test]
-async fn owner_manages_only_own_credentials() {
+async fn owner_manages_only_own_credentials_and_forwarding() {
     let own = AccountId([1; 16]);
     let owner = guard(Authority::Owner(own));
     assert_eq!(allowed(&owner, OWN).await, names(&[]));
-    let expected = names(&["account_show account_set_secret app_password_add app_password_remove"]);
+    let expected = names(&[
+        "account_show account_set_secret app_password_add app_password_remove",
+        "forward_set vacation_set",
+    ]);
     assert_eq!(allowed(&owner, &own.to_string()).await, expected);
     assert_eq!(allowed(&owner, &AccountId([2; 16]).to_string()).await, names(&[]));
 }
@@ -262,4 +269,12 @@ async fn arguments_that_exceed_the_role_are_denied() {
     }
     let revival = admin.account_add(Sample::sample(REMOVED)).await;
     assert_eq!(revival, Err(Rejection::NoSuchAddress.into()));
+}
+
+#[tokio::test]
+async fn help_desk_ends_a_forward() {
+    let ended = admin(HelpDesk, &[OWN])
+        .forward_set(&AccountSelector::sample(OWN), Forward::default())
+        .await;
+    assert_eq!(ended, Err(REACHED));
 }

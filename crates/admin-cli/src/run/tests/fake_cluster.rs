@@ -80,6 +80,7 @@ impl Default for FakeCluster {
             lacks_scram: false,
             founding_level: FeatureLevel::NEWEST,
             has_domain_index: false,
+            has_domain_links: false,
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
         };

@@ -381,6 +381,7 @@ impl HintBatch {
             Event::AccountChanged { .. }
             | Event::TransferBegun { .. }
             | Event::OutgoingAdded { .. }
+            | Event::WebhookQueued { .. }
             | Event::ImapSieveEventQueued { .. }
             | Event::SlotOwned { .. }
             | Event::SlotReleased { .. } => {}

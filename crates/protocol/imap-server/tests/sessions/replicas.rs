@@ -499,7 +499,7 @@ impl SaslExchange for Exchange {
 
 #[async_trait]
 impl NodeDelivery for Replica {
-    async fn check_delivery(&self, _: AccountId, _: u64) -> StoreResult<()> {
+    async fn check_delivery(&self, _: AccountId, _: u64) -> StoreResult<bool> {
         Err(NOT_HERE)
     }
 
@@ -507,7 +507,7 @@ impl NodeDelivery for Replica {
         Err(NOT_HERE)
     }
 
-    async fn login_address(&self, _: AccountId) -> StoreResult<Address> {
+    async fn sender_logins(&self, _: AccountId) -> StoreResult<Vec<Address>> {
         Err(NOT_HERE)
     }
 

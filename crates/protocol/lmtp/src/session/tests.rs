@@ -25,6 +25,7 @@ fn recipient(address: &EnvelopeAddress) -> Recipient {
         account: AccountId(id),
         detail: None,
         backend: None,
+        is_team: false,
     }
 }
 
@@ -260,6 +261,7 @@ fn duplicate_recipients_share_one_delivery() {
             address,
             detail,
             backend: None,
+            is_team: false,
         }));
     }
     let (distinct, indexes) = session.transaction().expect("a transaction").distinct();

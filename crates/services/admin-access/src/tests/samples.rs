@@ -6,8 +6,10 @@ use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::backend::BackendChange;
 use mailstore::domain::{DomainChange, DomainField, DomainName, DomainSettings};
+use mailstore::forwarding::{Forward, TargetChange, Targets, Vacation};
 use mailstore::import::ImportedMailbox;
 use mailstore::import::tracked::{ImportOrigin, ImportStep, SourceId, TrackedImport};
+use mailstore::login::ProtocolSwitch;
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
@@ -58,7 +60,8 @@ macro_rules! samples {
 samples! {
     default: bool, QuotaLimits, LoginRules, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
         AccountExtras, Option<Duration>, Option<SessionId>, Option<GroupId>, Option<&str>, Option<ScriptName>,
-        Option<MailboxId>, Option<ClusterId>, Option<u32>;
+        Option<MailboxId>, Option<ClusterId>, Option<u32>, Option<u64>, Option<Address>, Option<Vacation>,
+        Targets, TargetChange;
     _at:
     Address = Address::parse(&format!("anna@{_at}")).expect("an address");
     DomainName = DomainName::parse(_at).expect("a domain");
@@ -76,6 +79,8 @@ samples! {
     BackendChange = Self::CutOver;
     AppPasswordName = Self::parse("phone").expect("a name");
     Protocols = Self::ALL;
+    ProtocolSwitch = Self { on: Protocols::NONE, off: Protocols::ALL };
+    Forward = Self { targets: [Sample::sample("example.net")].into(), keeps_copy: true };
     MailboxName = Self::inbox();
     MailboxId = Self(1);
     SpecialUse = Self(0);

@@ -1,0 +1,307 @@
+//! `facteur team`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use futures::TryStreamExt;
+use mailstore::account::{Account, AccountState};
+use mailstore::address::Address;
+use mailstore::domain::DomainName;
+use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
+use mailstore::outgoing::QueueFilter;
+use mailstore::ports::{AccountPage, AccountSelector, Administration};
+use mailstore::query::AccountInfo;
+use mailstore::{Rejection, StoreError};
+use serde::Serialize;
+
+use super::{domain, invalid, named, read_text};
+use crate::arguments::addresses::{parse_account, parse_domain, parse_new_address, parse_target};
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::console::Console;
+use crate::error::CliError;
+use crate::output::list::list;
+use crate::output::table::{Align, Column, write_fields};
+use crate::output::{Format, confirm, json};
+
+/// Subcommands of `team`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum TeamCommand {
+    /// Create an address that passes its mail on, and has neither a mailbox nor a login
+    Add {
+        /// The new address
+        #[arg(value_parser = parse_new_address)]
+        address: Address,
+        #[command(flatten)]
+        targets: TargetArguments,
+    },
+    /// List the team addresses of a domain
+    List {
+        /// Domain name
+        #[arg(long, value_parser = parse_domain)]
+        domain: DomainName,
+    },
+    /// Show a team address and its targets
+    Show(TeamArgument),
+    /// Replace all targets
+    Set(ChangeArguments),
+    /// Add targets
+    Include(ChangeArguments),
+    /// Remove targets
+    Exclude(ChangeArguments),
+    /// Remove a team address; mail that it has accepted is still passed on
+    Remove {
+        #[command(flatten)]
+        team: TeamArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+}
+
+/// The team address that a command operates on.
+#[derive(Clone, Debug, Args)]
+pub struct TeamArgument {
+    /// Team address or ID
+    #[arg(value_parser = parse_account)]
+    team: AccountSelector,
+}
+
+/// A list of targets.
+#[derive(Clone, Debug, Args)]
+pub struct TargetArguments {
+    /// Local or external mail addresses
+    #[arg(value_name = "TARGET", value_delimiter = ',', value_parser = parse_target, required_unless_present = "file")]
+    targets: Vec<Address>,
+    /// Read targets from this file, one on each line, or from standard input for -
+    #[arg(long)]
+    file: Option<PathBuf>,
+}
+
+/// A change of the targets of a team address.
+#[derive(Clone, Debug, Args)]
+pub struct ChangeArguments {
+    #[command(flatten)]
+    team: TeamArgument,
+    #[command(flatten)]
+    targets: TargetArguments,
+}
+
+const COLUMNS: [Column; 4] = [
+    ("ADDRESS", Align::Left),
+    ("STATE", Align::Left),
+    ("TARGETS", Align::Right),
+    ("ID", Align::Left),
+];
+
+/// Field names are the JSON keys.
+#[derive(Serialize)]
+struct TeamView {
+    id: String,
+    address: String,
+    state: &'static str,
+    from_source: bool,
+    targets: Vec<String>,
+    /// Messages that could neither be passed on nor returned.
+    kept_messages: u64,
+}
+
+impl From<&AccountInfo> for TeamView {
+    fn from(info: &AccountInfo) -> Self {
+        Self {
+            id: info.account.id.to_string(),
+            address: info.account.address.to_string(),
+            state: match info.account.state {
+                AccountState::Active => "active",
+                AccountState::Suspended => "suspended",
+                AccountState::Removed { .. } => "removed",
+            },
+            from_source: info.is_from_source,
+            targets: info
+                .forwarding
+                .forward
+                .targets
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            kept_messages: info.account.usage.messages,
+        }
+    }
+}
+
+pub(crate) async fn run(
+    command: &TeamCommand,
+    format: Format,
+    service: &dyn Administration,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let sentence = match command {
+        TeamCommand::Add { address, targets } => {
+            service.team_add(address.clone(), targets.read(console)?).await?;
+            format!("Added the team address {address}.")
+        }
+        TeamCommand::List { domain } => {
+            let teams = service.domain_teams(domain, AccountPage::default()).await;
+            let teams = teams.map_err(|error| domain::explain(error, domain))?;
+            return list(
+                teams,
+                |info| vec![TeamView::from(info)],
+                (COLUMNS, row),
+                (format, console),
+            )
+            .await;
+        }
+        TeamCommand::Show(argument) => {
+            return show(
+                TeamView::from(&team(&argument.team, service).await?),
+                format,
+                console,
+            );
+        }
+        TeamCommand::Set(arguments) | TeamCommand::Include(arguments) | TeamCommand::Exclude(arguments) => {
+            let (selector, given) = (&arguments.team.team, arguments.targets.read(console)?);
+            let known = team(selector, service).await?.forwarding.forward.targets;
+            let change = match command {
+                TeamCommand::Exclude(_) => match given.difference(&known).next() {
+                    Some(other) => {
+                        return Err(invalid(format!("{other} is not a target of {}", named(selector))));
+                    }
+                    None => TargetChange {
+                        removed: given,
+                        ..TargetChange::default()
+                    },
+                },
+                _ => TargetChange {
+                    replaces: matches!(command, TeamCommand::Set(_)),
+                    added: given,
+                    removed: Targets::new(),
+                },
+            };
+            service.team_change(selector, change).await?;
+            format!("Changed the targets of {}.", named(selector))
+        }
+        TeamCommand::Remove {
+            team: argument,
+            consent,
+        } => {
+            let (name, info) = (named(&argument.team), team(&argument.team, service).await?);
+            consent.obtain(
+                console.prompt,
+                &format!("{name} will stop accepting mail, and its targets will be lost."),
+                Answer::Given(&name),
+            )?;
+            remove(&info, service).await?
+        }
+    };
+    confirm(format, console, &sentence)
+}
+
+/// Removes a team address, and says what is left of it.
+async fn remove(team: &AccountInfo, service: &dyn Administration) -> Result<String, CliError> {
+    let Account { id, address, .. } = &team.account;
+    let selector = AccountSelector::Id(*id);
+    let has_queue = service
+        .queue_list(Some(&selector), QueueFilter::default())
+        .await?
+        .try_next()
+        .await?
+        .is_some();
+    service.team_remove(&selector).await?;
+    let notes = [
+        (
+            team.account.usage.messages > 0 || team.account.state == AccountState::Suspended,
+            format!(
+                " It keeps its address and its mail for the retention period; `facteur account restore {id}` brings it back."
+            ),
+        ),
+        (
+            has_queue,
+            format!(" It has queued mail; see `facteur queue list {id}`."),
+        ),
+        (
+            team.is_from_source,
+            " It returns with the next message if its users still share the alias.".to_owned(),
+        ),
+    ];
+    let notes: String = notes
+        .into_iter()
+        .filter_map(|(applies, note)| applies.then_some(note))
+        .collect();
+    Ok(format!("Removed the team address {address}.{notes}"))
+}
+
+async fn team(selector: &AccountSelector, service: &dyn Administration) -> Result<AccountInfo, CliError> {
+    match service.account_show(selector).await {
+        Ok(info) if info.account.is_team() => Ok(info),
+        Ok(_) => Err(StoreError::from(ForwardingError::NotTeam).into()),
+        Err(error @ StoreError::Rejected(Rejection::NoSuchAccount)) => Err(CliError::Explained {
+            message: format!(
+                "no such team address: {}; see `facteur team list`",
+                named(selector)
+            ),
+            exit: CliError::from(error).exit(),
+        }),
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl TargetArguments {
+    fn read(&self, console: &mut Console<'_>) -> Result<Targets, CliError> {
+        let mut targets: Targets = self.targets.iter().cloned().collect();
+        let Some(file) = &self.file else {
+            return Ok(targets);
+        };
+        for (index, line) in read_text(file, console)?
+            .lines()
+            .enumerate()
+            .filter(|(_, line)| !line.trim_start().starts_with('#'))
+        {
+            for text in line
+                .split([',', ';', '\t'])
+                .map(|text| text.trim().trim_matches('"'))
+                .filter(|text| !text.is_empty())
+            {
+                let target = parse_target(text)
+                    .map_err(|cause| invalid(format!("{}, line {}: {cause}", file.display(), index + 1)));
+                targets.insert(target?);
+            }
+        }
+        match targets.is_empty() {
+            true => Err(invalid(format!("{} has no targets", file.display()))),
+            false => Ok(targets),
+        }
+    }
+}
+
+fn row(view: TeamView) -> [String; 4] {
+    [
+        view.address,
+        view.state.to_owned(),
+        view.targets.len().to_string(),
+        view.id,
+    ]
+}
+
+fn show(view: TeamView, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
+    if format == Format::Json {
+        return Ok(json::write_value(console.output, &view)?);
+    }
+    let mut fields = vec![
+        ("Address", view.address),
+        ("Id", view.id),
+        ("State", view.state.to_owned()),
+    ];
+    fields.extend(
+        view.from_source
+            .then(|| ("Source", "an identity source determines the targets".to_owned())),
+    );
+    fields.extend((view.kept_messages > 0).then(|| {
+        (
+            "Kept",
+            format!(
+                "{} (undeliverable messages, and the reports about them)",
+                view.kept_messages
+            ),
+        )
+    }));
+    fields.extend(view.targets.into_iter().map(|target| ("Target", target)));
+    Ok(write_fields(console.output, &fields)?)
+}

@@ -1,0 +1,83 @@
+//! What the audit log says about the parameters of a call.
+
+use std::fmt::Display;
+
+use mailstore::account::QuotaLimits;
+use mailstore::address::Address;
+use mailstore::domain::{DomainField, DomainSettings};
+use mailstore::forwarding::{Forward, TargetChange, Targets};
+use mailstore::login::{LoginRules, ProtocolSwitch};
+use mailstore::ports::AclChange;
+
+pub(crate) fn describe_limits(limits: QuotaLimits) -> String {
+    let [bytes, messages, mailboxes] = [limits.storage_bytes, limits.messages, limits.mailboxes]
+        .map(|limit| limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string()));
+    format!("{bytes} bytes, {messages} messages, {mailboxes} mailboxes")
+}
+
+pub(crate) fn describe_domain(fields: &[DomainField], settings: &DomainSettings) -> String {
+    fn pair(name: &str, value: Option<impl Display>) -> String {
+        value.map_or_else(|| format!("{name} unset"), |value| format!("{name} {value}"))
+    }
+    let defaults = settings.default_limits;
+    let pairs = fields.iter().map(|field| match field {
+        DomainField::DefaultStorage => pair("default storage_bytes", defaults.storage_bytes),
+        DomainField::DefaultMessages => pair("default messages", defaults.messages),
+        DomainField::DefaultMailboxes => pair("default mailboxes", defaults.mailboxes),
+        DomainField::AccountsMax => pair("accounts_max", settings.accounts_max),
+        DomainField::AssignedMax => pair("assigned_bytes_max", settings.assigned_bytes_max),
+        DomainField::Suspended => pair("suspended", Some(settings.is_suspended)),
+        DomainField::Sharing => pair("sharing", settings.sharing.map(|policy| policy.as_str())),
+        DomainField::AliasOf => pair("alias_of", settings.alias_of.as_ref()),
+    });
+    pairs.collect::<Vec<_>>().join(", ")
+}
+
+pub(crate) fn describe_rules(rules: &LoginRules) -> String {
+    let protocols: Vec<_> = rules.protocols.names().collect();
+    format!(
+        "protocols [{}], networks {:?}",
+        protocols.join(", "),
+        rules.networks
+    )
+}
+
+pub(crate) fn describe_grant(change: &AclChange) -> String {
+    let to = change.to.as_ref().map_or("anyone", Address::as_str);
+    let [rights, denied] = [change.rights, change.denied]
+        .map(|rights| rights.map_or_else(|| "unchanged".to_owned(), |rights| format!("\"{rights}\"")));
+    format!("{} for {to}: rights {rights}, denied {denied}", change.mailbox)
+}
+
+pub(crate) fn describe_switch(switch: ProtocolSwitch) -> String {
+    let [on, off] = [switch.on, switch.off].map(|protocols| protocols.names().collect::<Vec<_>>().join(", "));
+    format!("on [{on}], off [{off}]")
+}
+
+pub(crate) fn describe_targets(targets: &Targets) -> String {
+    format!(
+        "[{}]",
+        targets.iter().map(Address::as_str).collect::<Vec<_>>().join(", ")
+    )
+}
+
+pub(crate) fn describe_change(change: &TargetChange) -> String {
+    let removed = if change.replaces {
+        "all".to_owned()
+    } else {
+        describe_targets(&change.removed)
+    };
+    format!("remove {removed}, add {}", describe_targets(&change.added))
+}
+
+pub(crate) fn describe_forward(forward: &Forward) -> String {
+    format!(
+        "{}{}",
+        describe_targets(&forward.targets),
+        if forward.keeps_copy {
+            ", keeping a copy"
+        } else {
+            ""
+        }
+    )
+}
