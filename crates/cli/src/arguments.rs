@@ -52,6 +52,9 @@ pub enum Command {
     /// Query the configured user sources directly, without a server
     #[command(subcommand, after_help = examples::IDENTITY)]
     Identity(IdentityCommand),
+    /// Test the receiver of mail events, without a server
+    #[command(subcommand)]
+    Webhook(WebhookCommand),
     /// Show client autoconfiguration data
     #[command(subcommand)]
     Autoconfig(AutoconfigCommand),
@@ -272,6 +275,12 @@ pub struct SieveTestArguments {
     /// Output format
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Format,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum WebhookCommand {
+    /// Send a signed event of the type `vnd.facteur.Test` from this machine
+    Test,
 }
 
 #[derive(Debug, Subcommand)]

@@ -13,6 +13,7 @@ mod repair;
 mod salvage;
 mod serve;
 mod sieve;
+mod webhook;
 
 use std::process::ExitCode;
 
@@ -21,6 +22,7 @@ use host::exit::{Exit, Failure};
 use server::Build;
 use settings::{Override, Settings};
 
+use crate::arguments::WebhookCommand;
 use crate::arguments::{Arguments, Command, SettingsArguments, SieveCommand};
 
 /// Runs the command.
@@ -43,6 +45,7 @@ pub fn run(arguments: Arguments, build: Build) -> Result<ExitCode, Failure> {
         Command::Sieve(SieveCommand::Check { script }) => sieve::check(&settings, &script)?,
         Command::Sieve(SieveCommand::Test(test)) => sieve::test(&settings, &test)?,
         Command::Identity(command) => identity::run(&settings, &command)?,
+        Command::Webhook(WebhookCommand::Test) => webhook::test(&settings)?,
         Command::Autoconfig(command) => autoconfig::run(&settings, &command)?,
         Command::Encryption(command) => encryption::run(&settings, &command)?,
         Command::Repair(repair) => repair::run(&settings, &repair)?,

@@ -30,6 +30,7 @@ mod time;
 mod topology_clients;
 mod topology_service;
 pub mod user_sources;
+pub mod webhook;
 
 use consensus::Formats;
 use data_dir::DataDir;

@@ -23,6 +23,7 @@ pub mod sieve;
 pub mod storage;
 pub(crate) mod telemetry;
 pub mod user_sources;
+pub mod webhook;
 
 use std::path::Path;
 
@@ -44,6 +45,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     problems.extend(sieve::problems(settings));
     problems.extend(outgoing::problems(settings));
     problems.extend(rspamd::problem(settings));
+    problems.extend(webhook::problems(settings));
     problems.extend(passthrough::problems(settings));
     problems.extend(autoconfig::problems(settings));
     problems.extend(destination::problems(settings));

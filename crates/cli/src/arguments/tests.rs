@@ -14,6 +14,7 @@ config: check show sample reference
 pki: init issue replace secret
 sieve: test check list get put* activate deactivate delete*
 identity: test
+webhook: test
 autoconfig: records
 encryption: key status rotate
 repair*
@@ -22,9 +23,13 @@ recover*
 import
 export
 completions
-account: add list show passwd allow app-password suspend resume rename remove* restore proxy freeze cutover rollback
+account: add list show passwd allow app-password suspend resume rename remove* restore purge* proxy freeze cutover rollback
 alias: add list remove
-domain: add list show set suspend resume remove*
+team: add list show set include exclude remove*
+forward: set show remove
+vacation: set show remove
+address: show
+domain: add list show usage set suspend resume remove*
 mailbox: list create delete* transfer
 acl: list set delete
 undelete: list restore purge*

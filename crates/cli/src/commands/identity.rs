@@ -49,6 +49,14 @@ fn describe(user: Option<&KnownUser>) -> String {
     let Some(user) = user else {
         return "user not found".to_owned();
     };
+    if let Some(shared) = user
+        .profile
+        .as_ref()
+        .filter(|profile| !profile.members.is_empty())
+    {
+        let members: Vec<_> = shared.members.iter().map(ToString::to_string).collect();
+        return format!("team address of {}", members.join(", "));
+    }
     let mut words = Vec::new();
     if let Some(profile) = &user.profile {
         words.push(format!("account {}", profile.address));

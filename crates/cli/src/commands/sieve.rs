@@ -117,6 +117,7 @@ fn context(
     });
     ScriptEnvironment {
         site_scripts: Vec::new(),
+        forwarding: Default::default(),
         addresses: vec![envelope.to.clone()],
         resolved_user: None,
         envelope,

@@ -11,6 +11,7 @@ use smarthost::SmtpClient;
 use userdb::IdentitySources;
 
 use super::rspamd::{self, RspamdFilter};
+use super::webhook::{self, ConfiguredReceiver};
 use super::{external_auth, frontends, host_name, user_sources};
 use crate::options;
 
@@ -22,6 +23,7 @@ pub struct Clients {
     pub(crate) issuers: Option<Arc<Issuers>>,
     pub(crate) smarthost: Option<Arc<SmtpClient>>,
     pub(crate) rspamd: Option<Arc<RspamdFilter>>,
+    pub(crate) webhook: Option<Arc<ConfiguredReceiver>>,
     pub(crate) backend_logins: Option<Arc<TcpBackendConnector>>,
     pub(crate) backend_mail: Option<Arc<BackendMailRelay>>,
 }
@@ -40,6 +42,7 @@ impl Clients {
             clients.sources = user_sources::sources(settings)?;
             clients.smarthost = options::outgoing::smarthost(settings, &host)?.map(Arc::new);
             clients.rspamd = rspamd::rspamd(settings)?.map(Arc::new);
+            clients.webhook = webhook::receiver(settings)?.map(Arc::new);
         }
         if roles.contains(&Role::Proxy) {
             let options = options::passthrough::backends(settings)?;

@@ -44,6 +44,7 @@ pub fn observe(
         observe_disk(&meter, context, storage);
         storage.node.measure_searches(&meter);
         storage.node.measure_outgoing(&meter);
+        storage.node.webhooks().measure(&meter);
         storage.node.measure_maintenance(&meter);
         storage.node.measure_limits(&meter);
         if let Some(indexes) = storage.node.text_indexes() {

@@ -127,6 +127,7 @@ impl Storage {
         );
         let parts = node_parts(context, clients, &replicas, &content, (events, filter))?;
         let node = Node::new(node_options, parts);
+        super::webhook::enable(&node, clients, &context.settings);
         match backups {
             Some(backups) => node.enable_backups(backups, replicas.clone()),
             None => replicas.publish_backup_health(rpc::BackupHealth::default()),

@@ -93,6 +93,7 @@ pub(crate) fn entry_policy(settings: &Settings) -> EntryPolicy {
     special_names.retain(|(_, special_use)| *special_use != SpecialUse::NONE);
     EntryPolicy {
         special_names,
+        events: super::webhook::kinds(settings),
         ..EntryPolicy::default()
     }
 }

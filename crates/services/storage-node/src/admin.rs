@@ -43,10 +43,15 @@ impl NodeAdmin for Node {
     ) -> Result<Reply, StoreError> {
         if matches!(
             command,
-            Command::Slots(_) | Command::Rows(_) | Command::Account(AccountCommand::Pack(_))
+            Command::Slots(_)
+                | Command::Rows(_)
+                | Command::Account(AccountCommand::Pack(_) | AccountCommand::Webhook(_))
         ) {
-            // Slot migration has its own service, and only the node that has read a pack back may vouch for it.
+            // Slot migration has its own service, and only the leader knows that it has read a pack back or sent an event.
             return Err(StoreError::Unauthorized);
+        }
+        if let Command::Account(AccountCommand::Forwarding(change)) = &command {
+            self.delivery.inbound.check_forwarding(change).await?;
         }
         let mut command = self.store.authorise_arrival(&subject, command).await?;
         if let Subject::Account(account) = subject {

@@ -7,6 +7,7 @@ use futures::{TryStreamExt, future};
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
@@ -25,6 +26,7 @@ impl NodeTenants for Node {
     async fn domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
         // Checked before the read, which then sees the whole index.
         let is_complete = self.has_domain_index();
+        let has_links = self.has_domain_links();
         let domain = self
             .store
             .read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain(rows)?));
@@ -32,6 +34,7 @@ impl NodeTenants for Node {
             domain: domain.await?,
             is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
             is_complete,
+            has_links,
             keeps_borders: self.store.feature_level() >= FeatureLevel::BORDERS,
         })
     }
@@ -56,6 +59,21 @@ impl NodeTenants for Node {
             .await
     }
 
+    async fn domain_links(
+        &self,
+        name: &DomainName,
+        kind: LinkKind,
+        after: Option<LinkKey>,
+        limit: u32,
+    ) -> Result<Vec<Link>, StoreError> {
+        let (subject, limit) = (Subject::Domain(name.id()), limit.min(MEMBERS_MAX) as usize);
+        self.store
+            .read_subject(subject, move |rows| {
+                Ok(read::domain_links(rows, kind, after, limit)?)
+            })
+            .await
+    }
+
     async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
         self.store.acl_entries(account).await
     }
@@ -77,6 +95,12 @@ impl Node {
             && topology.is_none_or(|known| known.has_domain_index)
     }
 
+    fn has_domain_links(&self) -> bool {
+        let topology = self.store.replication().known_topology();
+        self.store.feature_level() >= FeatureLevel::BORDERS
+            && topology.is_none_or(|known| known.has_domain_links)
+    }
+
     /// Checks the domains and the accounts of those `groups` that this node leads against each other, with one call for each index
     /// entry and each account.
     ///
@@ -90,9 +114,15 @@ impl Node {
             let mut accounts = self.accounts(group).await?;
             while let Some(info) = accounts.try_next().await? {
                 router.reconcile_member(&info.account).await?;
+                if self.has_domain_links() {
+                    router.reconcile_links_of(&info).await?;
+                }
             }
             for domain in self.domains(group).await? {
                 router.reconcile_domain(&domain).await?;
+                if self.has_domain_links() {
+                    router.drop_stale_links(&domain.name).await?;
+                }
             }
         }
         Ok(())

@@ -40,6 +40,7 @@ impl EventSink for NodeEvents {
                 Event::SlotReleased { slot } => self.sessions.retain(|account| account.slot() != slot),
                 Event::TransferBegun { .. }
                 | Event::OutgoingAdded { .. }
+                | Event::WebhookQueued { .. }
                 | Event::ImapSieveEventQueued { .. }
                 | Event::SlotOwned { .. }
                 | Event::MailboxChanged { .. }

@@ -4,6 +4,8 @@ use async_trait::async_trait;
 use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendServer;
+use mailstore::border::AccountMarks;
+use mailstore::domain::DomainName;
 use mailstore::ports::{
     BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
 };
@@ -20,7 +22,7 @@ impl NodeDelivery for Node {
             .await
     }
 
-    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<(), StoreError> {
+    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError> {
         // This comes first, so that a removed account does not bounce the mail of the next user of its address.
         self.authenticator.provisioner().check_owner(account).await?;
         self.delivery.inbound.check_delivery(account, size).await
@@ -30,11 +32,38 @@ impl NodeDelivery for Node {
         self.delivery.inbound.delivery_backend(account).await
     }
 
-    async fn login_address(&self, account: AccountId) -> Result<Address, StoreError> {
-        let account = NodeAdmin::account(self, account).await?.account;
-        match account.state {
-            AccountState::Active | AccountState::Suspended => Ok(account.address),
+    async fn shared_alias(&self, alias: &Address) -> Result<Option<AccountId>, StoreError> {
+        let team = self.authenticator.provisioner().provision_shared(alias).await?;
+        Ok(team.map(|record| record.account))
+    }
+
+    async fn sender_logins(&self, account: AccountId) -> Result<Vec<Address>, StoreError> {
+        let mut info = NodeAdmin::account(self, account).await?;
+        if info.account.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
+            // Its users may have lost the alias since its last message.
+            match self.authenticator.provisioner().check_owner(account).await {
+                Err(StoreError::Rejected(Rejection::NoSuchAddress)) => {
+                    return Err(Rejection::NoSuchAccount.into());
+                }
+                checked => checked?,
+            }
+            info = NodeAdmin::account(self, account).await?;
+        }
+        let domain = DomainName::of(&info.account.address);
+        match info.account.state {
             AccountState::Removed { .. } => Err(Rejection::NoSuchAccount.into()),
+            _ if info.account.is_team() => {
+                let members = info
+                    .forwarding
+                    .forward
+                    .targets
+                    .into_iter()
+                    .filter(|target| DomainName::of(target) == domain);
+                Ok(members
+                    .flat_map(|member| Address::candidates(member.as_str()))
+                    .collect())
+            }
+            AccountState::Active | AccountState::Suspended => Ok(vec![info.account.address]),
         }
     }
 

@@ -42,7 +42,7 @@ pub use delivery::{
     Decision, DeliveryFilter, ImplicitKeep, Incoming, Keep, KnownMailbox, NamedScript, OutgoingOptions,
     QuotaWarnings, ScannerHeaders, ScriptEnvironment, ScriptTrigger, SenderRewriting, SharedKeep,
     SharedMailboxes, SieveFilter, SieveOptions, Site, SiteScripts, SpamClass, SpamFilter, TrackingLookup,
-    format_diagnostics,
+    WebhookHealth, WebhookOptions, format_diagnostics,
 };
 pub use offload::{
     OffloadError, OffloadOptions, OffloadStats, OffloadTimes, Offloader, probe as probe_bucket,

@@ -398,6 +398,7 @@ impl Node {
             | Event::AccountChanged { .. }
             | Event::TransferBegun { .. }
             | Event::OutgoingAdded { .. }
+            | Event::WebhookQueued { .. }
             | Event::ImapSieveEventQueued { .. }
             | Event::SlotOwned { .. }
             | Event::SlotReleased { .. } => false,

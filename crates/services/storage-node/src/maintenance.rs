@@ -157,6 +157,7 @@ impl Node {
             self.follow_leadership(&stop),
             delivery.transfers.run(due, &router, &stop),
             delivery.imapsieve.run(due, &router, &stop),
+            delivery.webhooks.run(due, &stop),
             delivery.outbox.run(due, &router, &stop)
         );
     }

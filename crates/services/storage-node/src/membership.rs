@@ -125,7 +125,8 @@ impl Membership {
         }
     }
 
-    /// Sorts the accounts from before [`FeatureLevel::TENANTS`] into domains, on the leader of the topology. Never returns.
+    /// Sorts the accounts from before [`FeatureLevel::TENANTS`] into domains, and then their links, on the leader of the topology.
+    /// Never returns.
     async fn index_domains(&self) {
         let known = self.replicas.topology_cache();
         while !known.get().is_some_and(|known| known.has_domain_index) {
@@ -140,7 +141,24 @@ impl Membership {
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
+        while !known.get().is_some_and(|known| known.has_domain_links) {
+            if self.replicas.feature_level() >= FeatureLevel::BORDERS
+                && self.replicas.leads_topology()
+                && let Err(error) = self.build_domain_links().await
+            {
+                tracing::info!(%error, "failed to sort the existing aliases and removed accounts into domains; will retry");
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
         std::future::pending().await
+    }
+
+    async fn build_domain_links(&self) -> Result<(), StoreError> {
+        self.node.store.router()?.link_all_accounts().await?;
+        let marked = self.access.submit(&Command::MarkDomainsLinked).await?;
+        marked
+            .map(drop)
+            .map_err(|rejection| StoreError::Internal(rejection.to_string()))
     }
 
     async fn build_domain_index(&self) -> Result<u64, StoreError> {

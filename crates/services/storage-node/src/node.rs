@@ -8,6 +8,7 @@ use account_store::{AccountLimit, AccountStore, StoreParts};
 use authentication::Authenticator;
 use backup_service::{BackupOptions, BackupStats, NodeBackups};
 use bytes::Bytes;
+use delivery::Webhooks;
 use delivery::{AllQueuesDue, DeliveryFilter, DeliveryParts, DeliveryService, SpamFilter};
 use futures::future::BoxFuture;
 use mailstore::domain::DomainName;
@@ -196,6 +197,12 @@ impl Node {
     /// Registers the metrics of outgoing mail.
     pub fn measure_outgoing(&self, meter: &Meter) {
         self.delivery.outbox.measure(meter);
+    }
+
+    /// Returns the sender of webhook events. Enable it before maintenance starts.
+    #[must_use]
+    pub fn webhooks(&self) -> &Arc<Webhooks> {
+        &self.delivery.webhooks
     }
 
     /// Enables backups. Call it before maintenance starts; only the first call has an effect.

@@ -13,6 +13,7 @@ use labels::{
     ACCOUNT_LIMIT, ADMISSION, API_RESULT, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX,
     KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER,
     PROTOCOL, REPLICA, REQUEST, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
+    WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -245,12 +246,32 @@ pub const METRICS: &[Metric] = &[
     counter(
         "facteur_outgoing_recipients",
         &[OUTGOING],
-        "Delivery attempts for recipients of mail from Sieve scripts, by outcome.",
+        "Delivery attempts for recipients of mail from Sieve scripts and team addresses, by outcome.",
     ),
     counter(
         "facteur_outgoing_returned",
         &[],
         "Bounces for undeliverable mail from Sieve scripts, stored in the account's INBOX.",
+    ),
+    counter(
+        "facteur_webhook_requests",
+        &[WEBHOOK],
+        "Attempts to send an event to the webhook's receiver, by outcome.",
+    ),
+    gauge(
+        "facteur_webhook_waiting",
+        &[],
+        "Events of the groups led here that the webhook's receiver has not accepted.",
+    ),
+    in_seconds(gauge(
+        "facteur_webhook_age",
+        &[],
+        "Age of the oldest of those events; 0 if there is none.",
+    )),
+    counter(
+        "facteur_webhook_dropped",
+        &[],
+        "Events that were dropped because their queue was full or they were three days old.",
     ),
     counter(
         "facteur_script_failures",

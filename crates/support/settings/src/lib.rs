@@ -56,7 +56,7 @@ pub use section::OptionInfo;
 pub use sections::{
     Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
     OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
-    Telemetry, Tls, Undelete,
+    Telemetry, Tls, Undelete, Webhook,
 };
 pub use settings::{Settings, options};
 pub use shared::USER_LOOKUP_KEYS;

@@ -12,6 +12,7 @@ mod process;
 mod protocols;
 mod sieve;
 mod storage;
+mod webhook;
 
 pub use access::{Account, Auth, OAuth, Quota, Sharing, Undelete};
 pub use autoconfig::Autoconfig;
@@ -25,3 +26,4 @@ pub use process::{Log, Server, Telemetry};
 pub use protocols::{Imap, Lmtp, Pop3, Rspamd, Submission};
 pub use sieve::Sieve;
 pub use storage::{Cluster, Encryption, Storage};
+pub use webhook::Webhook;

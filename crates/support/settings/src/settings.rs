@@ -13,7 +13,7 @@ use crate::section::SectionInfo;
 use crate::sections::{
     Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
     OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
-    Telemetry, Tls, Undelete,
+    Telemetry, Tls, Undelete, Webhook,
 };
 use crate::show::Effective;
 
@@ -59,6 +59,8 @@ pub struct Settings {
     pub submission: Submission,
     /// rspamd.
     pub rspamd: Rspamd,
+    /// Mail events.
+    pub webhook: Webhook,
     /// Quotas of new accounts.
     pub quota: Quota,
     /// Shared mailboxes.
@@ -104,6 +106,7 @@ pub fn sections() -> Vec<SectionInfo> {
         Sieve::info(),
         Submission::info(),
         Rspamd::info(),
+        Webhook::info(),
         Quota::info(),
         Sharing::info(),
         Account::info(),
@@ -196,6 +199,7 @@ impl Settings {
             sieve: Sieve::read(reader),
             submission: Submission::read(reader),
             rspamd: Rspamd::read(reader),
+            webhook: Webhook::read(reader),
             quota: Quota::read(reader),
             sharing: Sharing::read(reader),
             account: Account::read(reader),

@@ -59,6 +59,9 @@ const SHARED_PREFIXES: &[&str] = &[
     "sieve.virus_header",
     "submission.srs_domain",
     "undelete.",
+    "webhook.events",
+    "webhook.include_headers",
+    "webhook.url",
 ];
 
 impl Settings {

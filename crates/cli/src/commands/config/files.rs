@@ -25,7 +25,7 @@ const SERVICE_DIRECTORIES: [&str; 4] = [
 ];
 
 /// The settings whose files must hold a secret. A database or rspamd may need no password.
-const REQUIRED_SECRETS: [&str; 7] = [
+const REQUIRED_SECRETS: [&str; 8] = [
     "backup.s3_secret_file",
     "offload.s3_secret_file",
     "ldap.password_file",
@@ -33,6 +33,7 @@ const REQUIRED_SECRETS: [&str; 7] = [
     "passthrough.master_password_file",
     "submission.password_file",
     "submission.srs_secret_file",
+    "webhook.secret_file",
 ];
 
 /// The context of the file checks.
@@ -143,13 +144,14 @@ impl FileCheck<'_> {
         }
     }
 
-    /// Checks the CA, password and key files for external services.
-    fn others(&self, found: &mut Vec<String>) {
+    /// Returns the CA and password files of the external services that are in use, by setting.
+    fn service_files(&self) -> impl Iterator<Item = (&'static str, Option<&PathBuf>)> {
         let Settings {
             tls,
             oauth,
             submission,
             rspamd,
+            webhook,
             passthrough,
             ..
         } = self.settings;
@@ -157,6 +159,7 @@ impl FileCheck<'_> {
         let uses_oauth = stores && oauth.issuer.is_some();
         let sends = stores && submission.smarthost.is_some();
         let uses_rspamd = stores && rspamd.url.is_some();
+        let posts = stores && webhook.url.is_some();
         let uses_tls = sends && submission.tls != SmarthostTls::None;
         let forwards = self.has_any_role(&[Role::Proxy]) && options::passthrough::is_enabled(self.settings);
         let files = [
@@ -186,14 +189,28 @@ impl FileCheck<'_> {
                 "passthrough.master_password_file",
                 passthrough.master_password_file.as_ref().filter(|_| forwards),
             ),
+            ("webhook.ca_file", Some(&webhook.ca_file).filter(|_| posts)),
+            (
+                "webhook.secret_file",
+                webhook.secret_file.as_ref().filter(|_| posts),
+            ),
             ("rspamd.ca_file", Some(&rspamd.ca_file).filter(|_| uses_rspamd)),
             (
                 "rspamd.password_file",
                 rspamd.password_file.as_ref().filter(|_| uses_rspamd),
             ),
         ];
+        files.into_iter()
+    }
+
+    /// Checks the CA, password and key files for external services.
+    fn others(&self, found: &mut Vec<String>) {
+        let stores = self.has_any_role(&[Role::Storage]);
         let of_users = user_sources::files(self.settings);
-        let files = files.into_iter().chain(of_users.into_iter().filter(|_| stores));
+        let files = self
+            .service_files()
+            .chain(of_users.into_iter().filter(|_| stores));
+        let before = found.len();
         for (setting, file) in files.chain(options::destination::files(self.settings).filter(|_| stores)) {
             if let Some((file, Err(error))) = file.map(|file| (file, File::open(file))) {
                 let problem = file_diagnostics::unreadable(&error, &self.user);
@@ -208,6 +225,13 @@ impl FileCheck<'_> {
             {
                 found.push(failure.lines().join("; "));
             }
+        }
+        if stores
+            && found.len() == before
+            && options::webhook::problems(self.settings).is_empty()
+            && let Err(failure) = server::compose::webhook::receiver(self.settings)
+        {
+            found.push(failure.lines().join("; "));
         }
     }
 

@@ -18,6 +18,7 @@ use super::RestartCheck;
 use crate::compose::ProcessContext;
 use crate::compose::clients::Clients;
 use crate::compose::storage::Storage;
+use crate::compose::webhook;
 use crate::probes::{Probed, Probes};
 
 /// Timeout of a probe. They run concurrently, and `facteur doctor` must end within 10 seconds.
@@ -111,8 +112,16 @@ impl OwnReport {
 
     /// Returns the report, with probes that are at most `age_max` old.
     pub(super) async fn report(&self, age_max: Duration) -> ProcessReport {
+        let mut services = self.services(age_max).await;
+        services.extend(
+            self.node
+                .as_ref()
+                .and_then(|node| node.webhooks().health())
+                .as_ref()
+                .map(webhook::report),
+        );
         ProcessReport {
-            services: self.services(age_max).await,
+            services,
             disk_free_bytes: self.node.as_ref().and_then(|_| (self.free_bytes)()),
             ..self.without_services()
         }

@@ -1,16 +1,22 @@
 //! Serves administrators: the gRPC API, the REST API and the status page.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use admin_access::TokenStore;
 use admin_access::{Authority, Guard, Ports};
 use admin_http::ApiParts;
+use async_trait::async_trait;
 use host::exit::Failure;
 use host::tcp_socket::Socket;
 use listener::Security;
+use mailstore::StoreError;
 use replicas::Reporter;
 use router::Router;
+use router::TopologyAccess;
 use rpc::{PerActor, ReplaceableServices, Services};
 use storage_node::BackupService;
+use topology::Command;
 
 use super::Server;
 use crate::compose::checks::{Checks, StatusPage};
@@ -18,6 +24,9 @@ use crate::compose::topology_service::TopologyService;
 use crate::compose::{frontends, gauges};
 use crate::machine::Machine;
 use crate::options;
+
+/// How long a change of the tokens waits until this node knows it.
+const TOPOLOGY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Server {
     /// Serves both APIs and the status page, which only storage nodes offer.
@@ -78,6 +87,7 @@ impl Server {
             ports,
             authentication: router,
             topology: Box::new(move || known.get()),
+            tokens: Box::new(Tokens(self.access.clone())),
             environment: Arc::new(Machine),
         };
         let options = options::admin::api(&self.context.settings, self.context.name.as_str());
@@ -102,4 +112,19 @@ fn for_site_admins<P: ?Sized + 'static>(
 ) -> PerActor<P> {
     let ports = Arc::clone(ports);
     PerActor::new(move |actor| as_port(Arc::new(ports.guard(actor, Authority::SITE_ADMIN))))
+}
+
+/// Changes the API tokens in the topology.
+struct Tokens(TopologyAccess);
+
+#[async_trait]
+impl TokenStore for Tokens {
+    async fn submit(&self, command: Command) -> Result<Result<(), topology::Rejection>, StoreError> {
+        let applied = self.0.submit(&command).await?;
+        if let Ok(applied) = &applied {
+            // The change is committed even if this node is slow to learn of it.
+            let _ = tokio::time::timeout(TOPOLOGY_WAIT_MAX, self.0.known().reached(applied.epoch)).await;
+        }
+        Ok(applied.map(drop))
+    }
 }

@@ -17,7 +17,7 @@ use mailstore_engine::rows::MemoryRows;
 
 use super::counterparts::Counterparts;
 use super::lease::LEASE_KEY;
-use super::parts::{Part, parts_of};
+use super::parts::{LAST_LOGIN, Part, parts_of};
 use super::target::Target;
 use super::{Restorer, Saved};
 
@@ -53,7 +53,9 @@ impl Restorer {
             }
         }
         if is_copy {
-            target.note("a copy under another address gets no aliases, access rights or outgoing queue");
+            target.note(
+                "a copy under another address gets no aliases, access rights, forward, vacation reply or outgoing queue",
+            );
         } else if !self.request.is_dry_run {
             self.add_annotations_of_others(target, saved).await?;
         }
@@ -114,6 +116,7 @@ impl Restorer {
             let is_missing_grant = current.is_none() && matches!(part, Part::Grant(_));
             // An alias that the first restore could not add looks the same as one that was removed here.
             if is_untouched
+                || what == LAST_LOGIN
                 || matches!(part, Part::Alias(_))
                 || (is_missing_grant && self.has_new_grantee(&part).await?)
             {
@@ -280,8 +283,8 @@ fn is_copy(target: &Target, saved: Saved<'_>) -> bool {
 
 /// Lists the mail that a saved account holds outside its mailboxes.
 fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Result<(), StoreError> {
-    if let Some(queue) = read::outgoing_queue(rows)?.filter(|_| !is_copy) {
-        let waiting = queue.waiting;
+    let waiting = read::outgoing_count(rows)?;
+    if waiting > 0 && !is_copy {
         target.fail(format!(
             "{waiting} queued outgoing messages not restored: they may have been sent already"
         ));
@@ -291,6 +294,12 @@ fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Resu
         target.fail(format!(
             "queued transfers not restored, the first to account {to}: they may have arrived already"
         ));
+    }
+    if is_copy && !tables::account_info(rows)?.forwarding.forward.targets.is_empty() {
+        target.note("the copy is an account that passes no mail on: it has neither the forward nor the targets of a team address");
+    }
+    if read::has_events(rows)? {
+        target.note("webhook events that were still queued are not sent");
     }
     if read::has_imapsieve_events(rows)? {
         target.note("IMAPSIEVE scripts do not run for the changes that were still waiting for them");

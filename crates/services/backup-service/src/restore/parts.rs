@@ -9,10 +9,13 @@ use mailstore::annotation::Annotate;
 use mailstore::backend::{BackendAssignment, BackendChange, BackendState};
 use mailstore::border::{AccountMarks, BorderCommand};
 use mailstore::command::{AccountCommand, Command, Entry, MailboxCommand, Subject};
+use mailstore::forwarding::{Forwarding, ForwardingCommand};
 use mailstore::import::ImportCommand;
 use mailstore::login::{LoginChange, NewAppPassword};
+use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::mailbox::SpecialUse;
 use mailstore::ports::{AccountExtras, ImportedAnnotation, ImportedGrant};
+use mailstore::query::AccountInfo;
 use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptCommand};
 use mailstore::virtual_mailbox::SearchChange;
@@ -24,6 +27,8 @@ use super::counterparts::Counterparts;
 
 /// Freeze duration for an account that is cut over in the next step.
 const FREEZE_DURATION: Duration = Duration::from_mins(10);
+/// The part that every login changes. The later time wins, so it never conflicts.
+pub(super) const LAST_LOGIN: &str = "last login";
 
 /// One part of an account, in the form in which it is restored.
 #[derive(Clone, PartialEq, Eq)]
@@ -92,6 +97,7 @@ pub(super) fn parts_of(
                 .map(|backend| ("home".to_owned(), Part::Commands(steps_to(&backend)))),
         );
     }
+    add_settings(&tables::account_info(rows)?, is_copy, &mut parts);
     if is_suspended_itself(rows)? {
         let suspend = match account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER) {
             true => AccountCommand::Border(BorderCommand::SetSuspended(true)),
@@ -107,6 +113,58 @@ pub(super) fn parts_of(
         parts.push(change("temporary password".to_owned(), Command::Account(mark)));
     }
     Ok(parts)
+}
+
+/// Adds what its owner and its customer have set. A copy passes no mail on, so that of a team address is a plain account.
+fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
+    let mut add = |what: &str, command| parts.push(change(what.to_owned(), Command::Account(command)));
+    if let Some(time) = info.last_login {
+        add(
+            LAST_LOGIN,
+            AccountCommand::ChangeLogin(LoginChange::RecordLogin(time)),
+        );
+    }
+    let off = info.account.marks.protocols_of_customer();
+    if off != Protocols::NONE {
+        // The login rules have them off, as if the site had done that.
+        let steps =
+            [(off, Protocols::NONE, false), (Protocols::NONE, off, true)].map(|(on, off, is_by_customer)| {
+                let switch = ProtocolSwitch { on, off };
+                Command::Account(AccountCommand::Border(BorderCommand::SwitchProtocols {
+                    switch,
+                    is_by_customer,
+                }))
+            });
+        parts.push((
+            "protocols of the customer".to_owned(),
+            Part::Commands(steps.into()),
+        ));
+    }
+    let Forwarding { forward, vacation } = info.forwarding.clone();
+    let mut add = |what: &str, command| {
+        parts.push(change(
+            what.to_owned(),
+            Command::Account(AccountCommand::Forwarding(command)),
+        ))
+    };
+    if is_copy {
+        return;
+    }
+    if vacation.is_some() {
+        add("vacation reply", ForwardingCommand::SetVacation(vacation));
+    }
+    if info.account.is_team() {
+        add(
+            "targets",
+            ForwardingCommand::MakeTeam {
+                creates: None,
+                targets: forward.targets,
+                is_from_source: info.is_from_source,
+            },
+        );
+    } else if !forward.targets.is_empty() {
+        add("forward", ForwardingCommand::SetForward(forward));
+    }
 }
 
 /// Returns whether an account is suspended regardless of its domain; for a removed one, whether it will be when it is brought back.

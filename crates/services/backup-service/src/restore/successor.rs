@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::TryStreamExt;
 use mailstore::account::{Account, AccountState, Restoration};
 use mailstore::address::Address;
-use mailstore::ports::{AccountSelector, Administration};
+use mailstore::ports::AccountSelector;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
@@ -40,7 +40,7 @@ impl Restorer {
 
     /// Lists all accounts, because only an address or an ID leads to one, and a successor may have neither of the saved one.
     pub(super) async fn successors(&self) -> Result<Successors, StoreError> {
-        let accounts = self.service.router.account_list().await?;
+        let accounts = self.service.router.accounts_and_teams();
         let successors = accounts.try_filter_map(|info| {
             let restoration = self.restoration_from_backup(&info.account);
             let successor = restoration

@@ -67,6 +67,8 @@ async fn expunged_content_is_kept_while_sessions_may_read_it() {
         .append(&inbox(), &content, flagged(SystemFlag::Deleted))
         .await
         .expect("appended");
+    tokio::time::advance(GRACE + Duration::from_secs(2)).await;
+    let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
     let mailbox = mailbox_id(&session, "INBOX").await;
     let expunge = MessageCommand::Expunge {
         mailbox,
@@ -74,9 +76,7 @@ async fn expunged_content_is_kept_while_sessions_may_read_it() {
     };
     session.change(expunge).await.expect("expunged");
     let node = world.first_running().node.clone();
-    later(&world, GRACE + Duration::from_secs(2));
     assert_eq!(node.reconcile_content().await, report(0, 0, 0));
-    let session = world.session(DEMO, PASSWORD).await.expect("a login");
     assert_eq!(session.content(mailbox, uid(1)).await, Ok(Some(content)));
 }
 

@@ -1,14 +1,17 @@
 //! Random sequences of calls by the site, customers, help desks and users, over a few domains and addresses that are removed, renamed
 //! and reused. The model does not predict results: it records who owns what, and checks that no success crosses a border.
 
+mod portal;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use admin_access::{Authority, Guard};
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
 use mailstore::account::AccountState;
 use mailstore::domain::{DomainName, DomainSettings};
 use mailstore::login::{AppPasswordName, Protocols};
+use mailstore::ports::ForwardingAdministration;
 use mailstore::ports::{
     AccountPage, AccountSelector, AclChange, Administration, SecretChange, TenantAdministration,
 };
@@ -43,6 +46,12 @@ enum Broken {
     EscapedTheSite,
     /// A help desk's password has created an app password.
     AppPasswordOfHelpDesk,
+    /// A help desk has set a forward, with its token or with its password.
+    ForwardOfHelpDesk,
+    /// A customer has purged an account, or anyone has purged one that was not removed.
+    EarlyPurge,
+    /// A list of a domain differs from its accounts, or shows another customer's.
+    WrongList,
 }
 
 /// What the model knows of an account.
@@ -52,6 +61,7 @@ struct Owned {
     is_suspended_by_site: bool,
     is_removed_by_site: bool,
     has_temporary_password: bool,
+    is_blocked_by_site: bool,
     /// The suspended domain that holds it.
     held_by: Option<&'static str>,
     /// Other customers' domains whose mail the site has given it.
@@ -96,7 +106,7 @@ impl Model {
 
     async fn step(&mut self, step: u8) {
         let name = self.pick(DOMAINS).expect("a domain");
-        let kind = self.pick(0..24).expect("a kind");
+        let kind = self.pick(0..32).expect("a kind");
         match (self.domains.contains_key(name), kind) {
             (false, _) => self.sell(name, step).await,
             (true, 0) => self.terminate(name).await,
@@ -134,14 +144,20 @@ impl Model {
         }
     }
 
+    /// Returns the accounts and team addresses of a domain.
     async fn members(&self, name: &str) -> Vec<AccountId> {
-        let accounts = self
-            .site
-            .router
-            .domain_accounts(&domain(name), AccountPage::default())
-            .await;
-        let ids = accounts.expect("a domain").map_ok(|info| info.account.id);
-        ids.try_collect().await.expect("all accounts")
+        let (router, name, page) = (&self.site.router, domain(name), AccountPage::default());
+        let [accounts, teams] = [
+            router.domain_accounts(&name, page).await,
+            router.domain_teams(&name, page).await,
+        ]
+        .map(|list| list.expect("a domain"));
+        accounts
+            .chain(teams)
+            .map_ok(|info| info.account.id)
+            .try_collect()
+            .await
+            .expect("all accounts")
     }
 
     async fn terminate(&mut self, name: &'static str) {
@@ -212,7 +228,9 @@ impl Model {
         let outcome = match kind {
             2..=4 => self.add(&call).await,
             5..=19 => self.change(&call, kind).await,
-            _ => self.act_as_user(&call, kind, step).await,
+            20..=23 => self.act_as_user(&call, kind, step).await,
+            _ if self.site.world.first().options.feature_level < FeatureLevel::BORDERS => return,
+            _ => self.act_as_portal(&call, kind).await,
         };
         self.successes += usize::from(outcome.is_ok());
         self.trace.push(format!(

@@ -22,6 +22,8 @@ use topology::{AdminRole, ApiToken, ApiTokenHash, Command, FeatureLevel};
 use crate::delivery::resolve;
 use crate::domains::{configure, domain};
 use crate::filtering::deliver_to;
+use crate::filtering::filter;
+use crate::outgoing::FakeSmarthost;
 use crate::slots_fixture::until;
 use crate::support::{PASSWORD, address, by_address, mail};
 
@@ -46,6 +48,8 @@ impl Site {
         for name in world.names().to_vec() {
             world.machine_mut(&name).options.feature_level = level;
         }
+        world.send_through(&(Arc::new(FakeSmarthost::default()) as _));
+        world.filter_deliveries(&(filter(&[]) as _));
         world.boot_all().await.expect("the nodes boot");
         let router = world.router().with_topology(world.administrator());
         until("the topology", async || world.topology()).await;

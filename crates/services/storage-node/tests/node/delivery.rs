@@ -411,8 +411,9 @@ impl DeliveryFilter for Forward {
             address: address.into(),
             reports: None,
             original: None,
+            account: None,
         };
-        let Some(forwarded) = incoming.forwarded(to("eve@example.net"), None).await? else {
+        let Some(forwarded) = incoming.forwarded(vec![to("eve@example.net")], None).await? else {
             return Ok(Decision {
                 keeps: vec![Keep::inbox()],
                 ..Decision::default()

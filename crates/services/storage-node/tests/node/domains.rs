@@ -397,6 +397,7 @@ async fn daily_scan_corrects_the_index_but_spares_operations_in_progress() {
     let member = |account, storage_bytes| Member {
         account,
         storage_bytes,
+        is_team: false,
     };
     let damage = MemberChange {
         name: domain(ORG),
@@ -440,6 +441,7 @@ async fn domain_moves_with_its_slot() {
             admitted: vec![Member {
                 account: AccountId([number; 16]),
                 storage_bytes: None,
+                is_team: false,
             }],
             released: Vec::new(),
             check: MemberCheck::Limits,

@@ -12,7 +12,7 @@ use mailstore::annotation::{Annotate, AnnotationChange, EntryName};
 use mailstore::command::{Command, Entry, MailboxCommand, Subject};
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::SpecialUse;
-use mailstore::outgoing::{OutgoingCommand, OutgoingMail};
+use mailstore::outgoing::{OutgoingCommand, OutgoingMail, Route};
 use mailstore::ports::{Administration, DeliveryOutcome, Scripts};
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore_engine::read;
@@ -106,7 +106,7 @@ pub(crate) async fn take_outgoing(world: &World, account: AccountId) -> Vec<Outg
         let (answer, answered) = oneshot::channel();
         let query = Box::new(move |rows: &dyn ReadRows| {
             answer
-                .send(read::next_outgoing(rows))
+                .send(read::next_outgoing(rows, Route::Smarthost))
                 .expect("the receiver is waiting");
         });
         let asked = replicas.query_rows(group, &subject, CallCost::Short, query);

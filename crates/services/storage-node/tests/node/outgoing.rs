@@ -109,7 +109,7 @@ impl FakeSmarthost {
         self.0.lock().is_unreachable = is_down;
     }
 
-    fn taken(&self) -> Vec<(String, Vec<u8>)> {
+    pub(crate) fn taken(&self) -> Vec<(String, Vec<u8>)> {
         self.0.lock().taken.clone()
     }
 
@@ -227,6 +227,7 @@ fn mail(recipients: &[&str], content: DeliveryContent) -> OutgoingMail {
         address: format!("{name}@example.net"),
         reports: None,
         original: None,
+        account: None,
     });
     OutgoingMail {
         sender: "ada@example.org".to_owned(),
@@ -239,6 +240,7 @@ fn mail(recipients: &[&str], content: DeliveryContent) -> OutgoingMail {
         notify_owner: true,
         // The account has a copy.
         fallback: Some(Box::default()),
+        team_copy: None,
     }
 }
 

@@ -255,8 +255,8 @@ async fn only_the_owner_of_an_address_may_send_as_it() {
         alias(&router, "rest@a.example", "*@a.example").await;
         let check = async |sender: &str, expected: Result<&str, RecipientRefusal>| {
             let sender = EnvelopeAddress::parse(sender).expect("an address");
-            let login = world.with_maintenance(router.sender_login(&sender)).await;
-            let expected = expected.map(|user| address(&format!("{user}@a.example")));
+            let login = world.with_maintenance(router.sender_logins(&sender)).await;
+            let expected = expected.map(|user| vec![address(&format!("{user}@a.example"))]);
             assert_eq!(login, expected, "{sender:?}, {remote:?}");
         };
         check("Mary@a.example", Ok("mary")).await;

@@ -29,6 +29,8 @@ use storage_node::{BackupOptions, BackupService};
 use tempfile::TempDir;
 use topology::{Epoch, Topology};
 
+use crate::filtering::filter;
+use crate::outgoing::FakeSmarthost;
 use crate::support::{PASSWORD, address, by_address, flagged, mail, mailbox_id, name};
 
 const DAY: Duration = Duration::from_hours(24);
@@ -64,6 +66,8 @@ impl Site {
             ..WorldOptions::single(number.into())
         });
         world.machine_mut("node-1").options.node.undelete.retention = Some(DAY);
+        world.send_through(&(Arc::new(FakeSmarthost::default()) as _));
+        world.filter_deliveries(&(filter(&[]) as _));
         if let Some(bucket) = bucket {
             crate::offload::enable(&mut world.machine_mut("node-1").options, bucket);
         }

@@ -242,6 +242,11 @@ pub(super) const OUTGOING: Label = Label {
     values: Values::Listed(&["sent", "deferred", "refused", "expired"]),
 };
 
+pub(super) const WEBHOOK: Label = Label {
+    name: "outcome",
+    values: Values::Listed(&["accepted", "failed"]),
+};
+
 pub(super) const SPAM_CLASS: Label = Label {
     name: "judgement",
     values: Values::Listed(&["spam", "ham"]),

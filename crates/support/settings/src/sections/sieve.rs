@@ -20,12 +20,12 @@ section! {
         steps_max: u64 = "15000000" in "100000" to "1000000000";
         /// Maximum number of scripts that are included for one message.
         includes_max: u32 = "255" in "0" to "1000";
-        /// Maximum number of redirect addresses per message; 0 disables redirects.
+        /// Maximum number of redirect addresses per message, besides those of a forward; 0 disables redirects and forwards.
         redirects_max: u32 = "8" in "0" to "100";
         /// Maximum number of notifications per message.
         notifications_max: u32 = "4" in "0" to "100";
         /// Maximum number of recipients per hour of the mail that one account's scripts send; 0 for unlimited. Beyond it,
-        /// nothing is sent and the message is kept.
+        /// nothing is sent and the message is kept. It also paces the external copies of each team address.
         recipients_per_hour_max: u32 = "1000";
         /// Maximum CPU time per hour of one account's scripts, for deliveries and for stored messages separately; 0 for
         /// unlimited. Beyond it, incoming mail is kept unfiltered, FILTER is refused and IMAPSIEVE scripts wait.

@@ -2,14 +2,16 @@
 
 use futures::TryStreamExt;
 use mailstore::domain::{DomainChange, DomainSettings};
-use mailstore::ports::{AclChange, Administration, TenantAdministration};
+use mailstore::forwarding::TargetChange;
+use mailstore::ports::{AclChange, Administration, ForwardingAdministration, TenantAdministration};
 use mailstore::rights::Rights;
 use mailstore::undelete::PointInTime;
 use topology::{Epoch, Topology};
 
 use super::{RestoreRequest, Site, account, all_accounts};
 use crate::domains::{configure, domain};
-use crate::support::{DEMO, address, by_address, inbox};
+use crate::support::{DEMO, PASSWORD, address, by_address, inbox};
+use crate::teams::{OUTSIDE, targets};
 
 /// Stands in for the leader of the topology, which these sites do not run.
 pub(super) fn mark_indexed(site: &Site) {
@@ -18,6 +20,7 @@ pub(super) fn mark_indexed(site: &Site) {
     known.learn(Topology {
         epoch: Epoch(2),
         has_domain_index: true,
+        has_domain_links: true,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
         ..topology
@@ -127,4 +130,40 @@ async fn restore_brings_nothing_into_the_domain_of_the_next_customer() {
         .expect("restored")
         .aliases;
     assert_eq!(aliases, [address("office@example.org")].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn team_addresses_return_with_their_targets() {
+    let old = Site::new().await;
+    mark_indexed(&old);
+    old.add(DEMO, &["INBOX"]).await;
+    let (router, info) = (old.world.router(), "info@example.org");
+    router
+        .team_add(address(info), targets(&[DEMO]))
+        .await
+        .expect("a team");
+    let new = old.replace().await;
+    mark_indexed(&new);
+    // This change is only in the log.
+    router
+        .team_change(
+            &by_address(info),
+            TargetChange {
+                added: targets(&[OUTSIDE]),
+                ..TargetChange::default()
+            },
+        )
+        .await
+        .expect("changed");
+    old.back_up().await;
+
+    assert_eq!(new.stored_by(all_accounts()).await, 1);
+    let team = new
+        .world
+        .router()
+        .account_show(&by_address(info))
+        .await
+        .expect("a team");
+    assert_eq!(team.forwarding.forward.targets, targets(&[DEMO, OUTSIDE]));
+    assert!(new.world.session(info, PASSWORD).await.is_err());
 }

@@ -1,10 +1,13 @@
 //! Random histories of an account.
 
 use mailstore::annotation::{Annotate, AnnotationChange, EntryName};
+use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::flags::{FlagOperation, Keyword, NamedFlags, SystemFlag};
+use mailstore::forwarding::{Forward, ForwardingCommand, Vacation};
 use mailstore::import::tracked::{ImportOrigin, ImportStep, SourceId, TrackedImport};
 use mailstore::import::{ImportedMailbox, Uidl};
+use mailstore::login::ProtocolSwitch;
 use mailstore::login::{AppPasswordName, LoginChange, LoginRules, Protocols};
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
@@ -234,7 +237,31 @@ impl History {
 
     fn account_command(&mut self, label: &str) -> Command {
         let name = ScriptName::parse(label).expect("a name");
-        match self.random.below(6) {
+        match self.random.below(10) {
+            6 => Command::Account(AccountCommand::ChangeLogin(LoginChange::RecordLogin(Timestamp(
+                self.random.below(100),
+            )))),
+            7 => Command::Account(AccountCommand::Border(BorderCommand::SwitchProtocols {
+                switch: ProtocolSwitch {
+                    on: Protocols::NONE,
+                    off: Protocols::from_bits(self.choose(&[2, 8])),
+                },
+                is_by_customer: self.random.chance(70),
+            })),
+            8 => Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetForward(
+                Forward {
+                    targets: [address(&format!("{label}@example.net"))].into(),
+                    keeps_copy: true,
+                },
+            ))),
+            9 => Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetVacation(Some(
+                Vacation {
+                    subject: None,
+                    text: label.to_owned(),
+                    start: None,
+                    end: None,
+                },
+            )))),
             0 => Command::Script(ScriptCommand::Put {
                 name,
                 content: format!("# {}", self.random.draw()).into(),

@@ -37,7 +37,16 @@ enum Rule {
 fn rule(kind: &str) -> Rule {
     const EXCEPTIONS: &[&[&str]] = &[
         // Not part of an account.
-        &["ADDRESS", "ARRIVAL", "HEADER", "SLOT", "DOMAIN", "MEMBER"],
+        &[
+            "ADDRESS",
+            "ARRIVAL",
+            "HEADER",
+            "SLOT",
+            "DOMAIN",
+            "MEMBER",
+            "ALIAS_LINK",
+            "REMOVED_LINK",
+        ],
         // Serve the sessions and retries of the old cluster.
         &[
             "EXPUNGE_LOG",
@@ -50,7 +59,15 @@ fn rule(kind: &str) -> Rule {
         // Rebuilt from the ACLs and the saved searches.
         &["SHARING", "SHARER", "SOURCE_REFS", "BACK_REFS"],
         // Queued work that the old cluster may have done; reported.
-        &["TRANSFER", "OUTGOING", "OUTGOING_DUE", "IMAPSIEVE_EVENT"],
+        &[
+            "TRANSFER",
+            "OUTGOING",
+            "OUTGOING_DUE",
+            "OUTGOING_LOCAL_DUE",
+            "IMAPSIEVE_EVENT",
+            "WEBHOOK_QUEUE",
+            "WEBHOOK_EVENT",
+        ],
         // Deleted mail, as are the rows of `MailboxId::DELETED`; reported.
         &["DELETED"],
         // Secrets that the new account generates itself.
@@ -62,6 +79,7 @@ fn rule(kind: &str) -> Rule {
     ];
     match kind {
         "SCRIPTS" | "SCRIPT" | "ALIASES" | "LOGIN_RULES" | "TRACKING" | "TRACKING_EXPIRY" => Rule::Equal,
+        "LAST_LOGIN" | "FORWARDING" => Rule::Equal,
         "ANNOTATION" | "GRANTS" | "IMPORT_ORIGIN" => Rule::EqualByMailbox,
         "COUNTERS" | "PROFILE" => Rule::Decoded(profile),
         "NAME" | "MAILBOX" | "VIRTUAL" => Rule::Decoded(mailboxes),

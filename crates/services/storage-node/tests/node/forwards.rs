@@ -1,0 +1,154 @@
+//! Forwards and vacation replies, beside the user's own script.
+
+use std::time::Duration;
+
+use mailstore::StoreError;
+use mailstore::forwarding::{Forward, ForwardingError, Vacation};
+use mailstore::ports::ForwardingAdministration;
+
+use crate::filtering::{activate, filter_with};
+use crate::support::{PASSWORD, by_address, uids_in};
+use crate::teams::{ANNA, BEN, OUTSIDE, Office, targets};
+
+async fn forward(office: &Office, from: &str, to: &[&str], keeps_copy: bool) -> Result<(), StoreError> {
+    office
+        .router
+        .forward_set(
+            &by_address(from),
+            Forward {
+                targets: targets(to),
+                keeps_copy,
+            },
+        )
+        .await
+}
+
+fn vacation(subject: &str, text: &str) -> Vacation {
+    Vacation {
+        subject: Some(subject.to_owned()),
+        text: text.to_owned(),
+        start: None,
+        end: None,
+    }
+    .checked()
+    .expect("valid")
+}
+
+#[tokio::test(start_paused = true)]
+async fn script_keeps_its_filters_and_redirects_beside_a_forward() {
+    let mut office =
+        Office::with(|machine| machine.filter = filter_with(&[], |options| options.run.redirects_max = 1))
+            .await;
+    let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");
+    activate(
+        &mut session,
+        r#"require ["fileinto", "mailbox"]; fileinto :create "News"; redirect "own@example.net";"#,
+    )
+    .await;
+    forward(&office, ANNA, &[OUTSIDE, "dan@example.net"], true)
+        .await
+        .expect("a forward");
+    office.send("A", &[ANNA]).await;
+    assert_eq!(
+        office.smarthost.recipients(),
+        [OUTSIDE, "dan@example.net", "own@example.net"]
+    );
+    forward(&office, ANNA, &[OUTSIDE], false)
+        .await
+        .expect("a forward");
+    office.send("B", &[ANNA]).await;
+    assert_eq!(
+        (office.sent().len(), uids_in(&session, "News").await),
+        (4, vec![1])
+    );
+
+    // A forward that fails keeps the message.
+    forward(&office, ANNA, &["nobody@example.net"], false)
+        .await
+        .expect("a forward");
+    office.send("C", &[ANNA]).await;
+    assert_eq!(uids_in(&session, "INBOX").await, [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn forward_that_cannot_work_is_refused() {
+    let office = Office::new().await;
+    forward(&office, ANNA, &[BEN], false).await.expect("a forward");
+    assert_eq!(
+        forward(&office, BEN, &["anna+x@example.org"], true).await,
+        Err(ForwardingError::Circular.into())
+    );
+    let office = Office::with(|machine| machine.smarthost = None).await;
+    assert_eq!(
+        forward(&office, ANNA, &[BEN], true).await,
+        Err(ForwardingError::NoSmarthost.into())
+    );
+    assert_eq!(forward(&office, ANNA, &[], true).await, Ok(()));
+    let office =
+        Office::with(|machine| machine.filter = filter_with(&[], |options| options.run.redirects_max = 0))
+            .await;
+    assert_eq!(
+        forward(&office, ANNA, &[BEN], true).await,
+        Err(ForwardingError::SwitchedOff.into())
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn vacation_replies_once_within_its_period_in_place_of_the_script() {
+    let mut office = Office::new().await;
+    let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");
+    activate(
+        &mut session,
+        r#"require "vacation-seconds"; vacation :seconds 0 "By script.";"#,
+    )
+    .await;
+    let (hour, now) = (
+        Duration::from_hours(1),
+        replicas::Environment::now(&*office.world.clock()),
+    );
+    let period = Vacation {
+        start: Some(now.after(hour)),
+        end: Some(now.after(3 * hour)),
+        ..vacation("Away", "By portal.")
+    };
+    office
+        .router
+        .vacation_set(&by_address(ANNA), Some(period))
+        .await
+        .expect("set");
+    for id in ["A", "B", "C", "D"] {
+        office.send(id, &[ANNA]).await;
+        office.wait(hour).await;
+    }
+    let texts: Vec<_> = office
+        .sent()
+        .iter()
+        .map(|reply| reply.lines().last().unwrap_or_default().to_owned())
+        .collect();
+    assert_eq!(texts, ["By script.", "By portal.", "By script."]);
+    assert_eq!(office.stored(&[ANNA]).await, [4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn vacation_text_stays_text() {
+    let mut office = Office::new().await;
+    let text = "\"; redirect \"eve@example.net\"; #\\\n${hex:41} \\\"\n.\nBcc: eve@example.net";
+    for subject in ["\"; discard; #\\", "=?utf-8?q?=0D=0ABcc:_eve?=", "Grüße =?x?="] {
+        office
+            .router
+            .vacation_set(&by_address(ANNA), Some(vacation(subject, text)))
+            .await
+            .expect("set");
+        office.send(subject, &[ANNA]).await;
+        let reply = office.sent().pop().expect("a reply");
+        let (header, body) = reply.split_once("\r\n\r\n").expect("a body");
+        let found = mail_message::entity::fields_named(reply.as_bytes(), "Subject").map(|field| field.text());
+        assert_eq!(found.collect::<Vec<_>>(), [subject]);
+        assert!(!header.contains("\nBcc"), "{header}");
+        assert_eq!(body.trim_end(), text.replace('\n', "\r\n"));
+    }
+    assert_eq!(
+        (office.smarthost.recipients(), office.stored(&[ANNA]).await),
+        (vec!["ada@example.com".to_owned(); 3], vec![3])
+    );
+}

@@ -1,0 +1,201 @@
+//! The sender of webhook events, with a receiver that fails.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use mailstore::ports::{Administration, DeliveryOutcome};
+use mailstore::time::Timestamp;
+use parking_lot::Mutex;
+use simulation::{World, WorldOptions};
+use storage_node::{WebhookHealth, WebhookOptions};
+use webhook::{Notice, Receiver, WebhookError};
+
+use crate::filtering::deliver_to;
+use crate::support::{DEMO, PASSWORD, by_address, mail};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+struct State {
+    /// The address whose events it refuses; empty for all.
+    refuses: Option<&'static str>,
+    attempts: usize,
+    accepted: Vec<String>,
+}
+
+#[derive(Default)]
+struct FakeReceiver(Mutex<State>);
+
+#[async_trait]
+impl Receiver for FakeReceiver {
+    async fn send(&self, notice: &Notice, _: Timestamp) -> Result<(), WebhookError> {
+        let line = match notice {
+            Notice::Event(_, event, headers) => {
+                let headers = headers
+                    .as_ref()
+                    .map(|headers| format!(" {}: {}", headers.from, headers.subject));
+                format!(
+                    "{} {}{}",
+                    event.address,
+                    event.uids.first().expect("a message").get(),
+                    headers.unwrap_or_default()
+                )
+            }
+            Notice::Lost(_, address, lost) => format!("{address} lost {}", lost.count),
+            Notice::Test(_) => unreachable!("only the command sends one"),
+        };
+        let mut state = self.0.lock();
+        state.attempts += 1;
+        if state.refuses.is_some_and(|address| line.starts_with(address)) {
+            return Err(WebhookError::Timeout);
+        }
+        state.accepted.push(line);
+        Ok(())
+    }
+}
+
+async fn start(includes_headers: bool, refuses: Option<&'static str>) -> (World, Arc<FakeReceiver>) {
+    let (mut world, receiver) = (
+        World::new(&WorldOptions::single(1)),
+        Arc::new(FakeReceiver::default()),
+    );
+    receiver.0.lock().refuses = refuses;
+    world.notify(WebhookOptions {
+        receiver: Arc::clone(&receiver) as _,
+        includes_headers,
+    });
+    world.boot_all().await.expect("the node boots");
+    world.add_account(DEMO, PASSWORD).await.expect("an account");
+    (world, receiver)
+}
+
+async fn deliver(world: &World, to: &str, number: u8) {
+    assert_eq!(
+        deliver_to(
+            world,
+            to,
+            number,
+            &mail("=?utf-8?q?Gr=C3=BC=C3=9Fe=00!?=", "text")
+        )
+        .await,
+        DeliveryOutcome::Done
+    );
+}
+
+fn health(world: &World) -> WebhookHealth {
+    world
+        .first_running()
+        .node
+        .webhooks()
+        .health()
+        .expect("a receiver")
+}
+
+async fn entries(world: &World) -> u64 {
+    let status = world.router().status().await.expect("a status");
+    status
+        .iter()
+        .flat_map(|node| &node.groups)
+        .map(|group| group.last_log_index)
+        .sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn burst_is_sent_at_once_and_removed_by_one_entry() {
+    let (world, receiver) = start(true, None).await;
+    let run = world.with_maintenance(async {
+        let before = entries(&world).await;
+        for number in 1..=5 {
+            deliver(&world, DEMO, number).await;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let expected = (1..=5).map(|uid| format!("{DEMO} {uid} Ada <ada@example.org>: Grüße !"));
+        assert_eq!(receiver.0.lock().accepted, expected.collect::<Vec<_>>());
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(
+            (entries(&world).await - before, health(&world)),
+            (5 + 1, WebhookHealth::default())
+        );
+    });
+    run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_receiver_costs_no_entries_and_hears_of_what_was_dropped() {
+    let (world, receiver) = start(false, Some("")).await;
+    let run = world.with_maintenance(async {
+        deliver(&world, DEMO, 1).await;
+        deliver(&world, DEMO, 2).await;
+        let before = entries(&world).await;
+        tokio::time::sleep(4 * MINUTE).await;
+        let late = health(&world);
+        assert!(
+            late.waiting == 2 && late.age >= 4 * MINUTE && late.last_error.is_some(),
+            "{late:?}"
+        );
+        assert_eq!(entries(&world).await, before);
+        assert!(receiver.0.lock().attempts < 30);
+
+        // This one expires after the first drop.
+        deliver(&world, DEMO, 3).await;
+        for clock in [&*world.first().environment, &*world.clock()] {
+            clock.skip(Duration::from_hours(3 * 24) - 5 * MINUTE);
+        }
+        tokio::time::sleep(6 * MINUTE).await;
+        assert_eq!(health(&world).waiting, 0);
+        deliver(&world, DEMO, 4).await;
+        assert!(health(&world).since_dropped.is_some());
+        receiver.0.lock().refuses = None;
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(
+            receiver.0.lock().accepted,
+            [format!("{DEMO} lost 3"), format!("{DEMO} 4")]
+        );
+        assert_eq!(health(&world).waiting, 0);
+    });
+    run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_events_hold_up_only_their_own_account() {
+    let (world, receiver) = start(false, Some("refused")).await;
+    let refused: Vec<_> = (0..40)
+        .map(|number| format!("refused{number}@example.org"))
+        .collect();
+    for address in &refused {
+        world.add_account(address, PASSWORD).await.expect("an account");
+    }
+    let run = world.with_maintenance(async {
+        for (address, number) in refused.iter().zip(10..) {
+            deliver(&world, address, number).await;
+        }
+        // One accepted event shows that the receiver is up.
+        deliver(&world, DEMO, 1).await;
+        tokio::time::sleep(30 * MINUTE).await;
+        deliver(&world, DEMO, 2).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        assert_eq!(
+            receiver.0.lock().accepted,
+            [1, 2].map(|uid| format!("{DEMO} {uid}"))
+        );
+    });
+    run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_of_a_purged_account_have_no_headers() {
+    let (world, receiver) = start(true, Some("")).await;
+    let run = world.with_maintenance(async {
+        deliver(&world, DEMO, 1).await;
+        world
+            .router()
+            .account_remove(&by_address(DEMO), Some(Duration::ZERO))
+            .await
+            .expect("removed");
+        receiver.0.lock().refuses = None;
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(receiver.0.lock().accepted, [format!("{DEMO} 1")]);
+    });
+    run.await;
+}
