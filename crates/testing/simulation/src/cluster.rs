@@ -23,6 +23,7 @@ use crate::node_log::NodeLog;
 use crate::offload;
 use crate::operator::Operator;
 use crate::pace::Pace;
+use crate::queues::Queues;
 use crate::random::Random;
 use crate::run::{AbortReason, Outcome, with_simulated_time};
 use crate::script::Script;
@@ -71,6 +72,8 @@ pub struct ClusterOptions {
     pub moves: Moves,
     /// Whether all mail is offloaded to a bucket, which is flaky during the faults.
     pub has_bucket: bool,
+    /// Whether events go to a faulty webhook receiver, and MTAs deliver to a team address.
+    pub has_queues: bool,
     /// A scripted fault scenario that replaces the random one.
     pub script: Option<Script>,
     /// A defect to inject, which the checkers should find.
@@ -91,6 +94,7 @@ impl ClusterOptions {
             operations: 60,
             moves: Moves::Nothing,
             has_bucket: false,
+            has_queues: false,
             script: None,
             mutation: None,
         }
@@ -150,6 +154,7 @@ pub(crate) struct ClusterRun {
     agreement: Option<Agreement>,
     pub(crate) pace: Pace,
     bucket: Option<SimBucket>,
+    pub(crate) queues: Option<Queues>,
     watchers: JoinSet<()>,
     watched: Vec<(String, Watched)>,
 }
@@ -162,8 +167,8 @@ impl ClusterRun {
             machines: options.machines,
             founders: options.founders,
             groups: 2,
-            has_topology: options.moves != Moves::Nothing || options.has_bucket,
-            has_slot_blocks: options.has_bucket,
+            has_topology: options.moves != Moves::Nothing || options.has_bucket || options.has_queues,
+            has_slot_blocks: options.has_bucket || options.has_queues,
             ..WorldOptions::single(random.draw())
         });
         let bucket = options.has_bucket.then(|| SimBucket::new(options.seed));
@@ -178,15 +183,17 @@ impl ClusterRun {
                 bucket.set_state(BucketState::Flaky);
                 offload::enable(bucket, &mut machine.options.node, options.mutation);
                 machine.options.gives_offload_commands = machine.name == "node-1";
-            } else if has_operator {
+            } else if has_operator && !options.has_queues {
                 machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
             }
             if has_operator && options.seed % 4 == 3 {
                 machine.options.node_gone_after = NODE_GONE_AFTER;
             }
         }
+        let mut fixture = Fixture::new(world, history, random, ACCOUNTS + 1);
         Self {
-            fixture: Fixture::new(world, history, random, ACCOUNTS + 1),
+            queues: options.has_queues.then(|| Queues::enable(&mut fixture, options)),
+            fixture,
             proxies: (1..=options.proxies)
                 .map(|number| format!("proxy-{number}"))
                 .collect(),
@@ -196,8 +203,8 @@ impl ClusterRun {
             started: BTreeMap::new(),
             operator: Operator::default(),
             agreement: (options.moves != Moves::Nothing).then(Agreement::default),
-            // The clients should work for as long as the operator does.
-            pace: Pace::new(if has_operator { PAUSE_MAX * 2 } else { PAUSE_MAX }),
+            // The clients should work for as long as the operator does, and fill queues until the last fault.
+            pace: Pace::new(PAUSE_MAX * if has_operator || options.has_queues { 2 } else { 1 }),
             bucket,
             watchers: JoinSet::new(),
             watched: Vec::new(),
@@ -214,6 +221,10 @@ impl ClusterRun {
         let mut clients = JoinSet::new();
         self.begin(&mut clients, options.operations).await?;
         let mail = self.begin_mail(&mut clients, options.operations).await?;
+        if let Some(queues) = &mut self.queues {
+            let begun = queues.begin(&mut self.fixture, &mut clients, &self.pace).await;
+            begun.map_err(|error| format!("failed to create the team: {error}"))?;
+        }
         let names = self.fixture.world.names().to_vec();
         let mut plan = match options.script {
             Some(script) => {
@@ -411,10 +422,13 @@ impl ClusterRun {
         if let Some(bucket) = &self.bucket {
             bucket.set_state(BucketState::Healthy);
         }
+        self.queues.iter().for_each(Queues::heal);
         self.advance_to(Instant::now() + RECOVERY_TIMEOUT).await?;
         self.wait_for_moves().await?;
+        self.verify_queues().await?;
         if let Some(bucket) = &self.bucket {
-            offload::check(&self.fixture.world, bucket, ACCOUNTS + 1, &self.fixture.history).await;
+            let accounts = ACCOUNTS + 1 + self.queues.as_ref().map_or(0, Queues::accounts);
+            offload::check(&self.fixture.world, bucket, accounts, &self.fixture.history).await;
         }
         self.fixture.history.lock().set_under_fault(false);
         for account in 0..ACCOUNTS {

@@ -19,7 +19,7 @@ use crate::imap::MailAccount;
 use crate::random::Random;
 use crate::world::World;
 
-const PASSWORD: &str = "correct horse";
+pub(crate) const PASSWORD: &str = "correct horse";
 
 /// A world with its accounts and history.
 pub(crate) struct Fixture {
@@ -112,7 +112,7 @@ impl Fixture {
         Ok(MailAccount::new(address, PASSWORD, all, &self.history))
     }
 
-    fn address(&self, account: AccountNumber) -> Address {
+    pub(crate) fn address(&self, account: AccountNumber) -> Address {
         let address = self.accounts.get(account);
         address.expect("invariant: an account of the run").clone()
     }

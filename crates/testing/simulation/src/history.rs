@@ -42,6 +42,12 @@ pub struct Counts {
     pub offloaded: u64,
     /// Packs that were deleted from it.
     pub packs_deleted: u64,
+    /// Events that the webhook's receiver got.
+    pub events: u64,
+    /// Further arrivals of those events.
+    pub events_repeated: u64,
+    /// Copies that the checks found with the members of a team.
+    pub team_copies: u64,
     /// IMAP commands.
     pub commands: u64,
     /// IMAP commands with an unknown outcome.
@@ -66,6 +72,9 @@ impl Counts {
         self.collected += other.collected;
         self.offloaded += other.offloaded;
         self.packs_deleted += other.packs_deleted;
+        self.events += other.events;
+        self.events_repeated += other.events_repeated;
+        self.team_copies += other.team_copies;
         self.commands += other.commands;
         self.commands_unknown += other.commands_unknown;
         self.undecided += other.undecided;
@@ -89,8 +98,10 @@ pub enum Check {
     Durable,
     /// IMAP clients receive only valid responses, and exactly one tagged response per command.
     Imap,
-    /// Each message of an IMAP client has the expected number of copies.
+    /// Each message of an IMAP client or to a team address has the expected number of copies.
     Mail,
+    /// The webhook's receiver is told of exactly the changes that were made, in order.
+    Events,
     /// Nodes start, stop and detect failures.
     Node,
     /// Raft, the nodes and the topology agree on the voters.
@@ -183,6 +194,10 @@ impl History {
         self.counts.changes += u64::from(matches!(result, Ok(Ok(_))));
         self.counts.refusals += u64::from(matches!(result, Err(StoreError::Limit(_))));
         self.log(format!("operator: {command}: {result:?}"));
+    }
+
+    pub(crate) fn counts_mut(&mut self) -> &mut Counts {
+        &mut self.counts
     }
 
     /// Records a fault.

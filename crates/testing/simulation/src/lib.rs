@@ -33,6 +33,7 @@ mod pace;
 mod peer_links;
 mod plug;
 mod proxies;
+mod queues;
 mod random;
 mod remote;
 mod reports;

@@ -23,7 +23,7 @@ use sim_kv::{FaultScript, FaultyEngine};
 use smarthost::Smarthost;
 use storage_node::{
     DeliveryFilter, Node, NodeEvents, NodeOptions, NodeParts, OutgoingOptions, QuotaOptions, Retention,
-    SessionLimits, SpamFilter, UndeleteOptions,
+    SessionLimits, SpamFilter, UndeleteOptions, WebhookOptions,
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -190,6 +190,8 @@ pub struct Machine {
     pub filter: Arc<dyn DeliveryFilter>,
     /// Relays outgoing mail.
     pub smarthost: Option<Arc<dyn Smarthost>>,
+    /// Where its events go.
+    pub(crate) webhook: Option<WebhookOptions>,
     /// Is trained on the messages that users move.
     pub spam_filter: Option<Arc<dyn SpamFilter>>,
     /// The source of user identities.
@@ -282,6 +284,9 @@ impl Machine {
         placement.set(&replicas);
         replicas.resume_backfill(DiskPath::new("blobs")?, &opened);
         let node = self.node(layout, &replicas, &content, events);
+        if let Some(options) = self.webhook.clone() {
+            node.webhooks().enable(options);
+        }
         let services = Services {
             raft: replicas.raft_service(),
             content: Arc::new(StoredContentHandler::new(content.clone())),

@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -17,6 +17,7 @@ struct Arguments {
     single: bool,
     moves: Moves,
     has_bucket: bool,
+    has_queues: bool,
     script: Option<Script>,
     mutation: Option<Mutation>,
 }
@@ -30,6 +31,7 @@ fn arguments() -> Result<Arguments, String> {
         single: false,
         moves: Moves::Nothing,
         has_bucket: false,
+        has_queues: false,
         script: None,
         mutation: None,
     };
@@ -63,6 +65,7 @@ fn arguments() -> Result<Arguments, String> {
             "--slots" => parsed.moves = Moves::ReplicasAndSlots,
             "--operators" => parsed.moves = Moves::Everything,
             "--offload" => parsed.has_bucket = true,
+            "--queues" => parsed.has_queues = true,
             // This is the default.
             "--cluster" => {}
             other => return Err(format!("unknown argument {other}")),
@@ -103,8 +106,9 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
         },
     };
     let bucket = if arguments.has_bucket { " --offload" } else { "" };
+    let queues = if arguments.has_queues { " --queues" } else { "" };
     println!(
-        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket} --seeds 1 --from {seed} \
+        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues} --seeds 1 --from {seed} \
          --trace: {first}"
     );
 }
@@ -118,6 +122,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
         false => run_cluster(&ClusterOptions {
             mutation: arguments.mutation,
             has_bucket: arguments.has_bucket,
+            has_queues: arguments.has_queues,
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
                 None if arguments.moves == Moves::Nothing => ClusterOptions::of_seed(seed),

@@ -59,6 +59,18 @@ pub enum Mutation {
     SkipReadBack,
     /// A pack is deleted as soon as it is retired.
     DeleteEarly,
+    /// The events of `\Seen` being set are confirmed but lost.
+    LoseEvent,
+    /// The events of deliveries are numbered below their predecessors.
+    ReorderEvents,
+    /// A repeated event has another time.
+    AlterRepeatedEvent,
+    /// No event is ever confirmed.
+    NeverConfirmEvents,
+    /// A nested team leaves out a member.
+    SkipTeamMember,
+    /// An MTA's retry cannot be told from a new message.
+    RenewQueueId,
 }
 
 /// The node state that mutations need.
@@ -72,7 +84,7 @@ pub(crate) struct MutatedNode {
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 25] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
         Self::LoseBlob,
@@ -92,6 +104,12 @@ impl Mutation {
         Self::PromoteFirst,
         Self::SkipReadBack,
         Self::DeleteEarly,
+        Self::LoseEvent,
+        Self::ReorderEvents,
+        Self::AlterRepeatedEvent,
+        Self::NeverConfirmEvents,
+        Self::SkipTeamMember,
+        Self::RenewQueueId,
     ];
 
     pub(crate) fn of_disk(mutation: Option<Self>, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {

@@ -14,6 +14,7 @@ use mailstore::command::{Command, Subject};
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
+use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
@@ -234,9 +235,9 @@ forward! {
     impl NodeDelivery;
 
     fn auto_provision(address: &Address) -> Option<AddressRecord> = call;
-    fn check_delivery(account: AccountId, size: u64) -> () = call;
+    fn check_delivery(account: AccountId, size: u64) -> bool = call;
     fn delivery_backend(account: AccountId) -> Option<BackendServer> = call;
-    fn login_address(account: AccountId) -> Address = call;
+    fn sender_logins(account: AccountId) -> Vec<Address> = call;
     fn upload_to_group(group: GroupId, size: u64, recipient: Option<AccountId>) -> Box<dyn BlobUpload> = begin_upload;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome = call;
@@ -282,6 +283,7 @@ forward! {
     fn domain(name: &DomainName) -> DomainLookup = call;
     fn domains(group: GroupId) -> Vec<Domain> = call;
     fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member> = call;
+    fn domain_links(name: &DomainName, kind: LinkKind, after: Option<LinkKey>, limit: u32) -> Vec<Link> = call;
     fn acl_entries(account: AccountId) -> Vec<AclEntry> = call;
     fn accounts_naming(group: GroupId, name: &DomainName) -> Vec<AccountId> = call;
     fn source_values(account: AccountId) -> SourceValues = call;

@@ -64,6 +64,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         lacks_scram: false,
         founding_level: FeatureLevel::NEWEST,
         has_domain_index: false,
+        has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
     };

@@ -13,6 +13,7 @@ use mailstore::login::LoginRules;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::ports::{AccountAdd, Administration, SecretChange, StorageNode};
+use mailstore::webhook::EventKind;
 use mailstore::{AccountId, StoreError};
 use parking_lot::Mutex;
 use replicas::Environment;
@@ -22,7 +23,7 @@ use router::{
 };
 use sim_disk::SimDisk;
 use smarthost::Smarthost;
-use storage_node::{DeliveryFilter, ImplicitKeep};
+use storage_node::{DeliveryFilter, ImplicitKeep, WebhookOptions};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -136,6 +137,7 @@ impl World {
                 options: machine_options(name, options.seed),
                 filter: Arc::new(ImplicitKeep),
                 smarthost: None,
+                webhook: None,
                 spam_filter: None,
                 identities: Arc::new(sasl::StoredAccounts),
                 external_verifiers: sasl::ExternalVerifiers::default(),
@@ -190,6 +192,14 @@ impl World {
     pub fn send_through(&mut self, smarthost: &Arc<dyn Smarthost>) {
         for machine in self.machines.values_mut() {
             machine.smarthost = Some(Arc::clone(smarthost));
+        }
+    }
+
+    /// Sends events of every kind to a webhook's receiver. Takes effect at each machine's next start.
+    pub fn notify(&mut self, options: WebhookOptions) {
+        for machine in self.machines.values_mut() {
+            machine.options.node.policy.events = EventKind::ALL.into_iter().collect();
+            machine.webhook = Some(options.clone());
         }
     }
 

@@ -33,6 +33,7 @@ impl Delivery for FakeRecipients {
                 account: account(address),
                 detail,
                 backend: None,
+                is_team: false,
             }),
         }
     }
@@ -52,9 +53,9 @@ impl MtaDirectory for FakeRecipients {
         }
     }
 
-    async fn sender_login(&self, address: &EnvelopeAddress) -> Result<Address, RecipientRefusal> {
+    async fn sender_logins(&self, address: &EnvelopeAddress) -> Result<Vec<Address>, RecipientRefusal> {
         let found = self.resolve(address, 0).await?;
-        Address::parse(found.address.as_str()).ok_or(RecipientRefusal::Unknown)
+        Ok(Vec::from_iter(Address::parse(found.address.as_str())))
     }
 }
 

@@ -157,6 +157,32 @@ fn offloading_meets_operators() {
     check_offloading(Moves::Everything, "--operators", [0, 2]);
 }
 
+/// Checks seeds with a faulty webhook receiver and a team address.
+fn check_queues(moves: Moves, option: &str, seeds: &[u64]) {
+    for &seed in seeds {
+        let again = format!("{option} --queues --seeds 1 --from {seed}");
+        let options = ClusterOptions {
+            has_queues: true,
+            ..ClusterOptions::of_moves(moves, seed)
+        };
+        let counts = check_run(&options, &again);
+        assert!(
+            counts.events > 150 && counts.events_repeated > 10 && counts.team_copies > 100,
+            "{again}: {counts:?}"
+        );
+    }
+}
+
+#[test]
+fn queues_meet_slot_moves() {
+    check_queues(Moves::ReplicasAndSlots, "--slots", &[0, 1]);
+}
+
+#[test]
+fn queues_meet_operators() {
+    check_queues(Moves::Everything, "--operators", &[0]);
+}
+
 /// Regression: a group was created on a node that had just lost its disk, which then could not be replaced.
 #[test]
 fn operators_create_no_group_on_a_dead_node() {

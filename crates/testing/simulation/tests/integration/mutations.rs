@@ -37,6 +37,18 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
             has_bucket: true,
             ..ClusterOptions::of_seed(seed)
         }),
+        Mutation::LoseEvent
+        | Mutation::ReorderEvents
+        | Mutation::AlterRepeatedEvent
+        | Mutation::NeverConfirmEvents
+        | Mutation::SkipTeamMember
+        | Mutation::RenewQueueId => run_cluster(&ClusterOptions {
+            mutation: Some(mutation),
+            has_queues: true,
+            fault_episodes: 0,
+            operations: 20,
+            ..ClusterOptions::of_seed(seed)
+        }),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
         Mutation::LastWriteByClock => play_script(Script::WrongClocks, mutation, seed),
@@ -97,6 +109,22 @@ found! {
 #[test]
 fn finds_change_abandoned_after_promotion() {
     assert!((18..66).any(|seed| !play(Mutation::AbandonUnchecked, seed).violations.is_empty()));
+}
+
+#[test]
+fn finds_each_defect_of_queues_by_its_own_check() {
+    for (mutation, text) in [
+        (Mutation::LoseEvent, "the replay"),
+        (Mutation::ReorderEvents, "after a later one"),
+        (Mutation::AlterRepeatedEvent, "was repeated as"),
+        (Mutation::NeverConfirmEvents, "did not drain"),
+        (Mutation::SkipTeamMember, "has 0 copies"),
+        (Mutation::RenewQueueId, "has 2 copies"),
+    ] {
+        let is_expected = |violation: &Violation| violation.what.contains(text);
+        let found = (0..SEEDS_MAX).any(|seed| play(mutation, seed).violations.iter().any(is_expected));
+        assert!(found, "{mutation:?} survived");
+    }
 }
 
 #[test]

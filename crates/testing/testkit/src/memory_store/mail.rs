@@ -433,6 +433,7 @@ impl Mail for MemoryStore {
             Event::AccountChanged { .. }
             | Event::TransferBegun { .. }
             | Event::OutgoingAdded { .. }
+            | Event::WebhookQueued { .. }
             | Event::ImapSieveEventQueued { .. }
             | Event::SlotOwned { .. }
             | Event::SlotReleased { .. } => false,
