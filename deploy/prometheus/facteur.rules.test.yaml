@@ -335,6 +335,44 @@ tests:
       - expr: ALERTS{alertname="ScriptMailReturned"}
         eval_time: 2h15m
 
+  - name: WebhookBacklog fires on a lasting backlog, also across a failover, but not on a short outage
+    interval: 1m
+    input_series:
+      - series: facteur_webhook_age_seconds{job="facteur", instance="s1"}
+        values: 0+60x10 0x40
+      - series: facteur_webhook_age_seconds{job="facteur", instance="s2"}
+        values: 0x10 660+60x19 0x20
+      - series: facteur_webhook_age_seconds{job="short", instance="s1"}
+        values: 0x5 60+60x11 0x33
+    promql_expr_test:
+      - expr: ALERTS{alertname="WebhookBacklog", alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertname="WebhookBacklog", alertstate="firing"}
+        eval_time: 17m
+        exp_samples:
+          - labels: ALERTS{alertname="WebhookBacklog", alertstate="firing", severity="warning", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname="WebhookBacklog"}
+        eval_time: 35m
+
+  - name: WebhookEventsDropped fires on one drop, but not on a restart, and resolves an hour later
+    interval: 1m
+    input_series:
+      - series: facteur_webhook_dropped_total{job="facteur", instance="s1"}
+        values: 0x10 1x80
+      - series: facteur_webhook_dropped_total{job="restarted", instance="s1"}
+        values: 7x10 0x80
+    promql_expr_test:
+      - expr: ALERTS{alertname="WebhookEventsDropped"}
+        eval_time: 10m
+      - expr: ALERTS{alertname="WebhookEventsDropped", alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="WebhookEventsDropped", alertstate="firing", severity="warning", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname="WebhookEventsDropped"}
+        eval_time: 80m
+
   - name: ScriptsFail fires when many scripts fail, but not when a few do
     interval: 1m
     input_series:

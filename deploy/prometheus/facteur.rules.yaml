@@ -346,6 +346,30 @@ groups:
             The smarthost of {{ $labels.job }} rejects bounces for outgoing Sieve mail, or has been unreachable for
             days. The bounces were stored in the INBOX of the account owners instead.
           runbook_url: docs/runbooks/ScriptMailReturned.md
+      - alert: WebhookBacklog
+        expr: >-
+          max by (namespace, job) (
+            facteur_webhook_age_seconds unless on (namespace, job, instance) instance:facteur_process:silent
+          ) > 300
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Webhook events have been queued for {{ $value | humanizeDuration }}"
+          description: >-
+            The webhook receiver of {{ $labels.job }} is unreachable, too slow, or rejects events. Mail is unaffected.
+            Events are dropped after three days, or beyond 10,000 for an account.
+          runbook_url: docs/runbooks/WebhookBacklog.md
+      - alert: WebhookEventsDropped
+        expr: sum by (namespace, job) (increase(facteur_webhook_dropped_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "About {{ $value | humanize }} webhook events were dropped in an hour"
+          description: >-
+            The webhook receiver of {{ $labels.job }} did not accept them before they expired or their queue was full.
+            Mail is unaffected, but the receiver must read the affected accounts again.
+          runbook_url: docs/runbooks/WebhookEventsDropped.md
       # A few users always have broken scripts, and are notified directly.
       - alert: ScriptsFail
         expr: >-

@@ -66,8 +66,9 @@ storage:
   updateStrategy: RollingUpdate
   # Number of pods, counted from the lowest ordinal, that a rolling update leaves unchanged.
   partition: 0
-  # Secrets to mount for settings that name a file, such as `settings.submission.password_file` and
-  # `settings.tls.client_ca_file`. Key `x` of Secret NAME appears as /etc/facteur/secrets/NAME/x.
+  # Secrets to mount for settings that name a file, such as `settings.submission.password_file`,
+  # `settings.webhook.secret_file` and `settings.tls.client_ca_file`. Key `x` of Secret NAME appears as
+  # /etc/facteur/secrets/NAME/x.
   secretFiles: []
   # PersistentVolumeClaim for backups, mounted by all storage nodes; it must be `ReadWriteMany` if there are several.
   # For S3, set `settings.backup.destination` instead.

@@ -1,4 +1,4 @@
-"""Delivery dashboard: incoming LMTP deliveries and outgoing Sieve mail."""
+"""Delivery dashboard: incoming LMTP deliveries, outgoing Sieve mail and webhooks."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
 from queries import PROCESS, PROCESS_LEGEND, quantile, rate
@@ -143,9 +143,44 @@ SENT_BY_SCRIPTS = Row(
     ),
 )
 
+WEBHOOKS = Row(
+    "Webhooks",
+    (
+        Panel(
+            "Webhook requests by outcome",
+            "Attempts to send an event. `accepted` got a 2xx response, and `failed` is retried.",
+            (Query(rate("facteur_webhook_requests_total{$where}", "outcome"), "{{outcome}}"),),
+            Look.STACK,
+            Unit.PER_SECOND,
+            width=12,
+        ),
+        Panel(
+            "Webhook backlog",
+            "Events that the receiver has not accepted, on each storage node, for the groups that it leads.",
+            (Query(f"sum by ({PROCESS}) (facteur_webhook_waiting{{$where}})", PROCESS_LEGEND),),
+            width=12,
+        ),
+        Panel(
+            "Age of the oldest webhook event",
+            "WebhookBacklog fires after ten minutes above five minutes.",
+            (Query("max(facteur_webhook_age_seconds{$where})", "oldest"),),
+            unit=Unit.SECONDS,
+            width=12,
+            runbooks=("WebhookBacklog",),
+        ),
+        Panel(
+            "Dropped webhook events",
+            "Events dropped per hour, because their account's queue was full or they were three days old.",
+            (Query("sum(increase(facteur_webhook_dropped_total{$where}[1h]))", "events"),),
+            width=12,
+            runbooks=("WebhookEventsDropped",),
+        ),
+    ),
+)
+
 DASHBOARD = Dashboard(
     "delivery",
     "Delivery",
-    "Incoming LMTP deliveries and outgoing Sieve mail.",
-    (NOW, BOTTLENECKS, SENT_BY_SCRIPTS),
+    "Incoming LMTP deliveries, outgoing Sieve mail and webhooks.",
+    (NOW, BOTTLENECKS, SENT_BY_SCRIPTS, WEBHOOKS),
 )

@@ -41,6 +41,8 @@ ALERTS = (
     "ScriptMailWaits",
     "ScriptMailReturned",
     "ScriptsFail",
+    "WebhookBacklog",
+    "WebhookEventsDropped",
     "AccountLimitReached",
     "UserSourceAway",
     "TextIndexFails",

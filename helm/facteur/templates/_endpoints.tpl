@@ -16,6 +16,7 @@
 {{- $endpoints := dict
   "smarthost" (list (dig "submission" "smarthost" "" .))
   "rspamd" (list (dig "rspamd" "url" "" .))
+  "webhook" (list (dig "webhook" "url" "" .))
   "oauth" $oauth
   "ldap" (include "facteur.words" (dig "ldap" "urls" "" .) | splitList ",")
   "sql" (prepend (include "facteur.words" (dig "sql" "fallback_hosts" "" .) | splitList ",") (dig "sql" "url" "" .)) -}}

@@ -6,6 +6,7 @@
 {{- include "facteur.guards.settings" . -}}
 {{- include "facteur.guards.secretFiles" . -}}
 {{- include "facteur.guards.offload" . -}}
+{{- include "facteur.guards.webhook" . -}}
 {{- include "facteur.guards.extras" . -}}
 {{- include "facteur.guards.before" . -}}
 {{- end -}}
@@ -116,6 +117,17 @@
 {{- end -}}
 {{- if and .offloadClaim (eq .offloadClaim (default "" .backupClaim)) -}}
 {{- fail "storage.offloadClaim: offloaded mail would be lost together with its backup: use another claim than storage.backupClaim" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "facteur.guards.webhook" -}}
+{{- with dig "webhook" "url" "" .Values.settings -}}
+{{- if not (regexMatch `^(https://|http://(localhost|127[.0-9]+|\[::1\])([:/?]|$))` (toString . | trim | lower)) -}}
+{{- fail "settings.webhook.url: only loopback may be reached without TLS: use a URL that starts with https://" -}}
+{{- end -}}
+{{- if not (dig "webhook" "secret_file" "" $.Values.settings) -}}
+{{- fail "settings.webhook.secret_file: storage nodes would not start without a signing secret: set it to /etc/facteur/secrets/NAME/KEY, and add the Secret NAME to storage.secretFiles" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

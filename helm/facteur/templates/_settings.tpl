@@ -16,8 +16,8 @@
 {{- range $section, $options := $settings -}}
 {{- range $option, $value := $options -}}
 {{- $name := get $released (printf "%s.%s" $section $option) | default (regexReplaceAll "(^|_)ca_file$" $option "${1}authority_file") -}}
-{{- /* `telemetry.otlp_ca_file` and `offload.s3_ca_file` have no alias. */ -}}
-{{- if and (ne $name $option) (not (has $section (list "telemetry" "offload"))) -}}
+{{- /* `telemetry.otlp_ca_file`, `offload.s3_ca_file` and `webhook.ca_file` have no alias. */ -}}
+{{- if and (ne $name $option) (not (has $section (list "telemetry" "offload" "webhook"))) -}}
 {{- $_ := set (unset $options $option) $name $value -}}
 {{- end -}}
 {{- end -}}

@@ -21,7 +21,7 @@ const DATA_DIRECTORY: (&str, &str) = ("#data_dir = \"facteur-data\"", "data_dir 
 const PROGRAM: (&str, &str) = ("/usr/local/bin/facteur", "/usr/bin/facteur");
 
 /// Example configurations for programs used with the server.
-const EXAMPLES: &[&str] = &["certbot", "exim", "fail2ban", "postfix", "roundcube"];
+const EXAMPLES: &[&str] = &["certbot", "exim", "fail2ban", "postfix", "roundcube", "webhook"];
 
 /// Builds the package and its debug symbols package.
 pub fn make(root: &Path, program: &Program, out: &Path, _name: Option<&str>) -> Result<()> {
