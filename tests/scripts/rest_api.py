@@ -1,16 +1,18 @@
 """A client of the REST API, and access to the node that serves it."""
 
+import imaplib
 import json
 import os
 import subprocess
 from pathlib import Path
 
 import requests
-from environment import HOST, until
+from environment import HOST, IMAPS_PORT, PASSWORD, tls, until
 
 URL = f"https://{HOST}:{os.environ['API_PORT']}"
 AUTHORITY = os.environ["API_AUTHORITY"]
 AUDIT_LOG = Path.home() / "audit.log"
+NEW = "another long phrase"
 
 
 def facteur(*arguments):
@@ -40,6 +42,24 @@ class Client(requests.Session):
 
 def with_token(name, role, *options):
     return Client(facteur("token", "add", name, "--role", role, *options))
+
+
+def add(client, address, status=201, **options):
+    return client(status, "POST /accounts", {"address": address, "password": PASSWORD}, **options)
+
+
+def login(user, password=PASSWORD, to=""):
+    """Returns an IMAP session, or None if the login is refused."""
+    session = imaplib.IMAP4_SSL(HOST, IMAPS_PORT, ssl_context=tls(), timeout=50)
+    try:
+        session.authenticate("PLAIN", lambda _: f"{to}\0{user}\0{password}")
+    except imaplib.IMAP4.error:
+        return None
+    return session
+
+
+def assert_ends(session):
+    assert session.readline().startswith(b"* BYE")
 
 
 def audited(**fields):

@@ -1,6 +1,5 @@
 """Provisions through the REST API, and observes the effects over IMAP and in the audit log."""
 
-import imaplib
 import itertools
 import json
 import os
@@ -10,10 +9,9 @@ from pathlib import Path
 
 import grpc
 import pytest
-from environment import HOST, IMAPS_PORT, PASSWORD, message, tls, until
-from rest_api import AUDIT_LOG, Client, audited, facteur, with_token
+from environment import PASSWORD, message, until
+from rest_api import AUDIT_LOG, NEW, Client, add, assert_ends, audited, facteur, login, with_token
 
-NEW = "another long phrase"
 MASTER = "master@staff.example"
 NUMBERS = itertools.count()
 
@@ -31,24 +29,6 @@ def domain(admin):
 @pytest.fixture
 def anna(admin, domain):
     return add(admin, f"anna@{domain}")["address"]
-
-
-def add(client, address, status=201, **options):
-    return client(status, "POST /accounts", {"address": address, "password": PASSWORD}, **options)
-
-
-def login(user, password=PASSWORD, to=""):
-    """Returns an IMAP session, or None if the login is refused."""
-    session = imaplib.IMAP4_SSL(HOST, IMAPS_PORT, ssl_context=tls(), timeout=50)
-    try:
-        session.authenticate("PLAIN", lambda _: f"{to}\0{user}\0{password}")
-    except imaplib.IMAP4.error:
-        return None
-    return session
-
-
-def assert_ends(session):
-    assert session.readline().startswith(b"* BYE")
 
 
 def test_account_lives_through_every_change(admin, domain, anna):

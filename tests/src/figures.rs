@@ -7,6 +7,7 @@
 //! [`telemetry`] the cost of exporting over OTLP. [`fairness`] measures how one account's searches delay another account.
 //! [`repair`] measures how fast an empty node is refilled, and [`scaling`] how throughput grows with the number of nodes.
 //! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
+//! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 
 pub mod appends;
 pub mod capacity;
@@ -15,11 +16,13 @@ pub mod fairness;
 pub mod idle;
 pub mod import_and_backup;
 pub mod offload;
+pub mod portal;
 pub mod recovery;
 pub mod repair;
 pub mod scaling;
 pub mod stalls;
 pub mod telemetry;
+pub mod webhooks;
 
 use std::fmt;
 

@@ -19,6 +19,7 @@ pub mod deliveries;
 pub mod disk;
 pub mod dovecot;
 pub mod figures;
+mod http;
 pub mod imap;
 pub mod lmtp;
 pub mod log;
@@ -46,6 +47,7 @@ pub mod sync_faults;
 pub mod usage;
 pub mod wait;
 pub mod watch;
+pub mod webhook;
 
 pub use imap::Imap;
 pub use program::Program;

@@ -63,6 +63,47 @@ pub fn transact(
     writer.write_all(b"QUIT\r\n")
 }
 
+/// A connection that carries many messages, as an MTA's does under load.
+#[derive(Debug)]
+pub struct Session(BufReader<TcpStream>);
+
+impl Session {
+    /// Connects and sends LHLO.
+    ///
+    /// # Errors
+    /// Fails if the connection does, or the server refuses it.
+    pub fn connect(address: SocketAddr) -> io::Result<Self> {
+        let stream = TcpStream::connect_timeout(&address, wait::LIMIT)?;
+        stream.set_read_timeout(Some(wait::LIMIT))?;
+        stream.set_nodelay(true)?;
+        let mut session = Self(BufReader::new(stream));
+        session.exchange(b"", &["220"])?;
+        session.exchange(b"LHLO tests\r\n", &["250"])?;
+        Ok(session)
+    }
+
+    /// Delivers a message, in which no line may start with a dot.
+    ///
+    /// # Errors
+    /// Fails if the connection closes, or the server refuses the message.
+    pub fn deliver(&mut self, recipient: &str, message: &[u8]) -> io::Result<()> {
+        let envelope = format!("MAIL FROM:<ada@example.net>\r\nRCPT TO:<{recipient}>\r\nDATA\r\n");
+        self.exchange(envelope.as_bytes(), &["250", "250", "354"])?;
+        self.exchange(&[message, b".\r\n"].concat(), &["250"])
+    }
+
+    fn exchange(&mut self, bytes: &[u8], codes: &[&str]) -> io::Result<()> {
+        self.0.get_mut().write_all(bytes)?;
+        for code in codes {
+            let line = reply(&mut self.0)?;
+            if !line.starts_with(code) {
+                return Err(io::Error::other(line));
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Returns the last line of a reply.
 fn reply(reader: &mut impl BufRead) -> io::Result<String> {
     loop {

@@ -117,6 +117,9 @@ ENDPOINTS: list[tuple[str, Values, list[int]]] = [
     ("rspamd", {"url": "http://rspamd:11334/controller/"}, [11334]),
     ("rspamd", {"url": "https://rspamd.example.org"}, [443]),
     ("rspamd", {"url": ""}, []),
+    ("webhook", {"url": "https://push.example.org/mail", "secret_file": "/secret"}, [443]),
+    ("webhook", {"url": "https://push:8443/", "secret_file": "/secret"}, [8443]),
+    ("webhook", {"url": ""}, []),
 ]
 
 

@@ -34,6 +34,8 @@ ALERTS = {
     "ScriptMailReturned",
     "ScriptMailWaits",
     "ScriptsFail",
+    "WebhookBacklog",
+    "WebhookEventsDropped",
     "AccountLimitReached",
     "UserSourceAway",
     "TextIndexFails",

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use clap::Parser;
 use cluster_tests::figures::stalls::Change;
 use cluster_tests::figures::{
-    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, offload, recovery, repair,
-    scaling, stalls, telemetry,
+    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, offload, portal, recovery, repair,
+    scaling, stalls, telemetry, webhooks,
 };
 
 /// Number of leader changes to measure.
@@ -23,8 +23,10 @@ fn main() -> ExitCode {
     let outcome = match names.first().map(String::as_str) {
         Some("capacity") => capacity::measure(&Parser::parse_from(names), &report),
         Some("offload") => offload::measure(&Parser::parse_from(names), &load(), &report),
+        Some("portal") => portal::measure(&Parser::parse_from(names), &report),
         Some("repair") => repair::measure(&Parser::parse_from(names), &load(), &report),
         Some("scaling") => scaling::measure(&Parser::parse_from(names), &load(), &say),
+        Some("webhooks") => webhooks::measure(&Parser::parse_from(names), &report),
         _ => measure_named(&names),
     };
     match outcome {
@@ -56,7 +58,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|offload|repair|scaling [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|offload|portal|repair|scaling|webhooks [options]",
             all.join("|")
         ));
     }

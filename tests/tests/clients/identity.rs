@@ -3,6 +3,7 @@
 mod databases;
 mod directories;
 mod restrictions;
+mod shared_aliases;
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;

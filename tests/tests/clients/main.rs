@@ -37,3 +37,4 @@ mod status_page;
 mod swaks;
 mod terminal;
 mod thunderbird;
+mod webhooks;

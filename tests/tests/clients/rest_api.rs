@@ -1,4 +1,4 @@
-//! The REST API, its roles and the audit log; the cases are in `tests/scripts/rest_api_cases.py`.
+//! The REST API, its roles and the audit log; the cases are in `tests/scripts/rest_api_*.py`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,14 +7,16 @@ use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::ports::free_address;
 use cluster_tests::server::Access;
+use cluster_tests::smarthost::Smarthost;
 use cluster_tests::{Program, Scratch, Server, ServerOptions, binary, wait};
 
 use crate::script::python_script;
 
-/// Where a site's API listens, and where its processes write the audit log.
+/// Where a site's API listens, where its processes write the audit log, and where they send mail.
 struct Site {
     api: SocketAddr,
     home: Scratch,
+    smarthost: Smarthost,
 }
 
 impl Site {
@@ -22,13 +24,15 @@ impl Site {
         Self {
             api: free_address(),
             home: Scratch::new(),
+            smarthost: Smarthost::start(),
         }
     }
 
     fn common(&self, options: ServerOptions) -> ServerOptions {
         let quoted = |name| format!("{:?}", self.home.join(name).to_string_lossy());
         std::fs::create_dir_all(self.home.join("backups")).expect("a directory");
-        options
+        self.smarthost
+            .configure(options)
             .set("log", "audit_log_file", &quoted("audit.log"))
             .set("backup", "destination", &quoted("backups"))
             .set("auth", "master_users", "[\"master@staff.example\"]")
@@ -65,6 +69,11 @@ fn provisions_on_one_node() {
 }
 
 #[test]
+fn serves_customers_on_one_node() {
+    run_standalone("rest_api_customers.py", "10000");
+}
+
+#[test]
 fn provisions_in_a_cluster() {
     let site = Site::new();
     let mut cluster = Cluster::build(Plan::default(), |party, options| match party {
@@ -72,7 +81,9 @@ fn provisions_in_a_cluster() {
         _ => site.common(options.slow_elections()),
     });
     let token = cluster.nodes[1].admin_ok(&["token", "add", "old", "--role", "read-only"]);
-    site.run("rest_api_cases.py", cluster.access(), &cluster.nodes[1]);
+    for script in ["rest_api_customers.py", "rest_api_cases.py"] {
+        site.run(script, cluster.access(), &cluster.nodes[1]);
+    }
 
     // A token that is revoked while the node is down fails from the first request after its restart.
     let request = Program::new("curl")
@@ -111,6 +122,11 @@ fn throttles_each_token() {
 #[test]
 fn passes_schemathesis() {
     run_standalone("rest_api_schema.py", "10000");
+}
+
+#[test]
+fn generated_client_takes_a_customer_from_order_to_termination() {
+    run_standalone("rest_api_generated.py", "10000");
 }
 
 #[test]

@@ -34,6 +34,7 @@ async fn send(connection: &mut dyn Connection, recipients: &[&str], message: &[u
         address: (*address).to_owned(),
         reports: None,
         original: None,
+        account: None,
     });
     let mail = OutgoingMail {
         sender: "ada@example.net".to_owned(),
@@ -45,6 +46,7 @@ async fn send(connection: &mut dyn Connection, recipients: &[&str], message: &[u
         content: DeliveryContent::Inline(Bytes::new()),
         notify_owner: false,
         fallback: None,
+        team_copy: None,
     };
     let message = Message {
         mail: &mail,

@@ -288,3 +288,24 @@ fn recipes_of_iredmail_and_ispconfig_keep_their_restrictions() {
         ],
     );
 }
+
+#[test]
+fn shared_alias_reaches_all_its_users_and_follows_the_database() {
+    let mut database = MariaDb::start();
+    let query = "\"SELECT username AS user, password, alias AS aliases FROM mailbox WHERE '%u' IN (username, alias)\"";
+    database.server.stop();
+    database
+        .server
+        .reconfigure(|options| options.set("sql", "query", query));
+    database.server.restart();
+    shared_aliases::check(&database.server, |aliases| {
+        let users = shared_aliases::USERS.into_iter().zip(aliases);
+        let rows: Vec<_> = users
+            .map(|(user, alias)| format!("('{user}', '{HASH}', NULLIF('{alias}', ''))"))
+            .collect();
+        database.reset(&format!(
+            "CREATE TABLE mailbox (username text, password text, alias text); INSERT INTO mailbox VALUES {}",
+            rows.join(", ")
+        ));
+    });
+}

@@ -51,6 +51,10 @@ impl Directory {
 
     /// Applies LDIF to John's entry.
     fn change(&self, change: &str) {
+        self.change_entry("jdoe", change);
+    }
+
+    fn change_entry(&self, uid: &str, change: &str) {
         Program::new("ldapmodify")
             .arguments([
                 "-x",
@@ -63,7 +67,7 @@ impl Directory {
                 &self.url,
             ])
             .arguments(["-D", "cn=facteur,dc=example,dc=org", "-w", "a secret"])
-            .input(format!("dn: uid=jdoe,dc=example,dc=org\nchangetype: {change}\n").as_str())
+            .input(format!("dn: uid={uid},dc=example,dc=org\nchangetype: {change}\n").as_str())
             .succeed();
     }
 
@@ -189,4 +193,28 @@ fn config_check_names_the_setting_that_cannot_work() {
             "{checked}"
         );
     }
+}
+
+#[test]
+fn shared_alias_reaches_all_its_users_and_follows_the_directory() {
+    let directory = Directory::start();
+    for user in shared_aliases::USERS {
+        let entry =
+            format!("objectClass: inetOrgPerson\ncn: A\nsn: User\nmail: {user}\nuserPassword: Hello world!");
+        directory.change_entry(user, &format!("add\n{entry}"));
+    }
+    // The standard schemas have no attribute for aliases.
+    let options = directory
+        .options()
+        .set("ldap", "filter", "\"(|(mail=%u)(description=%u))\"")
+        .set("ldap", "alias_attribute", "\"description\"");
+    shared_aliases::check(&Server::start_with(options), |aliases| {
+        for (user, alias) in shared_aliases::USERS.into_iter().zip(aliases) {
+            let value = match alias {
+                "" => String::new(),
+                _ => format!("\ndescription: {alias}"),
+            };
+            directory.change_entry(user, &format!("modify\nreplace: description{value}"));
+        }
+    });
 }

@@ -202,20 +202,26 @@ fn connection_without_certificate_is_rejected() {
 fn each_role_may_call_its_own_services_only() {
     let cluster = cluster();
     plan::pki(&["issue", "admin", "operator"], &cluster.ca());
+    // This storage node has not joined the cluster.
+    plan::pki(&["issue", "storage", "node-2"], &cluster.ca());
     let refused = Err(StoreError::Unauthorized);
     let nobody = AccountId([0; 16]);
     runtime().block_on(async {
-        let [proxy, lmtp, admin, storage] = [
+        let [proxy, lmtp, admin, storage, stranger] = [
             "proxy-proxy-1",
             "lmtp-proxy-1",
             "admin-operator",
             "storage-node-1",
+            "storage-node-2",
         ]
         .map(|name| as_process(&cluster, name));
-        for node in [&proxy, &admin, &storage] {
-            assert_eq!(node.check_delivery(nobody, 1).await, refused);
+        for node in [&proxy, &admin, &stranger] {
+            assert_eq!(node.check_delivery(nobody, 1).await.map(drop), refused);
         }
-        assert_ne!(lmtp.check_delivery(nobody, 1).await, refused);
+        // A storage node delivers the copies of team addresses.
+        for node in [&lmtp, &storage] {
+            assert_ne!(node.check_delivery(nobody, 1).await.map(drop), refused);
+        }
         let request = || login_request("proxy-1", &cluster.access().user);
         for node in [&lmtp, &admin, &storage] {
             let begun = attempt(node, None, request(), PASSWORD).await.map(drop);
