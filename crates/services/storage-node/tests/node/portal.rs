@@ -280,7 +280,7 @@ async fn only_the_first_login_of_a_day_is_recorded() {
         (first.is_some(), last().await, entries().await),
         (true, first, before)
     );
-    tokio::time::sleep(Duration::from_hours(24)).await;
+    tokio::time::advance(Duration::from_hours(24)).await;
     site.world.session(DEMO, PASSWORD).await.expect("a login");
     assert!(last().await > first);
 }

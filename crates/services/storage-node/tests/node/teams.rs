@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
+use mailstore::limits::TEAM_TARGETS_MAX;
 use mailstore::ports::ScriptAdministration;
 use mailstore::ports::{
     AccountPage, Administration, DeliveryOutcome, ForwardingAdministration, MtaDirectory, RecipientRefusal,
@@ -348,6 +349,24 @@ async fn bad_targets_are_refused_and_change_nothing() {
         Err(ForwardingError::NoSmarthost.into())
     );
     assert_eq!(office.team(INFO, &[ANNA]).await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn largest_team_reaches_every_target_once() {
+    let mut office = Office::new().await;
+    let outside: Vec<_> = (2..TEAM_TARGETS_MAX)
+        .map(|number| format!("user{number:03}@example.net"))
+        .collect();
+    let all: Vec<_> = outside.iter().map(String::as_str).chain([ANNA, BEN]).collect();
+    office.team(INFO, &all).await.expect("a team");
+    assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
+    office.wait(HOUR).await;
+    let mut reached = office.smarthost.recipients();
+    reached.sort();
+    assert_eq!(
+        (reached, office.stored(&[ANNA, BEN]).await),
+        (outside, vec![1, 1])
+    );
 }
 
 #[tokio::test(start_paused = true)]
