@@ -21,6 +21,7 @@ use crate::console::Console;
 use crate::error::CliError;
 use crate::output::list::list;
 use crate::output::table::{Align, Column, write_fields};
+use crate::output::views::AccountView;
 use crate::output::{Format, confirm, json};
 
 /// Subcommands of `team`.
@@ -106,22 +107,17 @@ struct TeamView {
 
 impl From<&AccountInfo> for TeamView {
     fn from(info: &AccountInfo) -> Self {
+        let account = AccountView::from(info);
         Self {
-            id: info.account.id.to_string(),
-            address: info.account.address.to_string(),
+            id: account.id,
+            address: account.address,
             state: match info.account.state {
                 AccountState::Active => "active",
                 AccountState::Suspended => "suspended",
                 AccountState::Removed { .. } => "removed",
             },
-            from_source: info.is_from_source,
-            targets: info
-                .forwarding
-                .forward
-                .targets
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            from_source: account.from_source,
+            targets: account.forward,
             kept_messages: info.account.usage.messages,
         }
     }
