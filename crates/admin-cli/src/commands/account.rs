@@ -482,7 +482,7 @@ async fn purge(
     }
     consent.obtain(
         console.prompt,
-        &format!("The mail of {name} will be deleted for good."),
+        &format!("The mail of {name} will be permanently deleted."),
         Answer::Open(&name),
     )?;
     let purged = AccountSelector::Id(info.account.id);
