@@ -427,6 +427,101 @@ tests:
       - expr: ALERTS{alertname="ClientsRefused"}
         eval_time: 45m
 
+  - name: UsersWaiting identifies the process and resource of shedding, timeouts or long waits, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_waits_total{job="facteur", instance="s1", resource="password-hashing", outcome="shed"}
+        values: 0x10 6+6x19 120x20
+      - series: facteur_waits_total{job="facteur", instance="p1", resource="content", outcome="timeout"}
+        values: 0x10 6+6x19 120x20
+      - series: facteur_waits_total{job="facteur", instance="p2", resource="storage", outcome="long"}
+        values: 0x10 20+20x19 400x20
+      - series: facteur_waits_total{job="facteur", instance="p2", resource="storage", outcome="timeout"}
+        values: 0x10 6+6x19 120x20
+      - series: facteur_waits_total{job="facteur", instance="p3", resource="storage", outcome="long"}
+        values: 0x10 20+20x19 400x20
+      - series: facteur_waits_total{job="facteur", instance="p3", resource="cpu", outcome="shed"}
+        values: 0x50
+    promql_expr_test:
+      - expr: ALERTS{alertname="UsersWaiting", alertstate="firing"}
+        eval_time: 16m
+      - expr: ALERTS{alertname="UsersWaiting", alertstate="firing"}
+        eval_time: 19m
+        exp_samples:
+          - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="s1", resource="password-hashing"}
+            value: 1
+          - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="p1", resource="content"}
+            value: 1
+          - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="p2", resource="storage"}
+            value: 1
+          - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="p3", resource="storage"}
+            value: 1
+      - expr: ALERTS{alertname="UsersWaiting"}
+        eval_time: 33m
+
+  - name: UsersWaiting ignores failovers, three minutes of reconnections, one slow command and isolated timeouts
+    interval: 1m
+    input_series:
+      - series: facteur_waits_total{job="facteur", instance="p1", resource="storage", outcome="long"}
+        values: 0x10 5000x4 10000x25
+      - series: facteur_waits_total{job="facteur", instance="p1", resource="storage", outcome="timeout"}
+        values: 0x10 800x4 1600x25
+      - series: facteur_waits_total{job="facteur", instance="p2", resource="cpu", outcome="shed"}
+        values: 0x10 9000+9000x2 27000x27
+      - series: facteur_connections_refused_total{job="facteur", instance="p2", protocol="imaps", limit="cpu"}
+        values: 0x10 9000+9000x2 27000x27
+      - series: facteur_waits_total{job="facteur", instance="p3", resource="content", outcome="long"}
+        values: 0+12x40
+      - series: facteur_waits_total{job="facteur", instance="p3", resource="storage", outcome="timeout"}
+        values: 0+2x40
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname=~"UsersWaiting|ClientsRefused", alertstate="firing"}[40m])
+        eval_time: 40m
+
+  - name: A process that rejects connections pages once, and silences no other process or cluster
+    interval: 1m
+    input_series:
+      - series: facteur_waits_total{job="facteur", instance="p1", resource="memory", outcome="shed"}
+        values: 0x10 60+60x19 1200x20
+      - series: facteur_connections_refused_total{job="facteur", instance="p1", protocol="imaps", limit="memory"}
+        values: _x11 60+60x19 1200x20
+      - series: facteur_waits_total{job="facteur", instance="p2", resource="storage", outcome="long"}
+        values: 0x10 60+60x19 1200x20
+      - series: facteur_connections_refused_total{job="facteur", instance="p2", protocol="imaps", limit="storage-requests"}
+        values: 0x10 60+60x19 1200x20
+      - series: facteur_waits_total{job="facteur", instance="p3", resource="cpu", outcome="shed"}
+        values: 0x10 60+60x19 1200x20
+      - series: facteur_connections_refused_total{job="facteur", instance="p3", protocol="imaps", limit="cpu"}
+        values: 0x10 60+60x19 1200x20
+      - series: facteur_waits_total{job="other", instance="p1", resource="storage", outcome="timeout"}
+        values: 0x10 60+60x19 1200x20
+    promql_expr_test:
+      - expr: group by (alertname, job, instance) (count_over_time(ALERTS{alertname=~"UsersWaiting|ClientsRefused", alertstate="firing"}[50m]))
+        eval_time: 50m
+        exp_samples:
+          - labels: '{alertname="ClientsRefused", job="facteur", instance="p1"}'
+            value: 1
+          - labels: '{alertname="ClientsRefused", job="facteur", instance="p2"}'
+            value: 1
+          - labels: '{alertname="UsersWaiting", job="facteur", instance="p3"}'
+            value: 1
+          - labels: '{alertname="UsersWaiting", job="other", instance="p1"}'
+            value: 1
+
+  - name: Rejections too brief for ClientsRefused do not hide sustained waits
+    interval: 1m
+    input_series:
+      - series: facteur_waits_total{job="facteur", instance="p1", resource="storage", outcome="timeout"}
+        values: 0+60x30
+      - series: facteur_connections_refused_total{job="facteur", instance="p1", protocol="imaps", limit="storage-requests"}
+        values: 0x3 60x6 120x6 180x6 240x6
+    promql_expr_test:
+      - expr: ALERTS{alertname=~"UsersWaiting|ClientsRefused", alertstate="firing"}
+        eval_time: 22m
+        exp_samples:
+          - labels: ALERTS{alertname="UsersWaiting", alertstate="firing", severity="critical", job="facteur", instance="p1", resource="storage"}
+            value: 1
+
   - name: AccountLimitReached names the limit, ignores a restart, and resolves after an hour
     interval: 1m
     input_series:

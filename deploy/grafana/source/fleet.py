@@ -14,6 +14,7 @@ from queries import (
     quantile,
     rate,
     share_running,
+    waits,
 )
 
 ALERTS = (
@@ -36,6 +37,7 @@ ALERTS = (
     "CommandLatencyBurn",
     "AuthGuessing",
     "ClientsRefused",
+    "UsersWaiting",
     "DeliveryDeferred",
     "HomeServerAway",
     "ScriptMailWaits",
@@ -244,6 +246,22 @@ WORK = Row(
 STALLS = Row(
     "Stalls",
     (
+        Panel(
+            "Waits by resource",
+            "Requests of clients per minute. `long`: waited 5 seconds or more. `timeout`: abandoned at the deadline. "
+            "`shed`: refused temporarily, because the resource is overloaded.",
+            (Query(waits("$cluster", "resource, outcome"), "{{resource}} {{outcome}}"),),
+            width=12,
+            runbooks=("UsersWaiting",),
+        ),
+        Panel(
+            "Waits by process",
+            "The same requests, by the process in which they waited. For the resource `storage` that is the proxy or "
+            "LMTP process; Storage request latency identifies the slow node.",
+            (Query(waits("$cluster", PROCESS), PROCESS_LEGEND),),
+            width=12,
+            runbooks=("UsersWaiting",),
+        ),
         Panel(
             "Commands in progress by proxy",
             "A sustained rise is a stall. On one proxy it points to that proxy; on all of them, to storage.",

@@ -1,7 +1,7 @@
 """Proxies dashboard: client connections, commands, storage requests and limits."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_HEADINGS, PROCESS_LEGEND, UNTIMED, memory_budget_used, quantile, rate
+from queries import PROCESS, PROCESS_HEADINGS, PROCESS_LEGEND, UNTIMED, memory_budget_used, quantile, rate, waits
 
 SLOW_COMMANDS = quantile(0.95, "facteur_imap_command_duration_seconds", f'$where, command!~"{UNTIMED}"', "command")
 
@@ -142,8 +142,9 @@ STORAGE = Row(
         ),
         Panel(
             "Requests by state",
-            "In-flight and queued storage requests. New logins fail temporarily once the queue reaches half of "
-            "`limits.storage_requests_waiting_max`.",
+            "In-flight and queued storage requests. Logins first wait in a separate queue for each storage node, which "
+            "sheds them after 5 seconds. All new connections and logins are refused while the queued requests average "
+            "half of `limits.storage_requests_waiting_max` per node.",
             (Query("sum by (state) (facteur_storage_requests{$where})", "{{state}}"),),
             Look.STACK,
         ),
@@ -162,6 +163,13 @@ LIMITS = Row(
                 Query(f"{rate('facteur_storage_requests_refused_total{$where}')} * 60", "refused"),
             ),
             runbooks=("ClientsRefused",),
+        ),
+        Panel(
+            "Waits",
+            "Requests of clients per minute, by resource. `long`: waited 5 seconds or more. `timeout`: abandoned at "
+            "the deadline. `shed`: refused temporarily, because the resource is overloaded.",
+            (Query(waits("$where", "resource, outcome"), "{{resource}} {{outcome}}"),),
+            runbooks=("UsersWaiting",),
         ),
         Panel(
             "CPU",

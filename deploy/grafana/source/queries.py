@@ -61,6 +61,11 @@ def budget_left(share: str, objective: float) -> str:
     return f"1 - (1 - {share}) / (1 - {objective})"
 
 
+def waits(selector: str, labels: str) -> str:
+    """Returns the requests per minute that were shed, timed out or waited long, by labels."""
+    return f"{rate(f'facteur_waits_total{{{selector}}}', labels)} * 60"
+
+
 def memory_budget_used() -> str:
     """Returns each process's anonymous memory as a share of its budget."""
     used = f"max by ({PROCESS}) (facteur_process_anonymous_bytes{{$where}})"

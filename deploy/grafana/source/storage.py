@@ -1,7 +1,7 @@
 """Storage dashboard: Raft leadership, replication, disks, backups and offloading."""
 
 from model import Dashboard, Look, Panel, Query, Row, Unit
-from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate
+from queries import PROCESS, PROCESS_LEGEND, memory_budget_used, quantile, rate, waits
 
 
 def each(metric: str, labels: str = "") -> Query:
@@ -295,8 +295,15 @@ ACCOUNTS = Row(
             "Account limits reached",
             "Requests and script runs per minute that were refused or delayed, by limit. The node logs the account.",
             (Query(f"{rate('facteur_account_limit_reached_total{$where}', 'limit')} * 60", "{{limit}}"),),
-            width=24,
+            width=12,
             runbooks=("AccountLimitReached",),
+        ),
+        Panel(
+            "Waits for password hashing",
+            "Logins per minute that each node refused temporarily, because its `auth.hash_threads` were busy.",
+            (Query(waits('$where, resource="password-hashing"', PROCESS), PROCESS_LEGEND),),
+            width=12,
+            runbooks=("UsersWaiting",),
         ),
     ),
 )

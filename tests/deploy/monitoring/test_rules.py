@@ -29,6 +29,7 @@ ALERTS = {
     "CommandLatencyBurn",
     "AuthGuessing",
     "ClientsRefused",
+    "UsersWaiting",
     "DeliveryDeferred",
     "HomeServerAway",
     "ScriptMailReturned",

@@ -408,7 +408,8 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} is relying on cached lookups. Users without a cache entry cannot
             log in, and their mail is deferred.
           runbook_url: docs/runbooks/UserSourceAway.md
-      # Only process-wide limits count. Per-address limits affect only the offending client.
+      # Only process-wide limits count. Per-address limits affect only the offending client. `cpu` is left to
+      # UsersWaiting, which tolerates the burst of reconnections after a failover.
       - alert: ClientsRefused
         expr: >-
           sum by (namespace, job, instance, pod, limit) (
@@ -423,6 +424,36 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} has reached the limit `{{ $labels.limit }}`, which applies to all
             clients of the process.
           runbook_url: docs/runbooks/ClientsRefused.md
+      # The window is short, so that the burst of a failover leaves it before the alert fires. One command can have a
+      # long wait every 5 s, or 12 per minute. The last clause holds once the condition of ClientsRefused has lasted
+      # long enough to fire, so that the process pages once.
+      - alert: UsersWaiting
+        expr: >-
+          sum by (namespace, job, instance, pod, resource) (rate(facteur_waits_total[2m])) * 60
+          and (
+            sum by (namespace, job, instance, pod, resource) (
+              rate(facteur_waits_total{outcome=~"shed|timeout"}[2m])
+            ) * 60 > 5
+            or sum by (namespace, job, instance, pod, resource) (
+              rate(facteur_waits_total{outcome="long"}[2m])
+            ) * 60 > 15
+          )
+          unless on (namespace, job, instance) min_over_time(
+            (
+              sum by (namespace, job, instance, limit) (
+                rate(facteur_connections_refused_total{limit=~"connections|memory|storage-requests"}[5m])
+              ) * 60
+            )[6m:1m]
+          ) > 1
+        for: 6m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Users of {{ $labels.instance }} are waiting for `{{ $labels.resource }}`"
+          description: >-
+            On {{ $labels.instance }} {{ $labels.pod }}, {{ $value | humanize }} requests per minute are shed, time out
+            or wait 5 seconds or more. The resource is overloaded or hung.
+          runbook_url: docs/runbooks/UsersWaiting.md
 
   - name: facteur-replication
     rules:
