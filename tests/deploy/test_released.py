@@ -4,6 +4,9 @@
 `tests/released/ed42646.tar.xz` holds an encrypted data directory, its encrypted backup, both keys (for these test
 data only) and `expected.json`. `tests/released/f63cc04.tar.xz` holds the same in format 3, with backup manifests.
 `tests/released/1a5e192b.tar.xz` holds the same in format 4, with fjall's tables, domains and an API token.
+`tests/released/302eee72.tar.xz` holds the same in format 5, with a team address, a forward, a vacation reply, and a
+mailbox that is offloaded to `bucket`. `tests/released/302eee72-sled.tar.xz` is like the first, in format 5: it has
+sled's tables and no encryption, so its bodies are packed chunks.
 """
 
 import contextlib
@@ -37,9 +40,9 @@ def free_port() -> int:
         return listener.getsockname()[1]
 
 
-def extract(commit: str, directory: Path) -> None:
+def extract(name: str, directory: Path) -> None:
     """Unpacks the data of a release. Python's tarfile prevents path traversal only from 3.11.4."""
-    archive = REPOSITORY / f"tests/released/{commit}.tar.xz"
+    archive = REPOSITORY / f"tests/released/{name}.tar.xz"
     subprocess.run(["tar", "--extract", "--file", archive, "--directory", directory], check=True)
 
 
@@ -158,7 +161,13 @@ def check_extras(server: Server, extras: dict[str, Any]) -> None:
     client.logout()
 
 
-@pytest.fixture(params=["ed42646", "f63cc04", "1a5e192b"])
+def check_forwarding(server: Server, expected: dict[str, Any]) -> None:
+    """Checks the forward, the vacation reply and the team address, if the release had them."""
+    for kind, shown in expected.get("forwarding", {}).items():
+        assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown
+
+
+@pytest.fixture(params=["ed42646", "f63cc04", "1a5e192b", "302eee72"])
 def release(request: pytest.FixtureRequest) -> str:
     """A release that wrote backups."""
     return str(request.param)
@@ -171,8 +180,9 @@ def site(release: str, tmp_path: Path) -> tuple[Path, dict[str, Any]]:
     return tmp_path / "site", json.loads((tmp_path / "site/expected.json").read_text())
 
 
-def test_format_1_opens_unchanged(facteur: Path, tmp_path: Path) -> None:
-    extract("13232bd", tmp_path)
+@pytest.mark.parametrize("archive", ["13232bd", "302eee72-sled"])
+def test_data_directory_opens_unchanged(facteur: Path, archive: str, tmp_path: Path) -> None:
+    extract(archive, tmp_path)
     with Server(facteur, tmp_path / "old", {}).running() as server:
         check_mail(server.port, json.loads((tmp_path / "old.json").read_text()))
 
@@ -183,12 +193,15 @@ def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dic
     settings = {"encryption.keys_file": root / "encryption.key", "undelete.retention": "3650d"}
     settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
     settings |= {"storage.engine": "fjall" if (root / "fjall").exists() else "sled"}
+    if (root / "bucket").exists():
+        settings |= {"offload.destination": root / "bucket"}
     with Server(facteur, root / "data", settings).running() as server:
         if finalized:
             report = server.run("cluster", "finalize-upgrade")
             assert ("Raised the feature level from 6" in report) == (release == "ed42646")
         for kind, listed in expected.get("tenants", {}).items():
             assert json.loads(server.run(kind, "list", "-o", "json")) == listed
+        check_forwarding(server, expected)
         check_mail(server.port, expected["mail"])
         check_extras(server, expected["extras"])
         assert json.loads(server.run("undelete", "list", ANNA, "-o", "json"))["messages"] == expected["deleted"]
@@ -199,9 +212,13 @@ def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dic
 def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
     settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    if "forwarding" in expected:
+        # A forward is restored only if there is a smarthost. Nothing listens there, so its mail stays queued.
+        settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}"}
     with Server(facteur, root / "new", settings).running() as server:
         report = server.run("restore", "--all", "--from", expected["cluster"], "-o", "json")
         assert ("not checked: whether a run has been lost" in report) == (release == "ed42646")
+        check_forwarding(server, expected)
         check_mail(server.port, expected["mail"], restored=True)
         check_extras(server, expected["extras"])
 
