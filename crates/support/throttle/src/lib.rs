@@ -4,11 +4,17 @@
 //! budgets are overdrawn by work that is measured afterwards, and their capacity differs for each account and changes
 //! with its quota.
 //!
+//! [`AdmissionQueue`] sheds overload by waiting time, and [`WaitLog`] counts the waits that users have noticed.
+//!
 //! Not here: what is limited, and the throttle of log lines, which is in `tls`.
 #![deny(missing_docs)]
 
+mod admission_queue;
 mod pacer;
 mod token_bucket;
+mod wait_log;
 
+pub use admission_queue::{AdmissionQueue, Place, Shed};
 pub use pacer::Pacer;
 pub use token_bucket::{Cost, TokenBucket};
+pub use wait_log::{Wait, WaitCounts, WaitLog};
