@@ -1418,6 +1418,25 @@ pub struct ProcessReport {
     /// The processes of other clusters that have recently called it.
     #[prost(string, repeated, tag = "18")]
     pub foreign_callers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The resources for which its clients have recently waited too long.
+    #[prost(message, repeated, tag = "19")]
+    pub waits: ::prost::alloc::vec::Vec<WaitReport>,
+}
+/// The requests that have recently waited too long for one resource.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaitReport {
+    /// As in the metric `facteur_waits_total`, such as `cpu`.
+    #[prost(string, tag = "1")]
+    pub resource: ::prost::alloc::string::String,
+    /// The storage node, if that is the resource.
+    #[prost(string, optional, tag = "2")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "3")]
+    pub long: u64,
+    #[prost(uint64, tag = "4")]
+    pub timed_out: u64,
+    #[prost(uint64, tag = "5")]
+    pub shed: u64,
 }
 /// Why a storage node takes no part although a process runs at its address.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

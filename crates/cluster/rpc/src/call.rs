@@ -7,6 +7,7 @@
 //! [`Channel`] is the client side and [`Service`] the server side. `calls!` derives both from a table.
 
 mod client;
+mod exclusive;
 mod server;
 mod shared_stream;
 mod table;
@@ -25,6 +26,7 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 pub(crate) use client::{Channel, DefaultIfUnimplemented, Upload};
+pub(crate) use exclusive::ExclusiveChannel;
 pub use server::PerActor;
 pub(crate) use server::{CallError, Context, PortSource, Service};
 pub(crate) use shared_stream::{SharedRoutes, SharedStream, serve_shared_stream};

@@ -48,6 +48,7 @@ pub use control::{
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{
     Absence, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport,
+    WaitReport,
 };
 pub use raft::{RaftCall, RaftClient, RaftFailure, RaftHandler, RaftKind};
 pub use shared_settings::{SettingDigest, SettingsMismatch};

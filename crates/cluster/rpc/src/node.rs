@@ -18,7 +18,9 @@ use bytes::Bytes;
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::{AccountId, DecodeError, SessionId};
 
-use crate::call::{Channel, Context, DefaultIfUnimplemented, SharedStream, serve_shared_stream};
+use crate::call::{
+    Channel, Context, DefaultIfUnimplemented, ExclusiveChannel, SharedStream, serve_shared_stream,
+};
 use crate::generated::node as proto;
 use crate::multiplexer::Multiplexer;
 use crate::transport::{Dialer, Services};
@@ -69,6 +71,9 @@ pub struct NodeClient {
     bulk_changes: Changes,
     imports: Channel,
     import_status: DefaultIfUnimplemented,
+
+    /// For streams that are read at an administrator's pace.
+    listings: ExclusiveChannel,
 }
 
 /// Changes multiplexed over one stream.
@@ -87,7 +92,15 @@ impl NodeClient {
             .clone()
             .response_bytes_max(MESSAGE_BYTES_MAX)
             .timeout(CALL_TIMEOUT);
+        let dialer = dialer.clone();
+        let listing = move || {
+            Channel::new(dialer.quiet_channel())
+                .response_bytes_max(MESSAGE_BYTES_MAX)
+                .reporting_unreachable()
+                .timeout(CALL_TIMEOUT)
+        };
         Self {
+            listings: ExclusiveChannel::new(listing),
             slow: requests.clone().timeout(SLOW_CALL_TIMEOUT),
             changes: Multiplexer::over(requests.clone(), proto::mail::EXCHANGE),
             checks: SharedStream::over(requests.clone()),

@@ -56,6 +56,23 @@ pub struct ProcessReport {
     pub absences: Vec<Absence>,
     /// The processes of other clusters that have recently called it.
     pub foreign_callers: Vec<String>,
+    /// The resources for which its clients have recently waited too long.
+    pub waits: Vec<WaitReport>,
+}
+
+/// The requests that have recently waited too long for one resource.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct WaitReport {
+    /// The resource's label in metrics.
+    pub resource: String,
+    /// The storage node, if that is the resource.
+    pub node: Option<String>,
+    /// Requests that waited long, whether or not they were served in the end.
+    pub long: u64,
+    /// Requests that were abandoned at their deadline.
+    pub timed_out: u64,
+    /// Requests that were refused.
+    pub shed: u64,
 }
 
 /// Why a storage node takes no part although a process runs at its address.
@@ -181,8 +198,9 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers,
+        foreign_callers, waits,
     };
+    WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };
     Absence => Absence { node, is_blank, handshake };
     LastBackup => LastBackup { age => age_seconds as Seconds, is_overdue };

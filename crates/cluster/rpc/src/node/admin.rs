@@ -54,7 +54,7 @@ calls! {
     fn copy_content_from_group(account: AccountId, blob: BlobId, from: GroupId) -> ()
         = node_admin::BRING_CONTENT(BringContentRequest { account, blob, from }) for AuditedAdmin via slow;
     fn accounts(group: GroupId) -> BoxStream<Result<AccountInfo, StoreError>> as Items
-        = node_admin::ACCOUNTS(AccountsRequest { group }) for AuditedAdmin via requests;
+        = node_admin::ACCOUNTS(AccountsRequest { group }) for AuditedAdmin via listings;
     fn sessions(account: Option<AccountId>) -> Vec<SessionInfo> as Chunks
         = node_admin::SESSIONS(SessionsRequest { account }) for AuditedAdmin via requests;
     fn kick(account: AccountId, session: Option<SessionId>) -> u64
@@ -66,7 +66,7 @@ calls! {
     fn rebuild_text_index(group: GroupId) -> bool
         = node_admin::REBUILD_TEXT_INDEX(RebuildTextIndexRequest { group }) for AuditedAdmin via requests;
     fn offload_groups(task: OffloadTask, groups: Vec<GroupId>) -> BoxStream<Result<OffloadProgress, StoreError>> as Items
-        = node_admin::OFFLOAD_GROUPS(OffloadGroupsRequest { task, groups }) for AuditedAdmin via requests;
+        = node_admin::OFFLOAD_GROUPS(OffloadGroupsRequest { task, groups }) for AuditedAdmin via listings;
     fn bucket_access(reads_claim: bool) -> BucketAccess
         = node_admin::BUCKET_ACCESS(BucketAccessRequest { reads_claim }) for AuditedAdmin via requests;
     fn back_up_group(group: GroupId, backup: BackupRequest) -> BackupProgress

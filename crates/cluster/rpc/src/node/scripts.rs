@@ -49,7 +49,7 @@ calls! {
     fn script_diagnostics(content: Bytes) -> Vec<ScriptDiagnostic>
         = node_admin::SCRIPT_FLAWS(ScriptFlawsRequest { content }) for AuditedAdmin via requests;
     fn queued_mail(scope: QueueScope, filter: QueueFilter) -> BoxStream<Result<QueuedMail, StoreError>> as Items
-        = node_admin::QUEUED_MAIL((scope, filter)) for AuditedAdmin via requests;
+        = node_admin::QUEUED_MAIL((scope, filter)) for AuditedAdmin via listings;
     fn remove_mail(account: AccountId, number: OutgoingNumber, removal: QueueRemoval) -> ()
         = node_admin::REMOVE_MAIL((account, number, removal)) for AuditedAdmin via requests;
     fn may_file_into(owner: AccountId, user: AccountId, mailbox: &MailboxName) -> bool

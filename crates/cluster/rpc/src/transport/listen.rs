@@ -20,8 +20,9 @@ use super::handshakes::Handshakes;
 use super::roles::Identity;
 use super::{Members, RpcError, Transport};
 
-/// Maximum number of concurrent streams per connection.
-const STREAMS_MAX: u32 = 4096;
+/// Maximum number of concurrent streams per connection. A client in the middle of a SASL exchange keeps an idle stream open, so
+/// this is above the number of clients of any proxy: a lower limit would let them block all other calls.
+const STREAMS_MAX: u32 = 1 << 24;
 /// A peer that resets more streams than this before they are accepted is disconnected (CVE-2023-44487). After a
 /// timeout, a cluster process cancels all its open calls at once, one or more per group; disconnecting it for that
 /// would cost every group its leader.
