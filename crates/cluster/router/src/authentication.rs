@@ -15,6 +15,7 @@ use mailstore::{AccountId, StoreError};
 use tokio::time::Instant;
 
 use crate::destination::Destination;
+use crate::request_limiter::LoginStep;
 use crate::retry::{Attempts, should_retry};
 use crate::router::Router;
 
@@ -104,7 +105,8 @@ impl Router {
 #[async_trait]
 impl Authentication for Router {
     async fn begin_login(&self, request: LoginRequest) -> Result<Box<dyn SaslExchange>, StoreError> {
-        Ok(Box::new(RetryingExchange::begin(self, request).await?))
+        let begun = RetryingExchange::begin(self, request).await;
+        Ok(Box::new(self.log_refusal(None, begun)?))
     }
 
     async fn session_notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {
@@ -135,6 +137,7 @@ struct ExchangeParams {
 
 impl ExchangeParams {
     async fn exchange(&self, attempts: &mut Attempts) -> Result<Box<dyn SaslExchange>, StoreError> {
+        attempts.login_step = Some(LoginStep::BeginExchange);
         let destination = Router::login_destination(self.account, &self.request);
         let begin = |node: Arc<dyn StorageNode>| {
             let request = self.request.clone();
@@ -198,6 +201,7 @@ impl SaslExchange for RetryingExchange {
 impl RetryingExchange {
     async fn begin(router: &Router, request: LoginRequest) -> Result<Self, StoreError> {
         let mut attempts = router.attempts();
+        attempts.login_step = Some(LoginStep::LookUp);
         let account = router.account_named(&mut attempts, &request.user).await?;
         let default_backend = match account {
             Some(_) => None,

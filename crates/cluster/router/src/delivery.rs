@@ -17,7 +17,7 @@ use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
 use crate::recipients::Purpose;
 use crate::router::Router;
-use crate::spool::{SpooledUpload, Target};
+use crate::upload::{SpooledUpload, Target};
 
 /// Maximum number of groups that receive one message's content concurrently.
 const CONCURRENT_GROUPS_MAX: usize = 16;

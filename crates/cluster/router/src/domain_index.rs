@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::{self, join_all};
 use futures::stream::try_unfold;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{Stream, StreamExt, TryFutureExt, TryStreamExt, stream};
 use mailstore::account::{Account, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -24,6 +25,18 @@ use crate::router::Router;
 const PAGE_MEMBERS: u32 = 256;
 /// Maximum concurrent calls for the accounts of one page.
 pub(crate) const CONCURRENT_CALLS_MAX: usize = 32;
+
+/// Runs calls concurrently, and returns their results in order. Unlike `try_buffered`, it leaves no call in flight while the
+/// consumer pauses, where it would hold a request permit.
+pub(crate) fn in_rounds<T>(
+    calls: impl Stream<Item = Result<impl Future<Output = Result<T, StoreError>>, StoreError>>,
+) -> impl Stream<Item = Result<T, StoreError>> {
+    let rounds = calls.chunks(CONCURRENT_CALLS_MAX).then(|round| {
+        let round = round.into_iter();
+        join_all(round.map(|call| future::ready(call).try_flatten()))
+    });
+    rounds.flat_map(stream::iter)
+}
 /// Accounts that are indexed together after an upgrade, with one entry for each of their domains.
 const BATCH_ACCOUNTS: usize = 4_096;
 /// Upper bound on the duration of an operation on an account, including clock skew.

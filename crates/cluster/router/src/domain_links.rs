@@ -9,7 +9,7 @@ use mailstore::links::{Link, LinkChange, LinkKey, LinkKind};
 use mailstore::ports::BoxStream;
 use mailstore::query::AccountInfo;
 
-use crate::domain_index::{CONCURRENT_CALLS_MAX, OPERATION_TIME_MAX};
+use crate::domain_index::{CONCURRENT_CALLS_MAX, OPERATION_TIME_MAX, in_rounds};
 use crate::router::Router;
 
 /// Links that are read at once.
@@ -150,7 +150,7 @@ impl Router {
                 Ok((link, holder))
             }
         });
-        checks.try_buffered(CONCURRENT_CALLS_MAX).boxed()
+        in_rounds(checks).boxed()
     }
 
     /// Returns the account that keeps others from taking an address.

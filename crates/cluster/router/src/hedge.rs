@@ -5,47 +5,98 @@
 //! leader, which fetches missing blobs, under the normal retry policy.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, try_unfold};
 use futures::{FutureExt, StreamExt};
 use mailstore::StoreError;
-use mailstore::ids::MailboxId;
-use mailstore::ports::{BoxStream, Caller};
-use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
+use mailstore::ports::BoxStream;
+use mailstore::query::{ContentChunk, ContentTicket};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::pieces::Origin;
 use crate::resume::{RemainingRanges, resumed_content};
-use crate::router::{Router, name_destination};
+use crate::router::name_destination;
 
 /// Delay before a hedged request: the time that a read takes when the disk is not busy.
 const HEDGE_AFTER: Duration = Duration::from_millis(50);
+/// The same delay while the [`HedgeBudget`] is spent.
+const HEDGE_WITHOUT_BUDGET_AFTER: Duration = Duration::from_secs(2);
+/// The number of reads that pay for one useless hedged request, and the most that can be saved or owed.
+const READS_PER_HEDGE: i32 = 10;
+const HEDGE_CREDIT_MAX: i32 = 20 * READS_PER_HEDGE;
 
 /// How long to wait for stalled replicas when none is left to try.
 const STALL_MAX: Duration = Duration::from_secs(10);
 
 type Chunks = BoxStream<Result<ContentChunk, StoreError>>;
 
+/// Limits the hedged requests that lose their race. When all replicas are slow, they would triple the load.
+pub(crate) struct HedgeBudget(AtomicI32);
+
+impl Default for HedgeBudget {
+    fn default() -> Self {
+        Self(AtomicI32::new(HEDGE_CREDIT_MAX))
+    }
+}
+
+impl HedgeBudget {
+    fn add(&self, credit: i32) {
+        let added = |old: i32| Some((old + credit).clamp(-HEDGE_CREDIT_MAX, HEDGE_CREDIT_MAX));
+        // The closure always returns a value.
+        let _ = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, added);
+    }
+
+    fn is_spent(&self) -> bool {
+        self.0.load(Ordering::Relaxed) <= 0
+    }
+}
+
+/// What the pieces of one read share.
+pub(crate) struct TicketRead {
+    ticket: ContentTicket,
+    /// Who served the last piece, and is asked first for the next.
+    server: Mutex<Option<Server>>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Server {
+    Replica(Arc<str>),
+    /// The leader, without the ticket, which may have expired.
+    Leader,
+}
+
+impl TicketRead {
+    pub(crate) fn new(ticket: ContentTicket) -> Self {
+        Self {
+            ticket: ContentTicket {
+                accepts_packed: true,
+                ..ticket
+            },
+            server: Mutex::default(),
+        }
+    }
+}
+
 /// Opens a content stream served by any replica.
-pub(crate) fn hedged_content(
-    router: Router,
-    caller: Caller,
-    (mailbox, ticket): (MailboxId, ContentTicket),
-    ranges: Vec<ContentRange>,
-) -> Chunks {
+pub(crate) fn hedged_content(origin: Origin, read: Arc<TicketRead>, remaining: RemainingRanges) -> Chunks {
+    let router = &origin.router;
+    router.hedges().add(1);
+    let mut untried = router.nearest_last(router.group_at(origin.caller.owner));
+    match &*read.server.lock() {
+        Some(Server::Replica(last)) => untried.sort_by_key(|name| **name == **last),
+        Some(Server::Leader) => untried.clear(),
+        None => {}
+    }
     let reader = HedgedReader {
-        untried: router.nearest_last(router.group_at(caller.owner)),
-        router,
-        caller,
-        mailbox,
-        ticket: Arc::new(ContentTicket {
-            accepts_packed: true,
-            ..ticket
-        }),
-        remaining: RemainingRanges { first: 0, ranges },
+        origin,
+        read,
+        remaining,
+        untried,
         source: None,
-        leader: false,
     };
     let chunks = try_unfold(reader, |mut reader| async move {
         let chunk = reader.next().await?;
@@ -55,20 +106,17 @@ pub(crate) fn hedged_content(
 }
 
 struct HedgedReader {
-    router: Router,
-    caller: Caller,
-    mailbox: MailboxId,
-    ticket: Arc<ContentTicket>,
+    origin: Origin,
+    read: Arc<TicketRead>,
     remaining: RemainingRanges,
     /// Replicas not tried yet, nearest last.
     untried: Vec<String>,
     source: Option<Source>,
-    /// Whether all replicas failed and the source is the leader, whose result is final.
-    leader: bool,
 }
 
-/// One replica's stream, whose range indexes are relative to `base`.
+/// One server's stream, whose range indexes are relative to `base`.
 struct Source {
+    server: Server,
     stream: Chunks,
     base: u32,
 }
@@ -81,40 +129,54 @@ impl HedgedReader {
         if self.remaining.ranges.is_empty() {
             return Ok(None);
         }
-        let given = match self.leader {
-            true => None,
-            false => self.race().await.transpose()?,
+        // The leader's result is final.
+        let given = match self.source.as_ref().map(|source| &source.server) {
+            Some(Server::Leader) => None,
+            Some(Server::Replica(_)) | None => self.race().await.transpose()?,
         };
         let (chunk, source) = match given {
             Some(given) => given,
             None => self.ask_leader().await?,
         };
         self.remaining.advance(&chunk);
+        *self.read.server.lock() = Some(source.server.clone());
         self.source = Some(source);
         Ok(Some(chunk))
     }
 
     /// Returns the next chunk from the fastest replica, or `None` if all fail. Only the leader reads offloaded mail, so its failure is final.
     async fn race(&mut self) -> Option<NextChunk> {
-        let mut running: FuturesUnordered<BoxFuture<'static, NextChunk>> = FuturesUnordered::new();
-        match self.source.take() {
-            Some(source) => running.push(next_chunk(source).boxed()),
-            None => running.push(self.ask_another()?),
-        }
-        let until = Instant::now() + STALL_MAX;
+        let first = match self.source.take() {
+            Some(source) => next_chunk(source).boxed(),
+            None => self.ask_another()?,
+        };
+        // Each request is marked with whether it is a hedge.
+        let marked = |request: BoxFuture<'static, NextChunk>, is_hedge: bool| {
+            request.map(move |next| (next, is_hedge))
+        };
+        let mut running = FuturesUnordered::from_iter([marked(first, false)]);
+        let began = Instant::now();
         loop {
             match tokio::time::timeout(HEDGE_AFTER, running.next()).await {
-                Ok(Some(given @ (Ok(_) | Err(StoreError::OffloadUnavailable)))) => return Some(given),
-                Ok(Some(Err(error))) => {
+                Ok(Some((given @ (Ok(_) | Err(StoreError::OffloadUnavailable)), is_hedge))) => {
+                    if !is_hedge && !running.is_empty() {
+                        self.origin.router.hedges().add(-READS_PER_HEDGE);
+                    }
+                    return Some(given);
+                }
+                Ok(Some((Err(error), _))) => {
                     tracing::debug!(%error, "failed to read content from a replica");
                     if running.is_empty() {
-                        running.push(self.ask_another()?);
+                        running.push(marked(self.ask_another()?, false));
                     }
                 }
-                Ok(None) => running.push(self.ask_another()?),
+                Ok(None) => running.push(marked(self.ask_another()?, false)),
+                Err(_)
+                    if self.origin.router.hedges().is_spent()
+                        && began.elapsed() < HEDGE_WITHOUT_BUDGET_AFTER => {}
                 Err(_) => match self.ask_another() {
-                    Some(asked) => running.push(asked),
-                    None if Instant::now() >= until => return None,
+                    Some(asked) => running.push(marked(asked, true)),
+                    None if began.elapsed() >= STALL_MAX => return None,
                     None => {}
                 },
             }
@@ -123,20 +185,25 @@ impl HedgedReader {
 
     /// Requests the remaining ranges from the next replica.
     fn ask_another(&mut self) -> Option<BoxFuture<'static, NextChunk>> {
-        let (node, timed) = loop {
+        let Origin {
+            router,
+            caller,
+            mailbox,
+        } = self.origin.clone();
+        let (name, node) = loop {
             let name = self.untried.pop()?;
-            if let Some(node) = self.router.node(&name) {
-                name_destination(&name, self.router.group_at(self.caller.owner));
-                break (node, self.router.time(&name));
+            if let Some(node) = router.node(&name) {
+                break (name, node);
             }
         };
-        let (caller, ticket) = (self.caller.clone(), ContentTicket::clone(&self.ticket));
-        let (mailbox, base) = (self.mailbox, self.remaining.first);
-        let ranges = self.remaining.ranges.clone();
+        name_destination(&name, router.group_at(caller.owner));
+        let (timed, ticket) = (router.time(&name), self.read.ticket.clone());
+        let RemainingRanges { first: base, ranges } = self.remaining.clone();
         let asking = async move {
             let _timed = timed;
             let stream = node.content_by_ticket(&caller, mailbox, ticket, ranges).await?;
-            next_chunk(Source { stream, base }).await
+            let server = Server::Replica(name.into());
+            next_chunk(Source { server, stream, base }).await
         };
         Some(asking.boxed())
     }
@@ -145,13 +212,12 @@ impl HedgedReader {
         let mut source = match self.source.take() {
             Some(source) => source,
             None => {
-                let (router, caller) = (self.router.clone(), self.caller.clone());
-                let (first, ranges) = (self.remaining.first, self.remaining.ranges.clone());
-                let remaining = RemainingRanges { first, ranges };
-                self.leader = true;
-                let opened = resumed_content(router, caller, self.mailbox, remaining).await;
-                let stream = opened.map_err(|error| self.map_leader_error(error))?;
-                Source { stream, base: 0 }
+                let opened = resumed_content(self.origin.clone(), self.remaining.clone()).await;
+                Source {
+                    server: Server::Leader,
+                    stream: opened.map_err(|error| self.map_leader_error(error))?,
+                    base: 0,
+                }
             }
         };
         match source.stream.next().await {
@@ -165,7 +231,7 @@ impl HedgedReader {
     /// which a URLAUTH caller lacks: their ticket covers one message.
     fn map_leader_error(&self, error: StoreError) -> StoreError {
         match error {
-            StoreError::Rejected(_) if self.caller.owner != self.caller.actor => {
+            StoreError::Rejected(_) if self.origin.caller.owner != self.origin.caller.actor => {
                 StoreError::unavailable("no replica could serve the content")
             }
             error => error,

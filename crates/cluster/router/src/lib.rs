@@ -33,7 +33,9 @@ mod mta_directory;
 mod offload;
 mod outgoing;
 mod passthrough;
+mod pieces;
 mod provisioning;
+mod read_ahead;
 mod recipients;
 mod refusal_log;
 mod rename;
@@ -56,6 +58,7 @@ mod text_indexes;
 mod topology_access;
 mod topology_cache;
 mod transfer;
+mod upload;
 
 pub use account_turns::{AccountTurns, Turn};
 pub use address_discovery::{AddressSources, find_moved_nodes};

@@ -22,10 +22,20 @@ use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::{Reply, StoreError, UidSet};
 
-use crate::hedge::hedged_content;
-use crate::resume::{RemainingRanges, resumed_content, resumed_messages};
+use crate::hedge::TicketRead;
+use crate::pieces::{ContentPieces, MessagePieces, Origin};
 use crate::router::Router;
-use crate::spool::SpooledUpload;
+use crate::upload::{SpooledUpload, Target};
+
+impl Router {
+    fn origin(&self, caller: &Caller, mailbox: MailboxId) -> Origin {
+        Origin {
+            router: self.clone(),
+            caller: caller.clone(),
+            mailbox,
+        }
+    }
+}
 
 #[async_trait]
 impl Mail for Router {
@@ -133,7 +143,8 @@ impl Mail for Router {
         // A ticket is useless with a single replica.
         let ticket = parts.ticket && self.candidates(self.group_at(caller.owner)).len() > 1;
         let parts = MessageParts { ticket, ..parts };
-        resumed_messages(self.clone(), caller.clone(), mailbox, uids, parts).await
+        let request = MessagePieces::new(self.origin(caller, mailbox), uids, parts);
+        self.read_ahead().read(request).await
     }
 
     async fn content(
@@ -142,8 +153,8 @@ impl Mail for Router {
         mailbox: MailboxId,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        let ranges = RemainingRanges { first: 0, ranges };
-        resumed_content(self.clone(), caller.clone(), mailbox, ranges).await
+        let request = ContentPieces::new(self.origin(caller, mailbox), None, ranges);
+        self.read_ahead().read(request).await
     }
 
     async fn content_by_ticket(
@@ -153,12 +164,12 @@ impl Mail for Router {
         ticket: ContentTicket,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        Ok(hedged_content(
-            self.clone(),
-            caller.clone(),
-            (mailbox, ticket),
+        let request = ContentPieces::new(
+            self.origin(caller, mailbox),
+            Some(TicketRead::new(ticket)),
             ranges,
-        ))
+        );
+        self.read_ahead().read(request).await
     }
 
     async fn sign_urlauth(&self, caller: &Caller, link: &UrlAuth) -> Result<Bytes, StoreError> {
@@ -233,7 +244,7 @@ impl Mail for Router {
     }
 
     async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-        let target = crate::spool::Target::Account(caller.clone());
+        let target = Target::Account(caller.clone());
         Ok(Box::new(SpooledUpload::begin(self.clone(), target, size).await?))
     }
 

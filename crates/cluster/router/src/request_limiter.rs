@@ -1,14 +1,29 @@
-//! Limits concurrent requests to one storage node, with fair queueing across sessions.
+//! Limits concurrent requests to one storage node, with fair queueing across sessions. Logins yield to all others.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use mailstore::StoreError;
 use mailstore::ids::SessionId;
 use parking_lot::Mutex;
+use throttle::{AdmissionQueue, Place, Wait, WaitLog};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::durations::{NodeDurations, RequestTimer};
+use crate::retry::Attempts;
+
+/// A login's request that hangs gives up its place in the admission queue after this time.
+const PLACE_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// The requests with which a login begins. They are quick on any node that is not overloaded. Each kind has its own admission
+/// queue: in a shared one, lookups would crowd out the logins that they were made for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum LoginStep {
+    LookUp,
+    BeginExchange,
+}
 
 /// Limits on this process's requests to one storage node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,6 +49,16 @@ pub(crate) struct RequestLimiter {
     state: Arc<Mutex<State>>,
     limits: RequestLimits,
     durations: Option<Arc<NodeDurations>>,
+    lookups: AdmissionQueue,
+    exchanges: AdmissionQueue,
+    pub(crate) waits: WaitLog,
+}
+
+/// One attempt of a call, from its admission to the node's response.
+pub(crate) struct Admitted {
+    permit: RequestPermit,
+    place: Option<Place>,
+    began: Instant,
 }
 
 #[derive(Default)]
@@ -53,17 +78,21 @@ struct Waiter {
 }
 
 /// The permit of a request in flight, released on drop.
-pub(crate) struct RequestPermit {
+struct RequestPermit {
     limiter: RequestLimiter,
     _timed: Option<RequestTimer>,
 }
 
 impl RequestLimiter {
     pub(crate) fn new(limits: RequestLimits) -> Self {
+        let waits = WaitLog::default();
         Self {
             state: Arc::default(),
             limits,
             durations: None,
+            lookups: AdmissionQueue::adaptive(waits.clone()),
+            exchanges: AdmissionQueue::adaptive(waits.clone()),
+            waits,
         }
     }
 
@@ -77,11 +106,39 @@ impl RequestLimiter {
         self.durations.as_ref().map(|durations| durations.begin())
     }
 
+    /// Waits until the next attempt may be sent.
+    ///
+    /// # Errors
+    /// [`StoreError::Overloaded`] if it is shed, or another error at the deadline.
+    pub(crate) async fn admit(&self, attempts: &Attempts) -> Result<Admitted, StoreError> {
+        let queue = attempts.login_step.map(|step| match step {
+            LoginStep::LookUp => &self.lookups,
+            LoginStep::BeginExchange => &self.exchanges,
+        });
+        let admit = async {
+            let place = match queue {
+                Some(queue) => Some(queue.enter().await.map_err(|_| StoreError::Overloaded)?),
+                None => None,
+            };
+            let began = Instant::now();
+            if place.is_some() {
+                // A node in this process responds without a pause, so its queue is that of the runtime.
+                tokio::task::yield_now().await;
+            }
+            let permit = self.waits.watch(self.acquire(attempts.session())).await?;
+            Ok(Admitted { permit, place, began })
+        };
+        timeout_at(attempts.deadline(), admit).await.unwrap_or_else(|_| {
+            self.waits.record(Wait::TimedOut);
+            Err(StoreError::unavailable("timed out in the request queue"))
+        })
+    }
+
     /// Waits for a permit.
     ///
     /// # Errors
     /// [`StoreError::Overloaded`] when the queue is full.
-    pub(crate) async fn acquire(&self, session: Option<SessionId>) -> Result<RequestPermit, StoreError> {
+    async fn acquire(&self, session: Option<SessionId>) -> Result<RequestPermit, StoreError> {
         let mut entry = {
             let mut state = self.state.lock();
             if state.running < self.limits.running_max {
@@ -90,6 +147,7 @@ impl RequestLimiter {
             }
             if state.waiting >= self.limits.waiting_max {
                 state.refused += 1;
+                self.waits.record(Wait::Shed);
                 return Err(StoreError::Overloaded);
             }
             let (ticket, admitted) = state.wait(session);
@@ -119,6 +177,32 @@ impl RequestLimiter {
     pub(crate) fn counts(&self) -> (usize, usize, u64) {
         let state = self.state.lock();
         (state.running, state.waiting, state.refused)
+    }
+}
+
+impl Admitted {
+    /// Returns when the attempt must be abandoned. It is polled beside the request.
+    pub(crate) async fn expired(&mut self, attempts: &Attempts) {
+        let (now, deadline) = (Instant::now(), attempts.response_deadline());
+        if self.place.is_some() {
+            sleep_until(deadline.min(now + PLACE_TIME_MAX)).await;
+            self.place = None;
+        }
+        if !attempts.has_overtime() && now + WaitLog::LONG < deadline {
+            sleep_until(now + WaitLog::LONG).await;
+            self.permit.limiter.waits.record(Wait::Long);
+        }
+        sleep_until(deadline).await;
+    }
+
+    /// Ends the attempt, and counts a failure that load may have caused.
+    pub(crate) fn finish(self, error: Option<&StoreError>) {
+        let waits = &self.permit.limiter.waits;
+        if error == Some(&StoreError::Overloaded) {
+            waits.record(Wait::Shed);
+        } else if error == Some(&StoreError::OutcomeUnknown) && self.began.elapsed() >= WaitLog::LONG {
+            waits.record(Wait::TimedOut);
+        }
     }
 }
 

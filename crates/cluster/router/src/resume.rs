@@ -9,6 +9,7 @@ use mailstore::ports::{BoxStream, Caller};
 use mailstore::query::{ContentChunk, ContentRange, FetchedMessage, MessageParts};
 use mailstore::{StoreError, UidSet};
 
+use crate::pieces::Origin;
 use crate::retry::{Attempts, should_retry};
 use crate::router::Router;
 
@@ -24,16 +25,16 @@ struct Source<Q> {
     caller: Caller,
     mailbox: MailboxId,
     remaining: Q,
-    /// Created on a failure and cleared on progress, so that the consumer's time does not count against the deadline.
+    /// Created on a failure and cleared on progress, so that each failure has the whole deadline.
     attempts: Option<Attempts>,
 }
 
 impl<Q> Source<Q> {
-    fn new(router: Router, caller: Caller, mailbox: MailboxId, remaining: Q) -> Self {
+    fn new(origin: Origin, remaining: Q) -> Self {
         Self {
-            router,
-            caller,
-            mailbox,
+            router: origin.router,
+            caller: origin.caller,
+            mailbox: origin.mailbox,
             remaining,
             attempts: None,
         }
@@ -68,13 +69,11 @@ async fn next<T>(stream: &mut BoxStream<Result<T, StoreError>>) -> Option<Result
 
 /// Opens a message stream that resumes after the last message received if its node fails.
 pub(crate) async fn resumed_messages(
-    router: Router,
-    caller: Caller,
-    mailbox: MailboxId,
+    origin: Origin,
     uids: UidSet,
     parts: MessageParts,
 ) -> Result<Batches, StoreError> {
-    let mut source = Source::new(router, caller, mailbox, uids);
+    let mut source = Source::new(origin, uids);
     let stream = source.open(parts).await?;
     let batches = try_unfold((source, stream), move |(mut source, mut stream)| async move {
         loop {
@@ -110,14 +109,16 @@ impl Source<UidSet> {
     fn advance(&mut self, batch: &[FetchedMessage]) {
         let Some(last) = batch.last() else { return };
         self.attempts = None;
-        self.remaining = match last.record.uid.next() {
-            Some(next) => self.remaining.intersection(&UidSet::range(next, Uid::MAX)),
-            None => UidSet::new(),
-        };
+        self.remaining = uids_after(&self.remaining, last.record.uid);
     }
 }
 
+pub(crate) fn uids_after(uids: &UidSet, last: Uid) -> UidSet {
+    uids.difference(&UidSet::range(Uid::MIN, last))
+}
+
 /// The ranges not yet received, and the index of the first one in the original request.
+#[derive(Clone)]
 pub(crate) struct RemainingRanges {
     pub(crate) first: u32,
     pub(crate) ranges: Vec<ContentRange>,
@@ -140,13 +141,8 @@ impl RemainingRanges {
 
 /// Opens a content stream that resumes after the last byte received if its node fails. Range indexes continue from
 /// `ranges.first`.
-pub(crate) async fn resumed_content(
-    router: Router,
-    caller: Caller,
-    mailbox: MailboxId,
-    ranges: RemainingRanges,
-) -> Result<Chunks, StoreError> {
-    let mut source = Source::new(router, caller, mailbox, ranges);
+pub(crate) async fn resumed_content(origin: Origin, ranges: RemainingRanges) -> Result<Chunks, StoreError> {
+    let mut source = Source::new(origin, ranges);
     let base = source.remaining.first;
     let stream = source.open().await?;
     let chunks = try_unfold(

@@ -6,6 +6,8 @@ use mailstore::ids::SessionId;
 use mailstore::{GroupId, StoreError};
 use tokio::time::Instant;
 
+use crate::request_limiter::LoginStep;
+
 /// How long a call is retried before it fails as unavailable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RetryPolicy {
@@ -69,6 +71,8 @@ pub(crate) struct Attempts {
     retry_policy: RetryPolicy,
     /// The calling session, if any.
     session: Option<SessionId>,
+    /// Set if the caller is a newcomer, whose requests can be shed.
+    pub(crate) login_step: Option<LoginStep>,
 }
 
 impl Attempts {
@@ -79,6 +83,7 @@ impl Attempts {
             pause: retry_policy.pause_min,
             retry_policy,
             session: None,
+            login_step: None,
         }
     }
 
@@ -97,6 +102,11 @@ impl Attempts {
     /// Returns when a request in flight is abandoned.
     pub(crate) fn response_deadline(&self) -> Instant {
         self.deadline + self.overtime
+    }
+
+    /// Returns whether the node may take long by the nature of the request.
+    pub(crate) fn has_overtime(&self) -> bool {
+        !self.overtime.is_zero()
     }
 
     pub(crate) fn session(&self) -> Option<SessionId> {

@@ -20,19 +20,25 @@ use mailstore::{AccountId, GroupId, StoreError};
 use opentelemetry::metrics::Meter;
 use parking_lot::{Mutex, RwLock};
 use rand::RngCore;
+use throttle::{Wait, WaitLog};
 
 use crate::account_turns::AccountTurns;
 use crate::destination::Destination;
 use crate::durations::{Durations, RequestTimer};
+use crate::hedge::HedgeBudget;
 use crate::layout::Layout;
 use crate::leader_check::LeaderChecks;
 use crate::passthrough::Backends;
+use crate::read_ahead::ReadAhead;
 use crate::refusal_log::RefusalLog;
 use crate::request_limiter::{RequestLimiter, RequestLimits};
 use crate::retry::RetryPolicy;
 use crate::spool::{Spool, SpoolOptions};
 use crate::topology_access::TopologyAccess;
 pub(crate) use calls::name_destination;
+
+/// The default memory for reading ahead of fast clients.
+const READ_AHEAD_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Defaults for new accounts, and the retention of removed ones.
 #[derive(Clone, Debug)]
@@ -95,6 +101,8 @@ struct Inner {
     request_limits: RequestLimits,
     durations: Option<Durations>,
     spool: Arc<Spool>,
+    read_ahead: ReadAhead,
+    hedges: HedgeBudget,
     searches: AccountTurns,
     refusals: RefusalLog,
     leader_checks: LeaderChecks,
@@ -132,6 +140,8 @@ impl Router {
             request_limits: RequestLimits::default(),
             durations: None,
             spool: Arc::new(Spool::new(options.spool)),
+            read_ahead: ReadAhead::new(READ_AHEAD_BYTES),
+            hedges: HedgeBudget::default(),
             searches: AccountTurns::new(calls::SEARCHES_PER_USER_MAX),
             refusals: RefusalLog::default(),
             leader_checks: LeaderChecks::default(),
@@ -175,6 +185,15 @@ impl Router {
     pub fn with_spool_of(mut self, other: &Self) -> Self {
         if let Some(inner) = Arc::get_mut(&mut self.inner) {
             inner.spool = Arc::clone(&other.inner.spool);
+        }
+        self
+    }
+
+    /// Sets the memory for reading ahead of fast clients. Call before cloning the router.
+    #[must_use]
+    pub fn with_read_ahead(mut self, bytes: u64) -> Self {
+        if let Some(inner) = Arc::get_mut(&mut self.inner) {
+            inner.read_ahead = ReadAhead::new(bytes);
         }
         self
     }
@@ -246,6 +265,22 @@ impl Router {
         })
     }
 
+    /// Returns the waits for each storage node, by its name.
+    #[must_use]
+    pub fn node_waits(&self) -> Vec<(String, WaitLog)> {
+        let routes = self.routes();
+        let limiters = routes.limiters.iter();
+        limiters
+            .map(|(name, limiter)| (name.clone(), limiter.waits.clone()))
+            .collect()
+    }
+
+    /// Returns the waits for message records and content, which several nodes or the bucket may serve.
+    #[must_use]
+    pub fn content_waits(&self) -> &WaitLog {
+        &self.inner.read_ahead.waits
+    }
+
     /// Returns whether so many requests are queued that new clients should be rejected.
     #[must_use]
     pub fn is_overloaded(&self) -> bool {
@@ -266,6 +301,14 @@ impl Router {
 
     pub(crate) fn spool(&self) -> &Arc<Spool> {
         &self.inner.spool
+    }
+
+    pub(crate) fn read_ahead(&self) -> &ReadAhead {
+        &self.inner.read_ahead
+    }
+
+    pub(crate) fn hedges(&self) -> &HedgeBudget {
+        &self.inner.hedges
     }
 
     /// Logs a rejection, subject to throttling, and returns the result unchanged.
@@ -340,7 +383,18 @@ impl Router {
 
     /// Starts timing a request that bypasses the node's limiter.
     pub(crate) fn time(&self, name: &str) -> Option<RequestTimer> {
-        self.routes().limiters.get(name)?.time()
+        self.limiter(name)?.time()
+    }
+
+    /// Counts a wait of such a request.
+    pub(crate) fn record_wait(&self, name: &str, wait: Wait) {
+        if let Some(limiter) = self.limiter(name) {
+            limiter.waits.record(wait);
+        }
+    }
+
+    fn limiter(&self, name: &str) -> Option<Arc<RequestLimiter>> {
+        self.routes().limiters.get(name).cloned()
     }
 
     pub(crate) fn node(&self, name: &str) -> Option<Arc<dyn StorageNode>> {

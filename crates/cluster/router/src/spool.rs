@@ -4,23 +4,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use mailstore::ports::{BlobUpload, BoxStream, Caller, Packer, Piece, StorageNode, StoredBlob};
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::StoreError;
+use mailstore::ports::{BlobUpload, BoxStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::retry::{Attempts, should_retry};
-use crate::router::{Router, name_destination};
 use crate::spool_budget::{SpoolBudget, SpoolOwner, SpoolReservation};
 use crate::spool_file::SpoolFile;
 
 /// Timeout for a node to accept the next chunk.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a node to make the upload durable on a quorum.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The error after a timeout.
+pub(crate) const STALLED: StoreError = StoreError::unavailable("the storage node stalled");
 
 /// An upload that takes longer gives its shared memory back, because a slow client would hold it for long.
 const SHARED_MEMORY_TIME_MAX: Duration = Duration::from_secs(2);
@@ -180,7 +177,7 @@ impl Spooled {
     }
 
     /// Replays everything spooled so far into a restarted upload.
-    async fn replay(&mut self, upload: &mut dyn BlobUpload) -> Result<(), StoreError> {
+    pub(crate) async fn replay(&mut self, upload: &mut dyn BlobUpload) -> Result<(), StoreError> {
         match &mut self.backing {
             Backing::Memory(chunks) => {
                 for chunk in chunks.iter() {
@@ -205,215 +202,19 @@ async fn replay_file(file: &mut SpoolFile, upload: &mut dyn BlobUpload) -> Resul
     Ok(())
 }
 
-/// The target of an upload.
-pub(crate) enum Target {
-    /// The group of the caller's account.
-    Account(Caller),
-    /// A specific group, for delivery, and the recipient if it has only one.
-    Group(GroupId, Option<AccountId>),
-}
-
-/// An upload that restarts on another node when its node fails.
-///
-/// A node only reports that it is not the leader during or at the end of the upload, so this type finds the leader
-/// itself instead of using [`Router::at_leader`].
-pub(crate) struct SpooledUpload {
-    router: Router,
-    target: Target,
-    size: u64,
-    /// Holds the bytes that are neither spooled nor sent yet.
-    packer: Packer,
-    spooled: Spooled,
-    upload: Box<dyn BlobUpload>,
-    /// The node receiving the content.
-    node: String,
-    /// Nodes to try before backing off, the likeliest leader last.
-    candidates: Vec<String>,
-    /// Created on a node failure and cleared when the client sends more, so that the client's time does not count
-    /// against the deadline.
-    attempts: Option<Attempts>,
-}
-
-impl SpooledUpload {
-    pub(crate) async fn begin(router: Router, target: Target, size: u64) -> Result<Self, StoreError> {
-        let spooled = router.spool().keep(target.holder());
-        let mut begun = Self {
-            spooled: router.log_refusal(target.account(), spooled)?,
-            candidates: router.candidates(target.group(&router)),
-            packer: router.packer(),
-            router,
-            target,
-            size,
-            upload: Box::new(NoUpload),
-            node: String::new(),
-            attempts: None,
-        };
-        let opened = begun.open().await;
-        begun.router.log_refusal(begun.target.account(), opened)?;
-        begun.attempts = None;
-        Ok(begun)
-    }
-
-    fn group(&self) -> GroupId {
-        self.target.group(&self.router)
-    }
-
-    /// Opens an upload on the likeliest untried leader, starting a new round if all were tried.
-    async fn open(&mut self) -> Result<(), StoreError> {
-        loop {
-            let Some(name) = self.candidates.pop() else {
-                let attempts = self.attempts.get_or_insert_with(|| self.router.attempts());
-                attempts.pause(self.router.jitter()).await?;
-                self.candidates = self.router.candidates(self.group());
-                continue;
-            };
-            let Some(node) = self.router.node(&name) else {
-                continue;
-            };
-            name_destination(&name, self.group());
-            let begun = within(CALL_TIMEOUT, self.target.upload(&*node, self.size)).await;
-            self.node = name;
-            match begun {
-                Ok(upload) => {
-                    self.upload = upload;
-                    return Ok(());
-                }
-                Err(error) => self.on_node_failure(error)?,
-            }
-        }
-    }
-
-    /// Handles a failure of the current node.
-    ///
-    /// # Errors
-    /// When the failure is not retryable.
-    fn on_node_failure(&mut self, error: StoreError) -> Result<(), StoreError> {
-        if !should_retry(&error) {
-            return Err(error);
-        }
-        tracing::debug!(node = self.node, %error, "upload failed; retrying on another node");
-        self.attempts.get_or_insert_with(|| self.router.attempts());
-        let (group, node) = (self.group(), std::mem::take(&mut self.node));
-        match error {
-            StoreError::NotLeader { hint } => self.router.follow(group, &node, hint, &mut self.candidates),
-            _ => self.router.forget(group, &node),
-        }
-        Ok(())
-    }
-
-    /// Spools a piece unpacked, and sends it.
-    async fn send(&mut self, piece: Piece) -> Result<(), StoreError> {
-        name_destination(&self.node, self.group());
-        let spooled = self.spooled.push(piece.raw()).await;
-        self.router.log_refusal(self.target.account(), spooled)?;
-        match within(CALL_TIMEOUT, self.upload.push_piece(piece)).await {
-            Ok(()) => self.attempts = None,
-            Err(error) => self.restart(error).await?,
-        }
-        Ok(())
-    }
-
-    /// Restarts the upload on the current leader and replays the spooled content.
-    async fn restart(&mut self, cause: StoreError) -> Result<(), StoreError> {
-        self.on_node_failure(cause)?;
-        loop {
-            self.open().await?;
-            match self.spooled.replay(&mut *self.upload).await {
-                Ok(()) => return Ok(()),
-                Err(error) => self.on_node_failure(error)?,
-            }
-        }
-    }
-}
-
 /// Runs a call to a node with a timeout.
-async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
-    let late = Err(StoreError::unavailable("the storage node stalled"));
-    tokio::time::timeout(limit, call).await.unwrap_or(late)
-}
-
-impl Target {
-    fn account(&self) -> Option<AccountId> {
-        match self {
-            Self::Account(caller) => Some(caller.owner),
-            Self::Group(..) => None,
-        }
-    }
-
-    /// Returns whose spool quota the content counts against.
-    fn holder(&self) -> SpoolOwner {
-        self.account().map_or(SpoolOwner::Deliveries, SpoolOwner::Account)
-    }
-
-    fn group(&self, router: &Router) -> GroupId {
-        match self {
-            Self::Account(caller) => router.group_at(caller.owner),
-            Self::Group(group, _) => *group,
-        }
-    }
-
-    async fn upload(&self, node: &dyn StorageNode, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-        match self {
-            Self::Account(caller) => node.upload(caller, size).await,
-            Self::Group(group, recipient) => node.upload_to_group(*group, size, *recipient).await,
-        }
-    }
-}
-
-#[async_trait]
-impl BlobUpload for SpooledUpload {
-    async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.push_piece(bytes.into()).await
-    }
-
-    async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
-        for piece in self.packer.push(piece) {
-            self.send(piece).await?;
-        }
-        Ok(())
-    }
-
-    async fn finish(mut self: Box<Self>) -> Result<StoredBlob, StoreError> {
-        if let Some(last) = self.packer.finish() {
-            self.send(last).await?;
-        }
-        loop {
-            let upload = std::mem::replace(&mut self.upload, Box::new(NoUpload));
-            name_destination(&self.node, self.group());
-            let timed = self.router.time(&self.node);
-            let finished = within(FINISH_TIMEOUT, upload.finish()).await;
-            drop(timed);
-            match finished {
-                Ok(stored) => {
-                    let node = std::mem::take(&mut self.node);
-                    self.router.remember(self.group(), node);
-                    return Ok(stored);
-                }
-                Err(error) => self.restart(error).await?,
-            }
-        }
-    }
-}
-
-/// Placeholder for a finished upload.
-struct NoUpload;
-
-#[async_trait]
-impl BlobUpload for NoUpload {
-    async fn push(&mut self, _: Bytes) -> Result<(), StoreError> {
-        Err(StoreError::Internal("the upload has ended".into()))
-    }
-
-    async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {
-        Err(StoreError::Internal("the upload has ended".into()))
-    }
+    tokio::time::timeout(limit, call).await.unwrap_or(Err(STALLED))
 }
 
 #[cfg(test)]
 mod tests {
+    use async_trait::async_trait;
+    use mailstore::ports::StoredBlob;
+
     use super::*;
 
     /// An upload that hangs forever.

@@ -13,7 +13,7 @@ use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::{AccountId, Rejection, StoreError};
 
-use crate::domain_index::CONCURRENT_CALLS_MAX;
+use crate::domain_index::{CONCURRENT_CALLS_MAX, in_rounds};
 use crate::router::Router;
 
 const NOT_SUPPORTED: StoreError = StoreError::unavailable("domains need `facteur cluster finalize-upgrade`");
@@ -191,9 +191,7 @@ impl Router {
             }
         });
         Ok(one_page(
-            lookups
-                .try_buffered(CONCURRENT_CALLS_MAX)
-                .try_filter_map(future::ok),
+            in_rounds(lookups).try_filter_map(future::ok),
             page.limit,
         ))
     }

@@ -8,7 +8,6 @@ use mailstore::{GroupId, StoreError};
 
 use super::{Router, Routes};
 use crate::destination::Destination;
-use crate::request_limiter::RequestPermit;
 use crate::retry::{Attempts, group_unavailable};
 
 /// Per-node timeout of a request that is sent to all nodes.
@@ -120,15 +119,19 @@ impl Router {
             let (mut asked, mut failures) = (Vec::new(), Vec::new());
             while let Some(name) = candidates.pop() {
                 asked.push(name.clone());
-                let Some(node) = self.node(&name) else {
+                let Some((node, limiter)) = self.node(&name).zip(self.limiter(&name)) else {
                     continue;
                 };
                 name_destination(&name, group);
-                let permit = self.acquire(&name, attempts).await;
-                let permit = permit.map_err(|error| final_error(error, uncertain))?;
-                let result = tokio::time::timeout_at(attempts.response_deadline(), call(node)).await;
-                drop(permit);
-                match result.unwrap_or(Err(StoreError::OutcomeUnknown)) {
+                let admitted = limiter.admit(attempts).await;
+                let mut admitted = admitted.map_err(|error| final_error(error, uncertain))?;
+                let result = tokio::select! {
+                    biased;
+                    result = call(node) => result,
+                    () = admitted.expired(attempts) => Err(StoreError::OutcomeUnknown),
+                };
+                admitted.finish(result.as_ref().err());
+                match result {
                     Ok(result) => {
                         self.remember(group, name);
                         return Ok(result);
@@ -140,6 +143,9 @@ impl Router {
                         self.follow(group, &name, hint, &mut candidates);
                     }
                     Err(error) if self.redirect(destination, &error) => continue 'rounds,
+                    Err(error @ StoreError::Overloaded) if attempts.login_step.is_some() => {
+                        return Err(error);
+                    }
                     Err(error) if error.is_retryable() => {
                         tracing::debug!(group = group.0, node = %name, %error, "call failed; retrying");
                         uncertain |= may_have_taken_effect(&error);
@@ -151,18 +157,6 @@ impl Router {
             }
             let paused = attempts.pause(self.jitter()).await;
             paused.map_err(|_| final_error(group_unavailable(group, &failures), uncertain))?;
-        }
-    }
-
-    /// Waits for a permit to send a request to the node.
-    async fn acquire(&self, name: &str, attempts: &Attempts) -> Result<Option<RequestPermit>, StoreError> {
-        let Some(limiter) = self.routes().limiters.get(name).cloned() else {
-            return Ok(None);
-        };
-        let permit = tokio::time::timeout_at(attempts.deadline(), limiter.acquire(attempts.session())).await;
-        match permit {
-            Ok(permit) => permit.map(Some),
-            Err(_) => Err(StoreError::unavailable("timed out in the request queue")),
         }
     }
 

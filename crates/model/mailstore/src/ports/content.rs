@@ -49,6 +49,10 @@ pub trait BlobUpload: Send {
         self.push(piece.raw().clone()).await
     }
 
+    /// Replaces the caller of a session's upload, whose token may have been renewed. An upload that is sent again needs a
+    /// valid one.
+    fn renew_caller(&mut self, _caller: &super::Caller) {}
+
     /// Finishes the upload and returns the blob once it is durable on a quorum. Dropping an unfinished upload leaves
     /// nothing behind.
     ///
