@@ -79,7 +79,11 @@ impl Shared {
         }
         let client = (logins.protocol, origin.client);
         let exchange = logins.begin(&self.connections, client, &origin.protection, Mechanism::Plain);
-        let login = exchange.password(user, password).await?.map_err(refusal)?.login;
+        let login = exchange
+            .password(user, password, None)
+            .await?
+            .map_err(refusal)?
+            .login;
         logins.authentication.logout(&login.caller()).await;
         let actor = Actor {
             name: login.address.to_string(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use logins::{ChangeContext, StorageSession};
-use logins::{traced_stream, traced_upload};
+use logins::{session_upload, traced_stream};
 use mailstore::account::QuotaLimits;
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand};
@@ -361,11 +361,11 @@ impl AccountStore {
         .await
     }
 
-    pub(crate) async fn upload(&self, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-        let mail = &self.services.mail;
+    pub(crate) async fn upload(self: &Arc<Self>, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
+        let (mail, store) = (&self.services.mail, Arc::clone(self));
         self.call("upload", |caller| async move { mail.upload(&caller, size).await })
             .await
-            .map(traced_upload)
+            .map(|upload| session_upload(upload, move || store.caller()))
     }
 
     /// Returns a stream of change hints. Not retried: the watcher resubscribes on its own schedule.

@@ -9,7 +9,7 @@ use imap_wire::frame::Framer;
 use imap_wire::parse::ParseOptions;
 use imap_wire::response::{Condition, ResponseCode, Status};
 use listener::{
-    AcceptOptions, ByteStream, Connections, Environment, Limit, Listener, OverloadSignal, Peer,
+    AcceptOptions, ByteStream, Connections, Environment, Limit, Listener, Load, OverloadSignal, Peer,
     PreAuthConnection, Security, ServeError,
 };
 use logins::{LoginMetrics, Logins, Stage, StorageLevelSignal};
@@ -108,6 +108,12 @@ impl Proxy {
             services.logins.metrics = LoginMetrics::new(meter);
         }
         self
+    }
+
+    /// Returns the load of its connections.
+    #[must_use]
+    pub fn load(&self) -> &Load {
+        &self.services.connections.load
     }
 
     /// Serves a listener until [`shut_down`](Self::shut_down).

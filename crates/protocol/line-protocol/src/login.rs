@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use listener::Limit;
+use listener::{Limit, Transport};
 use logins::{Admitted, Exchange, SaslPrompter, StorageSession, Verdict};
 use mailstore::ErrorKind;
 use mailstore::ports::LoginFailure;
@@ -58,7 +58,7 @@ impl<S: Session> SessionIo<S> {
     ) -> Result<S::Reply, Failure<S::Reply>> {
         let shared = Arc::clone(&self.connection.shared);
         let exchange = self.begin(&shared, Mechanism::Plain);
-        let verdict = exchange.password(user, password).await?;
+        let verdict = exchange.password(user, password, self.transport()).await?;
         self.conclude(verdict).await
     }
 
@@ -149,6 +149,10 @@ impl<S: Session> SaslPrompter for SessionIo<S> {
             true => Err(Refusal::Cancelled.into()),
             false => Ok(decode(&response)?),
         }
+    }
+
+    fn transport(&self) -> Option<&Transport> {
+        Some(&self.connection.transport)
     }
 
     fn on_abandoned(&mut self, reason: Failure<S::Reply>) -> Failure<S::Reply> {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use listener::{
-    AcceptOptions, ByteStream, ConnectionMetrics, Connections, Environment, Limit, Listener, OverloadSignal,
-    Peer, Security, ServeError,
+    AcceptOptions, ByteStream, ConnectionMetrics, Connections, Environment, Limit, Listener, Load,
+    OverloadSignal, Peer, Security, ServeError,
 };
 use logins::{LoginMetrics, Logins, StorageLevelSignal};
 use mailstore::ErrorKind;
@@ -103,6 +103,12 @@ impl Service {
                 drive: Arc::new(drive),
             },
         }
+    }
+
+    /// Returns the load of its connections.
+    #[must_use]
+    pub fn load(&self) -> &Load {
+        &self.shared.connections.load
     }
 
     /// Serves a listener until [`shut_down`](Self::shut_down).

@@ -30,7 +30,7 @@ const REFUSALS_MAX: usize = 256;
 pub struct Connections {
     /// Connection limits and counters.
     pub admission: Admission,
-    /// Memory usage and storage backlog.
+    /// Memory usage, the queue for the CPU, and the storage backlog.
     pub load: Load,
     /// The shutdown schedule.
     pub drain: Drain,

@@ -204,6 +204,10 @@ impl ByteStream for DeflateStream {
         self.inner.reset_when_dropped();
     }
 
+    fn is_reset(&self) -> bool {
+        self.inner.is_reset()
+    }
+
     fn uncompressed(&mut self) -> Option<(Box<dyn ByteStream>, Vec<u8>)> {
         let inner = take_stream(&mut self.inner);
         let rest = self.received.get(self.consumed..).unwrap_or_default();

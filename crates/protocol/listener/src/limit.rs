@@ -11,6 +11,8 @@ pub enum Limit {
     ConnectionsBeforeLoginShared,
     /// Memory buffered by all connections.
     Memory,
+    /// The time that new connections wait for this process's CPU.
+    Cpu,
     /// Requests queued for the storage.
     StorageRequests,
     /// A PROXY header is missing, invalid or from an untrusted address.
@@ -44,6 +46,7 @@ impl Limit {
             Self::ConnectionsBeforeLogin => "preauth-connections",
             Self::ConnectionsBeforeLoginShared => "trusted-preauth-connections",
             Self::Memory => "memory",
+            Self::Cpu => "cpu",
             Self::StorageRequests => "storage-requests",
             Self::ProxyHeader | Self::ProxyHeaderOfLmtp => "proxy-header",
             Self::TimeBeforeLogin => "preauth-timeout",
@@ -57,7 +60,7 @@ impl Limit {
         }
     }
 
-    /// Returns the name of the setting that controls the limit.
+    /// Returns the name of the setting that controls the limit, or its label if none does.
     #[must_use]
     pub fn setting(self) -> &'static str {
         match self {
@@ -65,6 +68,7 @@ impl Limit {
             Self::ConnectionsBeforeLogin => "limits.preauth_connections_per_ip_max",
             Self::ConnectionsBeforeLoginShared => "limits.trusted_preauth_connections_per_ip_max",
             Self::Memory => "limits.buffered_bytes_max",
+            Self::Cpu => "cpu",
             Self::StorageRequests => "limits.storage_requests_waiting_max",
             Self::ProxyHeader => "listen.proxy_protocol_from",
             Self::ProxyHeaderOfLmtp => "listen.lmtp_proxy_protocol_from",

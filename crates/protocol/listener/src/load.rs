@@ -1,24 +1,34 @@
-//! Load shedding: tracks buffered memory and the storage backlog to decide when to reject new connections.
+//! Load shedding: decides from buffered memory, the CPU and the storage backlog when to reject new connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+use throttle::{AdmissionQueue, Wait, WaitLog};
+use tokio::runtime::Handle;
 
 use crate::limit::Limit;
 
 /// Reports whether the storage backlog is too large to admit new connections.
 pub type OverloadSignal = Arc<dyn Fn() -> bool + Send + Sync>;
 
-/// The memory buffered by all connections, and the storage backlog.
+/// The memory buffered by all connections, the queue for the CPU, and the storage backlog.
 pub struct Load {
-    buffered: Arc<AtomicUsize>,
-    buffered_max: usize,
+    buffers: Arc<Buffers>,
+    cpu: AdmissionQueue,
     /// Reports whether the storage is overloaded.
     pub storage: Option<OverloadSignal>,
+    storage_waits: WaitLog,
+}
+
+struct Buffers {
+    bytes: AtomicUsize,
+    bytes_max: usize,
+    waits: WaitLog,
 }
 
 /// The bytes that one connection buffers, counted towards the total until dropped.
 pub struct BufferUsage {
-    all: Arc<AtomicUsize>,
+    all: Arc<Buffers>,
     own: usize,
 }
 
@@ -30,28 +40,69 @@ impl Default for Load {
 
 impl Load {
     pub(crate) fn new(buffered_max: usize) -> Self {
+        let workers = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers());
         Self {
-            buffered: Arc::default(),
-            buffered_max,
+            buffers: Arc::new(Buffers {
+                bytes: AtomicUsize::new(0),
+                bytes_max: buffered_max,
+                waits: WaitLog::default(),
+            }),
+            // The limit on connections bounds the number of those that wait.
+            cpu: AdmissionQueue::fixed(workers, usize::MAX),
             storage: None,
+            storage_waits: WaitLog::default(),
         }
     }
 
-    /// Returns the limit that has been reached, if any. Existing connections are unaffected.
+    /// Returns the limit that refuses a newcomer, if any. Existing connections are unaffected.
     #[must_use]
     pub fn reached(&self) -> Option<Limit> {
-        if self.buffered.load(Ordering::Relaxed) >= self.buffered_max {
+        if self.buffers.bytes.load(Ordering::Relaxed) >= self.buffers.bytes_max {
+            self.buffers.waits.record(Wait::Shed);
             return Some(Limit::Memory);
         }
-        let waits = self.storage.as_ref().is_some_and(|signal| signal());
-        waits.then_some(Limit::StorageRequests)
+        if self.storage.as_ref().is_some_and(|signal| signal()) {
+            self.storage_waits.record(Wait::Shed);
+            return Some(Limit::StorageRequests);
+        }
+        None
+    }
+
+    /// Lets a new connection wait for the tasks that are ready to run. Only one connection for each worker thread does so at a
+    /// time, so they get in the more slowly the busier the runtime is.
+    pub(crate) async fn wait_for_cpu(&self) -> Result<(), Limit> {
+        let _place = self.cpu.enter().await.map_err(|_| Limit::Cpu)?;
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    pub(crate) fn lacks_cpu(&self) -> bool {
+        self.cpu.is_shedding()
+    }
+
+    /// Returns the log of the connections that were refused for lack of CPU.
+    #[must_use]
+    pub fn cpu_waits(&self) -> &WaitLog {
+        self.cpu.waits()
+    }
+
+    /// Returns the log of the clients that were refused or disconnected for lack of memory.
+    #[must_use]
+    pub fn memory_waits(&self) -> &WaitLog {
+        &self.buffers.waits
+    }
+
+    /// Returns the log of the clients that were refused because of the backlog of all storage nodes together.
+    #[must_use]
+    pub fn storage_waits(&self) -> &WaitLog {
+        &self.storage_waits
     }
 
     /// Starts tracking a connection's buffered bytes.
     #[must_use]
     pub fn track_usage(&self) -> BufferUsage {
         BufferUsage {
-            all: Arc::clone(&self.buffered),
+            all: Arc::clone(&self.buffers),
             own: 0,
         }
     }
@@ -62,10 +113,19 @@ impl BufferUsage {
     pub fn set(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.own, bytes);
         if bytes >= before {
-            self.all.fetch_add(bytes - before, Ordering::Relaxed);
+            self.all.bytes.fetch_add(bytes - before, Ordering::Relaxed);
         } else {
-            self.all.fetch_sub(before - bytes, Ordering::Relaxed);
+            self.all.bytes.fetch_sub(before - bytes, Ordering::Relaxed);
         }
+    }
+
+    /// Returns whether a stalled connection must be closed, because all together are close to the limit, and counts it if so.
+    pub(crate) fn sheds_stalled(&self) -> bool {
+        let is_scarce = self.all.bytes.load(Ordering::Relaxed) >= self.all.bytes_max / 4 * 3;
+        if is_scarce {
+            self.all.waits.record(Wait::Shed);
+        }
+        is_scarce
     }
 }
 
@@ -90,7 +150,7 @@ mod tests {
         one.set(10);
         assert_eq!(load.reached(), None);
         drop((one, other));
-        assert_eq!(load.buffered.load(Ordering::Relaxed), 0);
+        assert_eq!(load.buffers.bytes.load(Ordering::Relaxed), 0);
     }
 
     #[test]

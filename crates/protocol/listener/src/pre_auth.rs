@@ -66,7 +66,11 @@ impl Connections {
         let record_rejection =
             |limit| self.record_rejection(accept_options.metrics, limit, accept_options.protocol, &client);
         let before_login = |permit| Ok((permit, self.admission.before_login(&client)?));
-        let (permit, before_login) = match permit.and_then(before_login) {
+        let permits = match permit.and_then(before_login) {
+            Ok(permits) => self.load.wait_for_cpu().await.map(|()| permits),
+            Err(limit) => Err(limit),
+        };
+        let (permit, before_login) = match permits {
             Ok(permits) => permits,
             Err(limit) => {
                 record_rejection(limit);
@@ -94,6 +98,10 @@ impl Connections {
     }
 
     async fn refuse(&self, stream: Box<dyn ByteStream>, security: Security, text: Vec<u8>) {
+        // The handshake costs a large part of what serving the client would.
+        if matches!(security, Security::Implicit(_)) && self.load.lacks_cpu() {
+            return;
+        }
         let Some(_permit) = self.begin_refusal() else {
             return;
         };

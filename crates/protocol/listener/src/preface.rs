@@ -167,6 +167,10 @@ impl ByteStream for PrefacedStream {
     fn reset_when_dropped(&self) {
         self.stream.reset_when_dropped();
     }
+
+    fn is_reset(&self) -> bool {
+        self.stream.is_reset()
+    }
 }
 
 #[cfg(test)]

@@ -7,6 +7,11 @@ use tokio::net::{TcpListener, UnixListener};
 
 use crate::stream::ByteStream;
 
+/// Maximum output that waits in the kernel to be sent, in addition to what is in flight. The default lets a client that does not
+/// read take megabytes of a pool that all sockets share, and makes it look fast.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 256 * 1024;
+
 /// A bound socket that accepts connections from clients or MTAs.
 #[derive(Debug)]
 pub enum Listener {
@@ -34,6 +39,10 @@ impl Listener {
                 // Responses are written in full, so Nagle's algorithm would only delay them.
                 if let Err(error) = stream.set_nodelay(true) {
                     tracing::debug!(%error, "failed to set TCP_NODELAY");
+                }
+                #[cfg(target_os = "linux")]
+                if let Err(error) = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+                    tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
                 }
                 Ok((Box::new(stream), Peer::Network(address.ip().to_canonical())))
             }

@@ -15,6 +15,11 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {
     /// accepted by its kernel. Unsent output is lost.
     fn reset_when_dropped(&self) {}
 
+    /// Returns whether the peer has reset the connection. One that has only closed its sending side still expects responses.
+    fn is_reset(&self) -> bool {
+        false
+    }
+
     /// Removes the compression layer, and returns the inner stream with any uncompressed bytes already received.
     /// Returns `None` if there is no such layer.
     fn uncompressed(&mut self) -> Option<(Box<dyn ByteStream>, Vec<u8>)> {
@@ -41,6 +46,10 @@ impl ByteStream for tokio::net::TcpStream {
             tracing::debug!(%error, "failed to set SO_LINGER");
         }
     }
+
+    fn is_reset(&self) -> bool {
+        self.peer_addr().is_err()
+    }
 }
 
 impl ByteStream for tokio::net::UnixStream {}
@@ -55,6 +64,10 @@ impl<S: ByteStream> ByteStream for tls::TlsStream<S> {
     fn reset_when_dropped(&self) {
         self.transport().reset_when_dropped();
     }
+
+    fn is_reset(&self) -> bool {
+        self.transport().is_reset()
+    }
 }
 
 impl ByteStream for Box<dyn ByteStream> {
@@ -68,6 +81,10 @@ impl ByteStream for Box<dyn ByteStream> {
 
     fn reset_when_dropped(&self) {
         (**self).reset_when_dropped();
+    }
+
+    fn is_reset(&self) -> bool {
+        (**self).is_reset()
     }
 
     fn uncompressed(&mut self) -> Option<(Box<dyn ByteStream>, Vec<u8>)> {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use tls::MailServer;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
+use tokio::time::{Instant, timeout};
 use zeroize::Zeroize;
 
 use crate::deflate::DeflateStream;
@@ -31,6 +32,10 @@ const READ_BYTES: usize = 16 * 1024;
 const UNREAD_BYTES_MAX: usize = 2 * READ_BYTES;
 /// Timeout for closing a connection gracefully.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A client that has read nothing for this long is disconnected when buffer memory is scarce, so that newcomers are not refused.
+const STALL: Duration = Duration::from_secs(10);
+/// Interval at which slow work checks that its client is still there.
+const RESET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A connection's stream with its input and output buffers.
 pub struct Transport {
@@ -47,6 +52,8 @@ pub struct Transport {
     write_max: Duration,
     traffic: Option<Traffic>,
     held: Option<BufferUsage>,
+    /// See [`Self::set_pending_bytes`].
+    pending_bytes: usize,
     waited: Duration,
 }
 
@@ -65,6 +72,7 @@ impl Transport {
             write_max,
             traffic: None,
             held: None,
+            pending_bytes: 0,
             waited: Duration::ZERO,
         }
     }
@@ -88,9 +96,36 @@ impl Transport {
         self.waited
     }
 
+    /// Counts memory from which output is yet to be written as buffered, until the buffers are released.
+    pub fn set_pending_bytes(&mut self, bytes: usize) {
+        self.pending_bytes = bytes;
+    }
+
+    /// Awaits work that is of no use to a client that has gone.
+    ///
+    /// # Errors
+    ///
+    /// Fails, and drops the work, if the client resets the connection meanwhile.
+    pub async fn unless_reset<T>(&self, work: impl Future<Output = T>) -> io::Result<T> {
+        let mut work = pin!(work);
+        loop {
+            match timeout(RESET_CHECK_INTERVAL, &mut work).await {
+                Ok(done) => return Ok(done),
+                Err(_) if self.is_reset() => return Err(io::ErrorKind::ConnectionReset.into()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Returns whether the client has reset the connection.
+    #[must_use]
+    pub fn is_reset(&self) -> bool {
+        self.stream.is_reset()
+    }
+
     fn count_held(&mut self) {
         if let Some(held) = &mut self.held {
-            held.set(self.input.capacity() + self.output.capacity());
+            held.set(self.input.capacity() + self.output.capacity() + self.pending_bytes);
         }
     }
 
@@ -185,6 +220,7 @@ impl Transport {
         if self.unflushed {
             timed(
                 self.write_max,
+                self.held.as_ref(),
                 awaiting_client(&mut self.waited, pin!(self.stream.flush())),
             )
             .await?;
@@ -195,6 +231,7 @@ impl Transport {
 
     /// Releases the memory of empty buffers before waiting.
     pub fn release_buffers(&mut self) {
+        self.pending_bytes = 0;
         self.compact();
         if self.input.is_empty() {
             self.input = BytesMut::new();
@@ -223,7 +260,7 @@ impl Transport {
             self.stream.shutdown().await
         };
         // It no longer matters whether the client is listening.
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, close).await;
+        let _ = timeout(CLOSE_TIMEOUT, close).await;
     }
 
     /// Starts TLS after the response to STARTTLS has been sent, and returns the new TLS state. Input after the command
@@ -290,6 +327,7 @@ impl Transport {
         {
             let written = timed(
                 self.write_max,
+                self.held.as_ref(),
                 awaiting_client(&mut self.waited, pin!(self.stream.write(remaining))),
             )
             .await?;
@@ -318,14 +356,24 @@ pub fn take_line(remaining: &mut &[u8]) -> Option<Vec<u8>> {
     Some(text.unwrap_or(line).to_vec())
 }
 
-async fn timed<T>(limit: Duration, write: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    match tokio::time::timeout(limit, write).await {
-        Ok(result) => result,
-        Err(_) => Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            "write timed out: client is not reading",
-        )),
-    }
+async fn timed<T>(
+    limit: Duration,
+    held: Option<&BufferUsage>,
+    write: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let (began, mut write) = (Instant::now(), pin!(write));
+    let reason = loop {
+        let left = limit.saturating_sub(began.elapsed());
+        match timeout(left.min(STALL), &mut write).await {
+            Ok(result) => return result,
+            Err(_) if left <= STALL => break "write timed out: client is not reading",
+            Err(_) if held.is_some_and(BufferUsage::sheds_stalled) => {
+                break "client is not reading, and buffer memory is scarce";
+            }
+            Err(_) => {}
+        }
+    };
+    Err(io::Error::new(io::ErrorKind::TimedOut, reason))
 }
 
 #[cfg(test)]
@@ -376,6 +424,26 @@ mod tests {
             .decompress_vec(&sent[..read], &mut inflated, FlushDecompress::None)
             .unwrap();
         assert_eq!(inflated, [b'x'; 1024]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_client_is_disconnected_early_only_if_memory_is_scarce() {
+        const WRITE_MAX: Duration = Duration::from_secs(300);
+        for (others, expected) in [(0, WRITE_MAX), (80_000, STALL)] {
+            let load = crate::Load::new(100_000);
+            let mut other = load.track_usage();
+            other.set(others);
+            let (_client, server) = tokio::io::duplex(1024);
+            let mut transport = Transport::new(Box::new(server), 1024, WRITE_MAX);
+            transport.held = Some(load.track_usage());
+            transport.output().extend_from_slice(&[b'x'; 4096]);
+            let began = Instant::now();
+            assert_eq!(
+                transport.checkpoint().await.unwrap_err().kind(),
+                io::ErrorKind::TimedOut
+            );
+            assert_eq!(began.elapsed().as_secs(), expected.as_secs());
+        }
     }
 
     /// Whatever the caller does, input does not accumulate.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use audit::{Actor, Entry, Outcome, Via};
 use bytes::Bytes;
-use listener::{AdmissionPermit, Client, Connections, Limit, Protection};
+use listener::{AdmissionPermit, Client, Connections, Limit, Protection, Transport};
 use mailstore::StoreError;
 use mailstore::backend::BackendServer;
 use mailstore::ports::{
@@ -64,6 +64,11 @@ pub trait SaslPrompter: Send {
     /// storage as much as a failed one.
     fn on_abandoned(&mut self, reason: Self::Failure) -> Self::Failure {
         reason
+    }
+
+    /// Returns the client's connection, unless it is shared with other clients.
+    fn transport(&self) -> Option<&Transport> {
+        None
     }
 
     /// Returns the timeout for one storage response. The storage's own timeout is shorter; this one guards against a
@@ -186,7 +191,7 @@ impl Exchange<'_> {
         };
         let storage_max = client.storage_max();
         loop {
-            let step = timeout(storage_max, self.respond(message)).await;
+            let step = timeout(storage_max, self.respond(message, client.transport())).await;
             let step = step.unwrap_or(Err(StoreError::unavailable(
                 "timed out waiting for the login response",
             )));
@@ -205,7 +210,7 @@ impl Exchange<'_> {
     }
 
     /// Passes the client's next message to the storage and returns the next step.
-    async fn respond(&mut self, message: Bytes) -> Result<Step, StoreError> {
+    async fn respond(&mut self, message: Bytes, client: Option<&Transport>) -> Result<Step, StoreError> {
         if let Some(login) = self.proven.take() {
             if message.is_empty() {
                 return Ok(Step::Done(self.admit(login, None).await));
@@ -216,7 +221,10 @@ impl Exchange<'_> {
         let relayed = match self.relayed.take() {
             Some(relayed) => relayed,
             None => match self.names_in(&message) {
-                Some(named) => self.relay(named).await?,
+                Some(named) => match self.relay(named, client).await? {
+                    Some(relayed) => relayed,
+                    None => return Ok(Step::Done(Err(LoginFailure::Cancelled))),
+                },
                 None => return Ok(Step::Done(self.refuse(LoginFailure::Malformed).await)),
             },
         };
@@ -228,7 +236,12 @@ impl Exchange<'_> {
     /// # Errors
     ///
     /// Fails if the storage cannot decide the login or the process is overloaded.
-    pub async fn password(mut self, user: &[u8], password: &[u8]) -> Result<Verdict, StoreError> {
+    pub async fn password(
+        mut self,
+        user: &[u8],
+        password: &[u8],
+        client: Option<&Transport>,
+    ) -> Result<Verdict, StoreError> {
         self.mechanism_label = COMMAND;
         let texts = std::str::from_utf8(user)
             .ok()
@@ -242,7 +255,9 @@ impl Exchange<'_> {
             acts_for: None,
         };
         let named = self.names_in(message.expose()).unwrap_or_else(unreadable);
-        let relayed = self.relay(named).await?;
+        let Some(relayed) = self.relay(named, client).await? else {
+            return Ok(Err(LoginFailure::Cancelled));
+        };
         match self.forward(relayed, Bytes::from_owner(message)).await? {
             // PLAIN completes after one message.
             Step::Challenge(_) => Ok(self.refuse(LoginFailure::Malformed).await),
@@ -279,8 +294,13 @@ impl Exchange<'_> {
         sasl::claimed_names(self.mechanism, message, &self.logins.options.names)
     }
 
-    /// Starts the exchange on the account's storage node, unless the process is overloaded.
-    async fn relay(&mut self, named: ClaimedNames) -> Result<Box<dyn SaslExchange>, StoreError> {
+    /// Starts the exchange on the account's storage node, unless the process is overloaded. Returns `None` if the client
+    /// has gone while it waited. Once its credentials are being checked, the login goes on, so that a failure is logged.
+    async fn relay(
+        &mut self,
+        named: ClaimedNames,
+        client: Option<&Transport>,
+    ) -> Result<Option<Box<dyn SaslExchange>>, StoreError> {
         let request = LoginRequest {
             user: named.user.clone(),
             ..self.request.clone()
@@ -290,12 +310,22 @@ impl Exchange<'_> {
             self.record(LoginOutcome::Unavailable, Some(limit));
             return Err(StoreError::Overloaded);
         }
-        let begun = in_span(
+        let begin = in_span(
             storage_span!("login"),
             self.logins.authentication.begin_login(request),
-        )
-        .await;
-        begun.inspect_err(|_| self.record_unavailable())
+        );
+        let begun = match client {
+            Some(client) => client
+                .unless_reset(begin)
+                .await
+                .ok()
+                .filter(|_| !client.is_reset()),
+            None => Some(begin.await),
+        };
+        if begun.is_none() {
+            self.record(LoginOutcome::Aborted, None);
+        }
+        begun.transpose().inspect_err(|_| self.record_unavailable())
     }
 
     async fn forward(

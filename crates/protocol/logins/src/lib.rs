@@ -33,4 +33,4 @@ pub use passthrough::{
 };
 pub use registration::{SessionEnd, ended, session_end};
 pub use session::{StorageSession, error_type, log_error};
-pub use traced::{traced_stream, traced_upload};
+pub use traced::{session_upload, traced_stream};

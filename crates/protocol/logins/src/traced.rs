@@ -1,10 +1,12 @@
 //! Counts the waits for streams and uploads as storage's time.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::StoreError;
-use mailstore::ports::{BlobUpload, BoxStream, Piece, StoredBlob};
+use mailstore::ports::{BlobUpload, BoxStream, Caller, Piece, StoredBlob};
 use trace_context::{end_call, storage_span};
 use tracing::{Instrument, Span};
 
@@ -36,25 +38,40 @@ pub fn traced_stream<T: Send + 'static>(
     items.fuse().boxed()
 }
 
-/// Gives each step of an upload a span.
+/// Gives each step of a session's upload a span, and the session's current caller: an upload can outlast a token.
 #[must_use]
-pub fn traced_upload(upload: Box<dyn BlobUpload>) -> Box<dyn BlobUpload> {
-    Box::new(TracedUpload(upload))
+pub fn session_upload(
+    upload: Box<dyn BlobUpload>,
+    caller: impl Fn() -> Arc<Caller> + Send + 'static,
+) -> Box<dyn BlobUpload> {
+    let caller = Box::new(caller);
+    Box::new(SessionUpload { upload, caller })
 }
 
-struct TracedUpload(Box<dyn BlobUpload>);
+struct SessionUpload {
+    upload: Box<dyn BlobUpload>,
+    caller: Box<dyn Fn() -> Arc<Caller> + Send>,
+}
+
+impl SessionUpload {
+    fn renewed(&mut self) -> &mut dyn BlobUpload {
+        self.upload.renew_caller(&(self.caller)());
+        &mut *self.upload
+    }
+}
 
 #[async_trait]
-impl BlobUpload for TracedUpload {
+impl BlobUpload for SessionUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        in_span(storage_span!(wait: "upload"), self.0.push(bytes)).await
+        in_span(storage_span!(wait: "upload"), self.renewed().push(bytes)).await
     }
 
     async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
-        in_span(storage_span!(wait: "upload"), self.0.push_piece(piece)).await
+        in_span(storage_span!(wait: "upload"), self.renewed().push_piece(piece)).await
     }
 
-    async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {
-        in_span(storage_span!("finish_upload"), self.0.finish()).await
+    async fn finish(mut self: Box<Self>) -> Result<StoredBlob, StoreError> {
+        self.renewed();
+        in_span(storage_span!("finish_upload"), self.upload.finish()).await
     }
 }

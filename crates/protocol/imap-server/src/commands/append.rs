@@ -63,7 +63,7 @@ pub(super) async fn append(connection: &mut Connection, append: Append) -> Comma
             _ => return Err(Disconnect::Silent.into()),
         };
     }
-    let added = connection.in_progress(add(&destination, taken)).await?;
+    let added = connection.commit_in_progress(add(&destination, taken)).await?;
     let Reply::Appended(appended) = added? else {
         return Err(super::unexpected_reply());
     };

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use imap_wire::parse::{AuthenticateLine, authenticate_line};
 use imap_wire::response::{self, ResponseCode};
 use imap_wire::types::{Atom, Secret};
+use listener::Transport;
 use logins::SaslPrompter;
 use sasl::Mechanism;
 
@@ -55,6 +56,10 @@ impl SaslPrompter for Connection {
             },
             _ => Err(Completion::bad("Invalid SASL response").into()),
         }
+    }
+
+    fn transport(&self) -> Option<&Transport> {
+        Some(&self.client.transport)
     }
 
     fn on_abandoned(&mut self, reason: Failure) -> Failure {

@@ -144,14 +144,17 @@ async fn execute(
                 target,
             },
         };
-        match connection.in_progress(store.change_messages(command)).await? {
+        match connection
+            .commit_in_progress(store.change_messages(command))
+            .await?
+        {
             Ok(Reply::Copied(copied)) => Ok((copied, false)),
             Ok(_) => return Err(super::unexpected_reply()),
             Err(error) => Err(error),
         }
     } else {
         let transfer = transfer::transfer(&store, kind, (mailbox, uids), target, requires_all);
-        connection.in_progress(transfer).await?
+        connection.commit_in_progress(transfer).await?
     };
     match copied {
         Ok((copied, more)) => {

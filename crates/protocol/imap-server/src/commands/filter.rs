@@ -53,7 +53,7 @@ pub(super) async fn filter(connection: &mut Connection, tag: &Tag, filtering: Fi
         spent: Duration::ZERO,
     };
     loop {
-        let result = connection.in_progress(store.filter(&program)).await??;
+        let result = connection.commit_in_progress(store.filter(&program)).await??;
         if let Some(diagnostics) = &result.diagnostics {
             if program.spent.is_zero() {
                 // §3.4: it means that no message was touched.

@@ -25,7 +25,8 @@ pub(super) async fn login(connection: &mut Connection, user: &[u8], password: &S
     }
     let services = Arc::clone(&connection.services);
     let exchange = begin(connection, &services, Mechanism::Plain);
-    let verdict = exchange.password(user, password.expose()).await?;
+    let client = Some(&connection.client.transport);
+    let verdict = exchange.password(user, password.expose(), client).await?;
     conclude(connection, verdict)
 }
 

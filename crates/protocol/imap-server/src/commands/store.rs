@@ -73,7 +73,10 @@ async fn submit(
         unchanged_since: unchanged_since.map(convert::modseq),
     };
     let store = connection.store()?;
-    match connection.in_progress(store.change_messages(command)).await?? {
+    match connection
+        .commit_in_progress(store.change_messages(command))
+        .await??
+    {
         Reply::Stored(stored) => Ok(stored),
         _ => Err(super::unexpected_reply()),
     }

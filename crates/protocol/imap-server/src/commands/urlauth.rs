@@ -29,6 +29,14 @@ pub(super) struct AuthorizedMessage {
     /// A handle to the owner's account, valid only for this message.
     pub(super) store: Arc<AccountStore>,
     pub(super) linked: UrlAuthMessage,
+    pub(super) url: SignedUrl,
+}
+
+/// A URL with its token, by which its message can be resolved again.
+#[derive(Clone)]
+pub(super) struct SignedUrl {
+    pub(super) link: UrlAuth,
+    pub(super) token: Bytes,
 }
 
 /// Resolves a URL with a token to its message; `None` if the URL is invalid for any reason.
@@ -43,12 +51,12 @@ pub(super) async fn open(
         return Ok(None);
     };
     let owner_store = store.for_account(owner);
-    let linked = owner_store
-        .open_link(&link, &Bytes::copy_from_slice(token))
-        .await?;
+    let token = Bytes::copy_from_slice(token);
+    let linked = owner_store.open_link(&link, &token).await?;
     Ok(linked.map(|linked| AuthorizedMessage {
         store: owner_store,
         linked,
+        url: SignedUrl { link, token },
     }))
 }
 

@@ -25,6 +25,8 @@ mod notify;
 #[cfg(test)]
 mod outcomes;
 #[cfg(test)]
+mod overload;
+#[cfg(test)]
 mod passthrough;
 #[cfg(test)]
 mod races;
@@ -36,6 +38,8 @@ mod resync;
 mod security;
 #[cfg(test)]
 mod shared_addresses;
+#[cfg(test)]
+mod slow_clients;
 #[cfg(test)]
 mod storage;
 #[cfg(test)]

@@ -46,6 +46,7 @@ type StoreResult<T> = Result<T, StoreError>;
 const NODES: usize = 3;
 /// How long an election takes after the leader is lost.
 const ELECTION: Duration = Duration::from_millis(1200);
+const TICKET_LIFETIME: Duration = Duration::from_secs(60);
 const NOT_HERE: StoreError = StoreError::unavailable("not supported in these tests");
 
 /// How a leader loses its leadership.
@@ -85,6 +86,15 @@ struct State {
     /// The number of fault points passed so far.
     fault_points: u64,
     planned: Option<(u64, Loss)>,
+    /// When the newest ticket was signed.
+    signed: tokio::time::Instant,
+    /// The token of the newest upload.
+    upload_token: Bytes,
+    /// The leader serves one call at a time, and each takes this long.
+    call_time: Duration,
+    busy_until: tokio::time::Instant,
+    /// Each open stream and upload holds a clone.
+    open: Arc<()>,
 }
 
 #[derive(Clone, Default)]
@@ -110,6 +120,11 @@ impl Replicas {
                 nodes: Default::default(),
                 fault_points: 0,
                 planned: None,
+                signed: tokio::time::Instant::now(),
+                upload_token: Bytes::new(),
+                call_time: Duration::ZERO,
+                busy_until: tokio::time::Instant::now(),
+                open: Arc::default(),
             })),
             store: store.clone(),
         }
@@ -162,6 +177,38 @@ impl Replicas {
     /// Returns the number of fault points passed so far.
     pub fn fault_points(&self) -> u64 {
         self.state.lock().fault_points
+    }
+
+    /// Returns the number of streams and uploads that are open at the nodes.
+    pub fn open_transfers(&self) -> usize {
+        Arc::strong_count(&self.state.lock().open) - 1
+    }
+
+    /// Returns the session token of the newest upload.
+    pub fn upload_token(&self) -> Bytes {
+        self.state.lock().upload_token.clone()
+    }
+
+    /// Limits the leader to one call in this time.
+    pub fn set_call_time(&self, time: Duration) {
+        self.state.lock().call_time = time;
+    }
+
+    async fn wait_for_turn(&self) {
+        let served = {
+            let mut state = self.state.lock();
+            if state.call_time.is_zero() {
+                return;
+            }
+            state.busy_until = state.busy_until.max(tokio::time::Instant::now()) + state.call_time;
+            state.busy_until
+        };
+        tokio::time::sleep_until(served).await;
+    }
+
+    fn counted<T: 'static>(&self, items: BoxStream<T>) -> BoxStream<T> {
+        let open = Arc::clone(&self.state.lock().open);
+        items.inspect(move |_| drop(Arc::clone(&open))).boxed()
     }
 
     /// Returns whether the scheduled loss has happened.
@@ -231,6 +278,7 @@ impl Replica {
     /// Makes a call on the leader, which may be lost before or after it.
     async fn call<T>(&self, call: impl Future<Output = StoreResult<T>>) -> StoreResult<T> {
         self.check()?;
+        self.replicas.wait_for_turn().await;
         let loss = self.replicas.pass();
         match loss {
             None => call.await,
@@ -266,7 +314,7 @@ impl Replica {
                 Err(error) => Some((Err(error), (items, node, true))),
             }
         });
-        Ok(items.boxed())
+        Ok(self.replicas.counted(items.boxed()))
     }
 
     /// Like [`call`](Self::call), for a stream that breaks when its node is killed.
@@ -332,6 +380,7 @@ impl Mail for Replica {
         uids: UidSet,
         parts: MessageParts,
     ) -> StoreResult<BoxStream<StoreResult<Vec<FetchedMessage>>>> {
+        self.replicas.state.lock().signed = tokio::time::Instant::now();
         self.stream(self.store().messages(caller, mailbox, uids, parts))
             .await
     }
@@ -354,6 +403,9 @@ impl Mail for Replica {
         ranges: Vec<ContentRange>,
     ) -> StoreResult<BoxStream<StoreResult<ContentChunk>>> {
         self.is_reached()?;
+        if self.replicas.state.lock().signed.elapsed() > TICKET_LIFETIME {
+            return Err(StoreError::Unauthorized);
+        }
         let node = self.clone();
         let chunks = self
             .store()
@@ -365,7 +417,7 @@ impl Mail for Replica {
             }
             node.is_reached().and(chunk)
         });
-        Ok(chunks.boxed())
+        Ok(self.replicas.counted(chunks.boxed()))
     }
 
     async fn sign_urlauth(&self, caller: &Caller, link: &UrlAuth) -> StoreResult<Bytes> {
@@ -378,6 +430,7 @@ impl Mail for Replica {
         link: &UrlAuth,
         token: &Bytes,
     ) -> StoreResult<Option<UrlAuthMessage>> {
+        self.replicas.state.lock().signed = tokio::time::Instant::now();
         self.call(self.store().resolve_urlauth(caller, link, token)).await
     }
 
@@ -414,9 +467,12 @@ impl Mail for Replica {
 
     /// As over gRPC, a non-leader is detected only when bytes arrive.
     async fn upload(&self, caller: &Caller, size: u64) -> StoreResult<Box<dyn BlobUpload>> {
+        self.replicas.state.lock().upload_token = caller.token.clone();
+        let upload = self.store().upload(caller, size).await?;
         Ok(Box::new(Upload {
-            upload: self.store().upload(caller, size).await?,
+            upload,
             node: self.clone(),
+            _open: Arc::clone(&self.replicas.state.lock().open),
         }))
     }
 
@@ -428,6 +484,7 @@ impl Mail for Replica {
 struct Upload {
     upload: Box<dyn BlobUpload>,
     node: Replica,
+    _open: Arc<()>,
 }
 
 #[async_trait]

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::StreamExt;
 use imap_wire::response::FetchWriter;
 use mail_message::SummaryRef;
 use mailstore::message::MessageRecord;
 use mailstore::ports::content::extend_without_nul;
-use mailstore::query::{ContentTicket, FetchedMessage, MessageParts};
+use mailstore::query::{ContentChunk, ContentTicket, FetchedMessage, MessageParts};
 use mailstore::{StoreError, Uid, UidSet};
 
 use super::FetchJob;
@@ -89,6 +90,9 @@ async fn write_batch(
     batch: Vec<FetchedMessage>,
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
+    let summaries = batch.iter().filter_map(|fetched| fetched.summary.as_ref());
+    let bytes = size_of_val(&*batch) + summaries.map(Bytes::len).sum::<usize>();
+    connection.client.transport.set_pending_bytes(bytes);
     let selected = connection.selected()?;
     let (sequence, recent) = (Arc::clone(selected.sequence()), selected.recent().clone());
     let mailbox = selected.mailbox;
@@ -283,16 +287,17 @@ pub(super) async fn stream(
 ) -> Result<(), Failure> {
     let mut sent = 0;
     loop {
-        let chunk = reader.next().await.map_err(abort_response)?;
-        sent += chunk.bytes.len() as u64;
-        if sent > announced || (chunk.last && sent < announced) {
+        let ContentChunk { bytes, last, .. } = reader.next().await.map_err(abort_response)?;
+        sent += bytes.len() as u64;
+        if sent > announced || (last && sent < announced) {
             return Err(abort_response(StoreError::Internal(
                 "content length differs from the announced length".to_owned(),
             )));
         }
-        extend_without_nul(connection.out(), &chunk.bytes);
+        extend_without_nul(connection.out(), &bytes);
+        drop(bytes);
         connection.client.transport.checkpoint().await?;
-        if chunk.last {
+        if last {
             return Ok(());
         }
     }

@@ -2,18 +2,23 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
 use mail_message::Span;
 use mailstore::ports::{BoxStream, Caller};
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
 use mailstore::{MailboxId, StoreError};
+use tokio::time::Instant;
 
 use super::pieces::{self, Piece};
 use crate::account_store::AccountStore;
+use crate::commands::urlauth::SignedUrl;
 
 /// Maximum bytes to read and discard, which is faster than a new request.
 const DISCARD_BYTES_MAX: u32 = 256 * 1024;
+/// A failure with a ticket of this age may be due to its expiry.
+const TICKET_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Whether a requested message's content can be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,6 +36,8 @@ pub(super) struct ContentReader {
     mailbox: MailboxId,
     /// Authorizes reading from any replica, if the leader issued one.
     ticket: Option<ContentTicket>,
+    /// The URL that the ticket is for, and when it was last resolved. Its holder cannot read the message without a ticket.
+    url: Option<(SignedUrl, Instant)>,
     /// The remaining ranges; the first shrinks as its bytes arrive.
     rest: VecDeque<ContentRange>,
     stream: Option<BoxStream<Result<ContentChunk, StoreError>>>,
@@ -51,9 +58,18 @@ impl ContentReader {
             store,
             mailbox,
             ticket,
+            url: None,
             rest: ranges.into(),
             stream: None,
             peeked: None,
+        }
+    }
+
+    /// Lets the reader renew its ticket, which a slow client's read can outlast.
+    pub(super) fn authorized_by(self, url: SignedUrl) -> Self {
+        Self {
+            url: Some((url, Instant::now())),
+            ..self
         }
     }
 
@@ -152,10 +168,23 @@ impl ContentReader {
                 Some(Err(StoreError::Unauthorized)) if self.store.has_renewed(&self.caller) => {
                     self.stream = None;
                 }
-                Some(Err(error)) => return Err(error),
+                Some(Err(error)) => self.renew_ticket(error).await?,
                 None => return Err(StoreError::unavailable("content stream ended prematurely")),
             }
         }
+    }
+
+    /// Continues with a new ticket if an expired one may have caused the error, and otherwise returns it.
+    async fn renew_ticket(&mut self, error: StoreError) -> Result<(), StoreError> {
+        let url = self.url.as_mut();
+        let Some((url, resolved)) = url.filter(|(_, resolved)| resolved.elapsed() >= TICKET_AGE_MAX) else {
+            return Err(error);
+        };
+        *resolved = Instant::now();
+        let linked = self.store.open_link(&url.link, &url.token).await?.ok_or(error)?;
+        self.ticket = ContentTicket::of(&[linked.message]);
+        self.stream = None;
+        Ok(())
     }
 
     fn advance(&mut self, chunk: &ContentChunk) {

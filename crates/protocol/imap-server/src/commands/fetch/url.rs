@@ -103,6 +103,7 @@ fn reader(authorized: &AuthorizedMessage, pieces: &[Piece]) -> ContentReader {
         (authorized.linked.mailbox, ticket),
         ranges,
     )
+    .authorized_by(authorized.url.clone())
 }
 
 /// Returns the BODYSTRUCTURE of the URL's part, from the structure that this client sees or else from the full one. A
