@@ -41,6 +41,11 @@ impl Pool {
         self.run_as(CallCost::Long, work).await
     }
 
+    /// Waits as long as work would wait for a thread.
+    pub async fn wait_for_turn(&self) {
+        drop(self.running.acquire().await);
+    }
+
     /// As [`run`](Self::run), but runs short work inline as long as it is measured to be fast.
     ///
     /// # Errors

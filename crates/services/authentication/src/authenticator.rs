@@ -17,6 +17,7 @@ use sasl::{
     LoginCacheOptions, NameRules, PasswordCheck, PasswordHash, PasswordLocation, Salts, ScramVerifier,
     Verifiers,
 };
+use throttle::{AdmissionQueue, WaitLog};
 use tokio::sync::Notify;
 use topology::FeatureLevel;
 
@@ -55,6 +56,8 @@ pub struct Authenticator {
     pub(crate) decoy: RwLock<DecoyCredentials>,
     pub(crate) guard: Arc<LoginGuard>,
     hashers: Pool,
+    /// Where logins wait for the hashers. New passwords do not, because they are never shed.
+    logins: AdmissionQueue,
     missing_scram: Notify,
     /// Signals that a master user's session was registered.
     pub(crate) master_admitted: Notify,
@@ -78,6 +81,7 @@ impl Authenticator {
                 options.hashers,
                 options.hashers_waiting,
             ),
+            logins: AdmissionQueue::fixed(options.hashers, options.hashers_waiting),
             provisioner: Provisioner {
                 store: store.clone(),
                 identities,
@@ -95,6 +99,12 @@ impl Authenticator {
     #[must_use]
     pub fn provisioner(&self) -> &Provisioner {
         &self.provisioner
+    }
+
+    /// Returns the log of the logins that were refused because password hashing is overloaded.
+    #[must_use]
+    pub fn hashing_waits(&self) -> &WaitLog {
+        self.logins.waits()
     }
 
     /// Replaces the decoy credentials used for unknown users.
@@ -129,8 +139,14 @@ impl Authenticator {
         if let Some(verdict) = self.guard.recall(&check) {
             return Ok(CheckOutcome::Decided(verdict));
         }
+        let place = self.logins.enter().await.map_err(|_| StoreError::Overloaded)?;
         let (guard, claimant) = (Arc::clone(&self.guard), claimant.clone());
-        self.hashers.run(move || guard.run(&claimant, &check)).await
+        // The hash goes on if the login is cancelled, so it holds the place itself.
+        let hash = move || {
+            let _place = place;
+            guard.run(&claimant, &check)
+        };
+        self.hashers.run(hash).await
     }
 
     /// Returns the stored form of a new password or an imported hash.

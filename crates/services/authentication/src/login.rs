@@ -44,6 +44,8 @@ impl Authenticator {
                 .read_barrier(self.store.group_of(account))
                 .await?;
         }
+        // A proxy admits logins at the pace of this response, so it must wait for the disk as reads do.
+        self.store.content_pool().wait_for_turn().await;
         if let Some(pass) = &request.handoff_token {
             let claims = self
                 .store
