@@ -6,6 +6,7 @@ mod consistency;
 mod disks;
 mod domains;
 mod isolation;
+pub(crate) mod load;
 mod nodes;
 mod offload;
 pub(crate) mod processes;
@@ -17,7 +18,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 17] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 18] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -27,6 +28,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         disks::problems,
         nodes::absent,
         services::problems,
+        load::problems,
         redundancy::problems,
         nodes::differing_settings,
         certificates::problems,

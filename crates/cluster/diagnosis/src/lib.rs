@@ -18,6 +18,7 @@ mod verdict;
 mod wording;
 
 pub use checks::backups::reported as backup_problems;
+pub use checks::load::Resource;
 pub use checks::redundancy::zone_summary;
 pub use cluster_state::{ClusterState, format_groups};
 pub use fix::Fix;

@@ -10,6 +10,8 @@ pub enum Check {
     Nodes,
     /// The processes that clients and MTAs connect to.
     Proxies,
+    /// The requests of users that were shed, timed out or waited long.
+    Load,
     /// The spread of voters over zones.
     Zones,
     /// The expiry of certificates.
@@ -40,9 +42,10 @@ pub enum Check {
 
 impl Check {
     /// All checks, in the order in which they are shown.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Nodes,
         Self::Proxies,
+        Self::Load,
         Self::Zones,
         Self::Certificates,
         Self::Disks,
@@ -64,6 +67,7 @@ impl Check {
         match self {
             Self::Nodes => "nodes",
             Self::Proxies => "proxies",
+            Self::Load => "load",
             Self::Zones => "zones",
             Self::Certificates => "certificates",
             Self::Disks => "disks",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mailstore::ids::NodeId;
-use rpc::{BackupHealth, CertificateView, LastBackup, NodeReport, ProcessReport, ServiceReport};
+use rpc::{BackupHealth, CertificateView, LastBackup, NodeReport, ProcessReport, ServiceReport, WaitReport};
 use topology::{FeatureLevel, NodeState};
 
 use crate::{Check, CheckState, ClusterState, Diagnosis, Problem, status_page};
@@ -52,6 +52,58 @@ fn healthy_cluster_has_no_finding() {
     assert_eq!(healthy.verdict(), "All is well.");
     assert_eq!(healthy.check_state(Check::Proxies), CheckState::Ok);
     assert_eq!(healthy.check_state(Check::Smarthost), CheckState::Unused);
+}
+
+#[test]
+fn waits_of_users_name_the_process_and_the_resource() {
+    let waits = |resource: &str, node: Option<&str>, [shed, timed_out, long]: [u64; 3]| WaitReport {
+        resource: resource.to_owned(),
+        node: node.map(str::to_owned),
+        long,
+        timed_out,
+        shed,
+    };
+    let reporting = |of_proxy: Vec<WaitReport>| {
+        after(|_, processes| {
+            for process in processes.iter_mut() {
+                process.waits = vec![waits("password-hashing", None, [0; 3])];
+            }
+            processes[3].waits = of_proxy;
+        })
+    };
+    let idle = reporting(vec![waits("cpu", None, [0; 3])]);
+    assert_eq!(
+        (idle.problems.len(), idle.check_state(Check::Load)),
+        (0, CheckState::Ok)
+    );
+    assert_eq!(
+        reporting(Vec::new()).check_state(Check::Load),
+        CheckState::Unknown
+    );
+    let busy = reporting(vec![
+        waits("cpu", None, [1, 0, 0]),
+        waits("storage", Some("node-2"), [0, 2, 3]),
+        waits("gpu", None, [4, 0, 0]),
+    ]);
+    assert_eq!(busy.check_state(Check::Load), CheckState::Problem);
+    check(
+        &busy,
+        &[
+            (
+                "users of mail-1 wait for its CPU: 1 request refused in the last 30 seconds",
+                "facteur doctor",
+            ),
+            (
+                "users of mail-1 wait for node-2: 2 requests timed out, 3 requests kept waiting for 5 seconds or more in the last \
+                 30 seconds",
+                "facteur group list",
+            ),
+            (
+                "users of mail-1 wait for gpu: 4 requests refused in the last 30 seconds",
+                "facteur doctor",
+            ),
+        ],
+    );
 }
 
 #[test]

@@ -99,6 +99,7 @@ impl Diagnosis {
         let (is_used, is_known) = match check {
             Check::Nodes | Check::Certificates | Check::Disks => (true, true),
             Check::Proxies => (self.has_running_proxy(), false),
+            Check::Load => (checks::load::is_reported(self), false),
             Check::Zones => (nodes.any(|node| !node.zone.is_empty()), true),
             Check::Backups => (backups.any(|backup| backup.is_configured), has_reports),
             Check::Restart

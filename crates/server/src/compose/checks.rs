@@ -8,6 +8,7 @@ mod heartbeats;
 mod own_report;
 mod restart;
 mod status_page;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use heartbeats::Heartbeats;
 pub use own_report::OwnReport;
 pub use restart::{CheckSettings, Launch, RestartCheck};
 pub use status_page::StatusPage;
+use waits::Waits;
 
 /// Timeout for another node's report, which includes the timeout of its probes.
 const PEER_TIMEOUT: Duration = Duration::from_secs(7);
@@ -49,6 +51,11 @@ impl Checks {
             dialers,
             clients: Mutex::default(),
         }
+    }
+
+    /// Returns the waits that this process reports.
+    pub fn waits(&self) -> &Waits {
+        &self.own.waits
     }
 
     /// Returns the clients of these nodes, and closes all others.

@@ -86,6 +86,7 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
         .with_default_backends(options::passthrough::default_backends(&context.settings))
         .with_delimiters(options::lmtp::subaddresses(&context.settings))
         .with_request_limits(options::accounts::requests(&context.settings))
+        .with_read_ahead(options::accounts::shared_memory_bytes(&context.settings))
         .with_near(near.into_iter().collect()))
 }
 

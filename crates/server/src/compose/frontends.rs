@@ -8,7 +8,7 @@ use host::tcp_socket::Socket;
 use http_server::HttpServer;
 use imap_server::Proxy;
 use line_protocol::{Service, ServiceParts};
-use listener::{OverloadSignal, Security};
+use listener::{Load, OverloadSignal, Security};
 use lmtp::{Lmtp, LmtpParts};
 use logins::{LacksScramSignal, LoginOptions, PassthroughConnector, StorageLevel, StorageLevelSignal};
 use mailstore::ports::BackendDelivery;
@@ -139,6 +139,13 @@ impl Frontends {
     /// Returns the routers to storage, which share one spool.
     pub fn routers(&self) -> Vec<Router> {
         self.routers.clone()
+    }
+
+    /// Returns the load of each protocol that users connect to.
+    pub fn loads(&self) -> impl Iterator<Item = &Load> {
+        let line_protocols = [&self.pop3, &self.managesieve].into_iter().flatten();
+        let imap = self.imap.iter().map(|(proxy, _)| proxy.load());
+        imap.chain(line_protocols.map(|(service, _)| service.load()))
     }
 
     /// Spawns the topology watchers, and an accept loop for each socket of each service.

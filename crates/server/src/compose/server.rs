@@ -106,7 +106,7 @@ impl Server {
         if context.topology.nodes.is_empty() && storage.is_none() {
             wait_for_topology(&access).await;
         }
-        let frontends = open_frontends(&context, storage.as_ref(), &clients, metrics.as_ref())?;
+        let frontends = open_frontends(&context, storage.as_ref(), &clients, &checks, metrics.as_ref())?;
         let mut server = Self {
             presence: Arc::new(context.data.presence()),
             addresses,
@@ -208,6 +208,7 @@ fn open_frontends(
     context: &ProcessContext,
     storage: Option<&Storage>,
     clients: &Clients,
+    checks: &Checks,
     metrics: Option<&Metrics>,
 ) -> Result<Frontends, Failure> {
     let storage_access = StorageAccess {
@@ -215,7 +216,9 @@ fn open_frontends(
         known: context.known.follow(),
     };
     let frontends = Frontends::open(context, &storage_access, clients, metrics)?;
+    checks.waits().connect(&frontends, storage_access.local);
     if let Some(metrics) = metrics {
+        checks.waits().measure(&metrics.meter("server"));
         gauges::observe(metrics, context, &context.known, storage, frontends.routers());
         if let Some(sources) = &clients.sources {
             sources.measure(&metrics.meter("server"));

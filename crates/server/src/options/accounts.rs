@@ -18,9 +18,9 @@ use super::memory::MemoryBudget;
 use super::storage::message_bytes_max;
 use crate::machine::Machine;
 
-/// The part of the memory budget that uploads share, and its upper bound.
-const SPOOL_MEMORY_DIVISOR: u64 = 32;
-const SPOOL_MEMORY_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// The part of the memory budget that uploads share, and its upper bound. Downloads share as much again.
+const SHARED_MEMORY_DIVISOR: u64 = 32;
+const SHARED_MEMORY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The special uses by name (RFC 6154 §2, RFC 8457).
 const USES: &[(&str, SpecialUse)] = &[
@@ -170,14 +170,17 @@ fn spool_options(settings: &Settings, directory: PathBuf) -> SpoolOptions {
         memory_bytes_max: limits.append_memory_bytes_max.bytes(),
         shared_memory_bytes: match settings.is_set("limits.append_memory_bytes_max") {
             true => 0,
-            false => {
-                (MemoryBudget::of(settings).bytes.bytes() / SPOOL_MEMORY_DIVISOR).min(SPOOL_MEMORY_BYTES_MAX)
-            }
+            false => shared_memory_bytes(settings),
         },
         total_bytes_max,
         account_bytes_max: share(limits.spool_bytes_per_account_max),
         delivery_bytes_max: share(limits.spool_bytes_for_lmtp_max),
     }
+}
+
+/// Returns the memory that is lent to fast transfers in one direction.
+pub fn shared_memory_bytes(settings: &Settings) -> u64 {
+    (MemoryBudget::of(settings).bytes.bytes() / SHARED_MEMORY_DIVISOR).min(SHARED_MEMORY_BYTES_MAX)
 }
 
 /// Returns the request limits per storage node.

@@ -205,6 +205,12 @@ impl Node {
         &self.delivery.webhooks
     }
 
+    /// Returns the service that checks logins.
+    #[must_use]
+    pub fn authenticator(&self) -> &Authenticator {
+        &self.authenticator
+    }
+
     /// Enables backups. Call it before maintenance starts; only the first call has an effect.
     pub fn enable_backups(&self, options: BackupOptions, replicas: Replicas) {
         self.backups.enable(options, replicas);

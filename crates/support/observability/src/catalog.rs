@@ -12,8 +12,8 @@ mod labels;
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, API_RESULT, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX,
     KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER,
-    PROTOCOL, REPLICA, REQUEST, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME, VERSION,
-    WEBHOOK,
+    PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME,
+    VERSION, WAIT, WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -212,6 +212,11 @@ pub const METRICS: &[Metric] = &[
         "facteur_storage_requests_refused",
         &[],
         "Requests to storage nodes rejected because the queue was full.",
+    ),
+    counter(
+        "facteur_waits",
+        &[RESOURCE, WAIT],
+        "Requests of clients that waited 5 seconds for a resource, timed out, or were shed because it is overloaded.",
     ),
     seconds(
         "facteur_storage_request_duration",

@@ -68,6 +68,7 @@ fn subject(check: Check) -> &'static str {
         Check::Collector => "the collector",
         Check::Nodes
         | Check::Proxies
+        | Check::Load
         | Check::Zones
         | Check::Certificates
         | Check::Disks
@@ -110,7 +111,7 @@ pub(super) fn advice(check: Check) -> &'static str {
         Check::Collector => {
             "Repair the collector, or correct `[telemetry]` and restart the process. Then test it."
         }
-        Check::Nodes | Check::Proxies | Check::Zones | Check::Certificates | Check::Disks => {
+        Check::Nodes | Check::Proxies | Check::Load | Check::Zones | Check::Certificates | Check::Disks => {
             "Repair the service, then test it."
         }
     }

@@ -14,7 +14,7 @@ use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::RestartCheck;
+use super::{RestartCheck, Waits};
 use crate::compose::ProcessContext;
 use crate::compose::clients::Clients;
 use crate::compose::storage::Storage;
@@ -38,6 +38,7 @@ pub struct OwnReport {
     probes: Probes,
     restart: RestartCheck,
     metrics: Option<Metrics>,
+    pub(super) waits: Waits,
     /// When the last probes ended, and what they found. The lock is held while they run, so that requests share them.
     probed: Mutex<Option<(Instant, Vec<ServiceReport>)>>,
 }
@@ -84,6 +85,7 @@ impl OwnReport {
             free_bytes: Arc::new(move || disk.free_bytes().ok()),
             probes: Probes::new(settings, clients.clone(), context.known.clone())?,
             probed: Mutex::default(),
+            waits: Waits::default(),
             restart,
             metrics,
         })
@@ -106,6 +108,7 @@ impl OwnReport {
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             foreign_callers: self.members.foreign_callers(),
+            waits: self.waits.report(),
             ..self.fixed.clone()
         }
     }

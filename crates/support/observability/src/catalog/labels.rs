@@ -203,7 +203,18 @@ pub(super) const ADMISSION: Label = Label {
         "memory",
         "storage-requests",
         "proxy-header",
+        "cpu",
     ]),
+};
+
+pub(super) const RESOURCE: Label = Label {
+    name: "resource",
+    values: Values::Listed(&["cpu", "memory", "storage", "content", "password-hashing"]),
+};
+
+pub(super) const WAIT: Label = Label {
+    name: "outcome",
+    values: Values::Listed(&["long", "timeout", "shed"]),
 };
 
 pub(super) const REQUEST: Label = Label {
