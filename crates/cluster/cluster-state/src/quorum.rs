@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::slots::SlotSet;
 use topology::{Command, Group, MoveOutcome, NodeState, SlotMove};
 
 use crate::plans::ReplicaChange;
@@ -41,6 +42,7 @@ impl ClusterState {
     ///
     /// # Errors
     /// The reason.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn check_command(&self, command: &Command, counting: Option<Counting>) -> Result<(), Refusal> {
         let check = |disruption: Disruption<'_>| {
             counting.map_or(Ok(()), |counting| self.check_quorum(disruption, counting))
@@ -84,25 +86,52 @@ impl ClusterState {
             Command::SetBalancing(true) if !self.topology.balancing => {
                 check(Disruption::Moves(&self.rebalance_plan().steps))
             }
-            Command::BeginSlotMove { ref slots, to } => {
-                let from = slots.iter().next().map(|slot| self.topology.slots.group_of(slot));
-                let moved = SlotMove {
-                    slots: slots.clone(),
-                    from: from.unwrap_or(to),
-                    to,
-                    outcome: MoveOutcome::Open,
-                };
-                let is_repeated = self.topology.moves.values().any(|known| *known == moved);
-                let voters = |id| Some(self.topology.groups.get(&id)?.current_voters().len());
-                if !is_repeated && voters(to).is_some() && voters(to) < voters(moved.from) {
-                    return Err(Refusal::TooFewVoters { group: to.0 });
-                }
-                let full = self.space().overflowed_by(&self.topology, &moved);
-                full.filter(|_| !is_repeated)
-                    .map_or(Ok(()), |node| Err(self.no_space(node, to)))
-            }
-            _ => Ok(()),
+            Command::BeginSlotMove { ref slots, to } => self.check_slot_move(slots, to),
+            Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
+            | Command::Bootstrap(_)
+            | Command::Announce(_)
+            | Command::FinishChange(_)
+            | Command::AbandonChange(_)
+            | Command::CreateGroup { .. }
+            | Command::MarkGroupInitialized(_)
+            | Command::SetBalancing(_)
+            | Command::SetVoters(_)
+            | Command::FinishSlotMove(_)
+            | Command::AbandonSlotMove(_)
+            | Command::CloseSlotMove(_)
+            | Command::RaiseFeatureLevel(_)
+            | Command::Begin
+            | Command::ForceSingleNode(_)
+            | Command::AdmitNode(_)
+            | Command::SetLacksScram(_)
+            | Command::MarkDomainsIndexed
+            | Command::MarkDomainsLinked
+            | Command::IssueApiToken(..)
+            | Command::AddApiToken(_)
+            | Command::RevokeApiToken(_)
+            | Command::RevokeDomain(_)
+            | Command::RenewBucketClaim { .. }
+            | Command::Recall(_) => Ok(()),
         }
+    }
+
+    /// Fails if the target of a new slot move has fewer voters than its source, or too little space.
+    fn check_slot_move(&self, slots: &SlotSet, to: GroupId) -> Result<(), Refusal> {
+        let from = slots.iter().next().map(|slot| self.topology.slots.group_of(slot));
+        let moved = SlotMove {
+            slots: slots.clone(),
+            from: from.unwrap_or(to),
+            to,
+            outcome: MoveOutcome::Open,
+        };
+        let is_repeated = self.topology.moves.values().any(|known| *known == moved);
+        let voters = |id| Some(self.topology.groups.get(&id)?.current_voters().len());
+        if !is_repeated && voters(to).is_some() && voters(to) < voters(moved.from) {
+            return Err(Refusal::TooFewVoters { group: to.0 });
+        }
+        let full = self.space().overflowed_by(&self.topology, &moved);
+        full.filter(|_| !is_repeated)
+            .map_or(Ok(()), |node| Err(self.no_space(node, to)))
     }
 
     /// Fails if the disruption is unsafe in this state.

@@ -159,12 +159,17 @@ impl ImportCommand {
     /// Returns the blobs of the messages that the command adds.
     pub fn new_blobs(&self) -> impl Iterator<Item = BlobId> {
         let messages: &[ImportedMessage] = match self {
-            Self::Messages { messages, .. }
-            | Self::Tracked(TrackedImport {
-                step: ImportStep::Messages { messages, .. },
-                ..
-            }) => messages,
-            Self::Mailbox(_) | Self::Changes { .. } | Self::Script(_) | Self::Tracked(_) => &[],
+            Self::Messages { messages, .. } => messages,
+            Self::Tracked(import) => match &import.step {
+                ImportStep::Messages { messages, .. } => messages,
+                ImportStep::Open(_)
+                | ImportStep::Link { .. }
+                | ImportStep::Unlink { .. }
+                | ImportStep::Changes { .. }
+                | ImportStep::Finish { .. }
+                | ImportStep::Retire { .. } => &[],
+            },
+            Self::Mailbox(_) | Self::Changes { .. } | Self::Script(_) => &[],
         };
         messages.iter().map(|message| message.message.blob)
     }

@@ -100,6 +100,7 @@ pub enum Command {
 impl Command {
     /// Returns the feature level from which every storage node supports the command.
     #[must_use]
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
@@ -109,7 +110,7 @@ impl Command {
             | Self::MarkDomainsLinked
             | Self::IssueApiToken(..)
             | Self::RenewBucketClaim { .. }
-            | Self::Recall(_)
+            | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)

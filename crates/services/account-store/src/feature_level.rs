@@ -1,16 +1,30 @@
 //! Gates commands on the feature level. A replica must stop at an entry that it cannot decode, so a command waits until
 //! every node supports it.
+//!
+//! The levels name every variant of every command, so that a new one does not compile until it has a level.
 
 use mailstore::account::{NewAccount, QuotaUsage};
+use mailstore::backend::BackendChange;
+use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, AddressCommand, Command, MailboxCommand, MessageCommand};
 use mailstore::domain::DomainCommand;
 use mailstore::flags::FlagOperation;
+use mailstore::forwarding::ForwardingCommand;
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
+use mailstore::import::tracked::ImportStep;
 use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
+use mailstore::offload::PackCommand;
+use mailstore::outgoing::OutgoingCommand;
 use mailstore::rights::Grantee;
+use mailstore::script::ScriptCommand;
+use mailstore::slots::{RowsCommand, SlotStep};
 use mailstore::transfer::TransferCommand;
+use mailstore::undelete::UndeleteCommand;
+use mailstore::urlauth::AccessKeyChange;
+use mailstore::virtual_mailbox::SearchChange;
+use mailstore::webhook::WebhookCommand;
 use mailstore::{Rejection, StoreError};
 use topology::FeatureLevel;
 
@@ -42,101 +56,189 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
 
 /// Returns the lowest level at which every node interprets a command correctly. An earlier version would fail to decode
 /// it or ignore part of it, and its replica would diverge.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn required_level(command: &Command) -> FeatureLevel {
     match command {
-        _ if has_fallbacks(command.without_context()) => FeatureLevel::SAFEGUARDS,
-        Command::Account(
-            AccountCommand::Border(_)
-            | AccountCommand::Pack(_)
-            | AccountCommand::Forwarding(_)
-            | AccountCommand::Webhook(_)
-            | AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)),
-        )
-        | Command::Address(AddressCommand::TakeOver { .. })
-        | Command::Domain(DomainCommand::Create(..) | DomainCommand::ChangeLinks(_)) => FeatureLevel::BORDERS,
-        Command::Domain(_)
-        | Command::Account(AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_)) => {
-            FeatureLevel::TENANTS
-        }
-        Command::Message(command) => needed_for_messages(command),
+        Command::Account(command) => needed_for_accounts(command),
         Command::Mailbox(command) => needed_for_mailboxes(command),
-        Command::Import(ImportCommand::Tracked(_)) => FeatureLevel::SAFEGUARDS,
-        Command::Transfer(command) if is_for_user(command) => FeatureLevel::SHARING,
-        Command::Account(
-            AccountCommand::Create(NewAccount { credentials, .. })
-            | AccountCommand::SetCredentials(credentials)
-            | AccountCommand::UpgradeCredentials { credentials, .. },
-        ) if !sasl::is_readable_by_first_release(credentials) => FeatureLevel::SCRIPTS,
-        Command::Account(AccountCommand::Create(new)) if new.limits.mailboxes.is_some() => {
-            FeatureLevel::SHARING
-        }
-        Command::Account(AccountCommand::SetRestoration(restoration)) if restoration.partial_at.is_some() => {
+        Command::Message(command) => needed_for_messages(command),
+        Command::Transfer(command) => needed_for_transfers(command),
+        Command::Address(command) => match command {
+            AddressCommand::TakeOver { .. } => FeatureLevel::BORDERS,
+            AddressCommand::ActivateAlias { .. } => FeatureLevel::SCRIPTS,
+            AddressCommand::Reserve { .. }
+            | AddressCommand::Activate { .. }
+            | AddressCommand::Release { .. } => FeatureLevel::default(),
+        },
+        Command::Domain(command) => match command {
+            DomainCommand::Create(..) | DomainCommand::ChangeLinks(_) => FeatureLevel::BORDERS,
+            DomainCommand::Configure(_)
+            | DomainCommand::Remove
+            | DomainCommand::ChangeMembers(_)
+            | DomainCommand::MarkPolicyApplied(_) => FeatureLevel::TENANTS,
+        },
+        Command::ImapSieveEvent(command) => match command {
+            ImapSieveCommand::Trigger(_, command) => required_level(command).max(FeatureLevel::SCRIPTS),
+            ImapSieveCommand::ScriptDecision(review) if review.delivery.has_fallbacks() => {
+                FeatureLevel::SAFEGUARDS
+            }
+            ImapSieveCommand::ScriptDecision(_) | ImapSieveCommand::Settle { .. } => FeatureLevel::SCRIPTS,
+        },
+        Command::Import(command) => needed_for_imports(command),
+        Command::Script(
+            ScriptCommand::Put { .. }
+            | ScriptCommand::Delete { .. }
+            | ScriptCommand::Rename { .. }
+            | ScriptCommand::Activate(_),
+        )
+        | Command::Outgoing(
+            OutgoingCommand::RecordAttempt { .. }
+            | OutgoingCommand::Retry(_)
+            | OutgoingCommand::Settle { .. },
+        )
+        | Command::Undelete(
+            UndeleteCommand::Keep { .. }
+            | UndeleteCommand::Restore { .. }
+            | UndeleteCommand::Expire { .. }
+            | UndeleteCommand::Purge,
+        ) => FeatureLevel::SCRIPTS,
+        Command::Slots(command) => match command.step {
+            SlotStep::Accept { .. }
+            | SlotStep::Freeze { .. }
+            | SlotStep::Thaw
+            | SlotStep::Release { .. }
+            | SlotStep::Own
+            | SlotStep::Refuse => FeatureLevel::default(),
+        },
+        Command::Rows(RowsCommand::Install(_) | RowsCommand::Remove) => FeatureLevel::default(),
+    }
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
+    match command {
+        AccountCommand::Border(
+            BorderCommand::SetSuspended(_)
+            | BorderCommand::Remove { .. }
+            | BorderCommand::Restore
+            | BorderCommand::SetPassword { .. }
+            | BorderCommand::ReleaseDomain(_)
+            | BorderCommand::BeginRename { .. }
+            | BorderCommand::FinishRename { .. }
+            | BorderCommand::Settle(_)
+            | BorderCommand::EndRetention
+            | BorderCommand::SwitchProtocols { .. },
+        )
+        | AccountCommand::Pack(
+            PackCommand::Begin(_) | PackCommand::Commit(_) | PackCommand::Abandon(_) | PackCommand::Forget(_),
+        )
+        | AccountCommand::Forwarding(
+            ForwardingCommand::SetForward(_)
+            | ForwardingCommand::SetVacation(_)
+            | ForwardingCommand::MakeTeam { .. }
+            | ForwardingCommand::ChangeTargets(_),
+        )
+        | AccountCommand::Webhook(WebhookCommand::Acknowledge(_) | WebhookCommand::Expire(_))
+        | AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)) => FeatureLevel::BORDERS,
+        AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_) => FeatureLevel::TENANTS,
+        AccountCommand::SetRestoration(restoration) if restoration.partial_at.is_some() => {
             FeatureLevel::SAFEGUARDS
         }
-        Command::Account(AccountCommand::SetLimits(limits)) if limits.mailboxes.is_some() => {
+        AccountCommand::Create(NewAccount { credentials, .. })
+        | AccountCommand::SetCredentials(credentials)
+        | AccountCommand::UpgradeCredentials { credentials, .. }
+            if !sasl::is_readable_by_first_release(credentials) =>
+        {
+            FeatureLevel::SCRIPTS
+        }
+        AccountCommand::AddAlias(_)
+        | AccountCommand::RemoveAlias(_)
+        | AccountCommand::SetRestoration(_)
+        | AccountCommand::AddBodyKey(_)
+        | AccountCommand::ChangeBackend(
+            BackendChange::Proxy(_)
+            | BackendChange::Freeze(_)
+            | BackendChange::CutOver
+            | BackendChange::RollBack,
+        )
+        | AccountCommand::ChangeLogin(
+            LoginChange::SetRules(_)
+            | LoginChange::AddAppPassword(_)
+            | LoginChange::RecordAppPasswordUse(_)
+            | LoginChange::RemoveAppPassword(_),
+        ) => FeatureLevel::SCRIPTS,
+        AccountCommand::Create(NewAccount { limits, .. }) | AccountCommand::SetLimits(limits)
+            if limits.mailboxes.is_some() =>
+        {
             FeatureLevel::SHARING
         }
-        Command::Account(
-            AccountCommand::AddAlias(_)
-            | AccountCommand::RemoveAlias(_)
-            | AccountCommand::ChangeBackend(_)
-            | AccountCommand::SetRestoration(_)
-            | AccountCommand::AddBodyKey(_)
-            | AccountCommand::ChangeLogin(_),
-        )
-        | Command::Address(AddressCommand::ActivateAlias { .. })
-        | Command::Script(_)
-        | Command::Outgoing(_)
-        | Command::ImapSieveEvent(_)
-        | Command::Import(_)
-        | Command::Undelete(_) => FeatureLevel::SCRIPTS,
-        Command::Transfer(_)
-        | Command::Account(_)
-        | Command::Address(_)
-        | Command::Slots(_)
-        | Command::Rows(_) => FeatureLevel::default(),
+        AccountCommand::Create(_)
+        | AccountCommand::SetCredentials(_)
+        | AccountCommand::UpgradeCredentials { .. }
+        | AccountCommand::SetSuspended(_)
+        | AccountCommand::SetAddress(_)
+        | AccountCommand::SetLimits(_)
+        | AccountCommand::Remove { .. }
+        | AccountCommand::Restore
+        | AccountCommand::Purge
+        | AccountCommand::RenewUidValidity => FeatureLevel::default(),
     }
 }
 
-/// Returns whether a command queues a Sieve action with a fallback, or receives a message that a script filed.
-fn has_fallbacks(command: &Command) -> bool {
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_imports(command: &ImportCommand) -> FeatureLevel {
     match command {
-        Command::Message(MessageCommand::Deliver(delivery)) => delivery.has_fallbacks(),
-        Command::ImapSieveEvent(ImapSieveCommand::ScriptDecision(review)) => review.delivery.has_fallbacks(),
-        Command::Transfer(TransferCommand::Receive { payload, .. }) => payload.filing.is_some(),
-        _ => false,
+        ImportCommand::Tracked(import) => match import.step {
+            ImportStep::Open(_)
+            | ImportStep::Messages { .. }
+            | ImportStep::Link { .. }
+            | ImportStep::Unlink { .. }
+            | ImportStep::Changes { .. }
+            | ImportStep::Finish { .. }
+            | ImportStep::Retire { .. } => FeatureLevel::SAFEGUARDS,
+        },
+        ImportCommand::Mailbox(_)
+        | ImportCommand::Messages { .. }
+        | ImportCommand::Changes { .. }
+        | ImportCommand::Script(_) => FeatureLevel::SCRIPTS,
     }
 }
 
-/// Returns whether users, rather than administrators, caused this transfer command.
-fn is_for_user(command: &TransferCommand) -> bool {
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_transfers(command: &TransferCommand) -> FeatureLevel {
     match command {
-        TransferCommand::Begin(new) => new.sender.is_some(),
-        TransferCommand::Receive { payload, .. } => payload.sender.is_some(),
+        TransferCommand::Receive { payload, .. } if payload.filing.is_some() => FeatureLevel::SAFEGUARDS,
+        // A transfer has a sender if a user caused it, and none if an administrator did.
+        TransferCommand::Begin(new) if new.sender.is_some() => FeatureLevel::SHARING,
+        TransferCommand::Receive { payload, .. } if payload.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::RecordSharing(_)
         | TransferCommand::SharingAcknowledged { .. }
-        | TransferCommand::RemoveGrantee(_) => true,
-        TransferCommand::Refuse { .. } | TransferCommand::Settle { .. } => false,
+        | TransferCommand::RemoveGrantee(_) => FeatureLevel::SHARING,
+        TransferCommand::Begin(_)
+        | TransferCommand::Receive { .. }
+        | TransferCommand::Refuse { .. }
+        | TransferCommand::Settle { .. } => FeatureLevel::default(),
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
     match command {
         MessageCommand::Copy { trash_allowance, .. } if *trash_allowance != QuotaUsage::default() => {
             FeatureLevel::SAFEGUARDS
         }
         MessageCommand::RefreshVirtual(refresh) if refresh.parser_version > 0 => FeatureLevel::SAFEGUARDS,
-        MessageCommand::RefreshVirtual(_)
-        | MessageCommand::Store {
-            operation: FlagOperation::ReplaceWithin(_),
-            ..
-        } => FeatureLevel::SHARING,
+        MessageCommand::RefreshVirtual(_) => FeatureLevel::SHARING,
+        MessageCommand::Store { operation, .. } => match operation {
+            FlagOperation::ReplaceWithin(_) => FeatureLevel::SHARING,
+            FlagOperation::Replace | FlagOperation::Add | FlagOperation::Remove => FeatureLevel::default(),
+        },
+        MessageCommand::Deliver(delivery) if delivery.has_fallbacks() => FeatureLevel::SAFEGUARDS,
         MessageCommand::Deliver(delivery) if delivery.has_side_effects() => FeatureLevel::SCRIPTS,
         MessageCommand::PinUidls { .. } => FeatureLevel::POLICIES,
         MessageCommand::Expire(_) => FeatureLevel::SCRIPTS,
         MessageCommand::Deliver(_) | MessageCommand::Replace { .. } => FeatureLevel::DELIVERIES,
         MessageCommand::Append { .. }
-        | MessageCommand::Store { .. }
         | MessageCommand::Copy { .. }
         | MessageCommand::Move { .. }
         | MessageCommand::Expunge { .. }
@@ -144,13 +246,21 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
     match command {
         MailboxCommand::MoveInbox { .. } => FeatureLevel::SAFEGUARDS,
-        MailboxCommand::Grant(change) if matches!(change.to, Grantee::Domain(_)) => FeatureLevel::TENANTS,
-        MailboxCommand::Grant(_) | MailboxCommand::ChangeAccessKey(_) => FeatureLevel::SHARING,
-        MailboxCommand::Annotate(annotate) if annotate.search.is_some() => FeatureLevel::SHARING,
-        MailboxCommand::Annotate(_) => FeatureLevel::DELIVERIES,
+        MailboxCommand::Grant(change) => match change.to {
+            Grantee::Domain(_) => FeatureLevel::TENANTS,
+            Grantee::Anyone | Grantee::Account { .. } => FeatureLevel::SHARING,
+        },
+        MailboxCommand::ChangeAccessKey(
+            AccessKeyChange::Ensure { .. } | AccessKeyChange::Replace { .. } | AccessKeyChange::RemoveAll,
+        ) => FeatureLevel::SHARING,
+        MailboxCommand::Annotate(annotate) => match annotate.search {
+            Some(SearchChange::Show(_) | SearchChange::Remove) => FeatureLevel::SHARING,
+            None => FeatureLevel::DELIVERIES,
+        },
         MailboxCommand::Create { .. }
         | MailboxCommand::Delete { .. }
         | MailboxCommand::Rename { .. }
@@ -218,21 +328,17 @@ fn names(command: &Command) -> (Vec<&MailboxName>, StoreError) {
 mod tests {
     use mailstore::account::QuotaLimits;
     use mailstore::annotation::Annotate;
-    use mailstore::backend::BackendChange;
     use mailstore::command::{Expire, NewDelivery};
     use mailstore::flags::NamedFlags;
     use mailstore::imapsieve_event::ImapSieveContext;
-    use mailstore::import::tracked::{ImportOrigin, ImportStep, SourceId, TrackedImport};
+    use mailstore::import::tracked::{ImportOrigin, SourceId, TrackedImport};
     use mailstore::login::{LoginChange, LoginRules};
     use mailstore::mailbox::SpecialUse;
-    use mailstore::outgoing::{OutgoingCommand, OutgoingNumber};
+    use mailstore::outgoing::OutgoingNumber;
     use mailstore::rights::{GrantChange, Grantee, Rights};
-    use mailstore::script::{ScriptCommand, TrackingKey, TrackingRecord};
+    use mailstore::script::{TrackingKey, TrackingRecord};
     use mailstore::time::Timestamp;
     use mailstore::transfer::{NewTransfer, TransferKind};
-    use mailstore::undelete::UndeleteCommand;
-    use mailstore::urlauth::AccessKeyChange;
-    use mailstore::virtual_mailbox::SearchChange;
     use mailstore::{AccountId, MailboxId, UidSet};
 
     use super::*;
@@ -421,6 +527,13 @@ mod tests {
         };
         let deliver = Command::Message(MessageCommand::Deliver(delivery));
         check_wait(&[deliver], FeatureLevel::SAFEGUARDS);
+    }
+
+    #[test]
+    fn imapsieve_context_keeps_the_level_of_its_command() {
+        let command = Command::Account(AccountCommand::DropShares(AccountId([1; 16])));
+        let wrapped = ImapSieveCommand::Trigger(ImapSieveContext::default(), Box::new(command));
+        check_wait(&[Command::ImapSieveEvent(wrapped)], FeatureLevel::TENANTS);
     }
 
     fn limit_to(mailboxes: Option<u64>) -> Command {

@@ -41,13 +41,7 @@ impl NodeAdmin for Node {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, StoreError> {
-        if matches!(
-            command,
-            Command::Slots(_)
-                | Command::Rows(_)
-                | Command::Account(AccountCommand::Pack(_) | AccountCommand::Webhook(_))
-        ) {
-            // Slot migration has its own service, and only the leader knows that it has read a pack back or sent an event.
+        if is_local_only(&command) {
             return Err(StoreError::Unauthorized);
         }
         if let Command::Account(AccountCommand::Forwarding(change)) = &command {
@@ -322,4 +316,47 @@ async fn page(
         }
     }
     Ok((infos, full.then_some(AccountCursor { group, after })))
+}
+
+/// Returns whether other processes must not propose a command. Slot migration has its own service, and only the leader knows that
+/// it has read a pack back or sent an event.
+#[deny(clippy::wildcard_enum_match_arm)]
+fn is_local_only(command: &Command) -> bool {
+    match command {
+        Command::Slots(_)
+        | Command::Rows(_)
+        | Command::Account(AccountCommand::Pack(_) | AccountCommand::Webhook(_)) => true,
+        Command::Account(
+            AccountCommand::Create(_)
+            | AccountCommand::SetCredentials(_)
+            | AccountCommand::UpgradeCredentials { .. }
+            | AccountCommand::SetSuspended(_)
+            | AccountCommand::SetAddress(_)
+            | AccountCommand::AddAlias(_)
+            | AccountCommand::RemoveAlias(_)
+            | AccountCommand::SetLimits(_)
+            | AccountCommand::Remove { .. }
+            | AccountCommand::Restore
+            | AccountCommand::Purge
+            | AccountCommand::RenewUidValidity
+            | AccountCommand::ChangeBackend(_)
+            | AccountCommand::ChangeLogin(_)
+            | AccountCommand::SetRestoration(_)
+            | AccountCommand::AddBodyKey(_)
+            | AccountCommand::SetDomainPolicy(..)
+            | AccountCommand::DropShares(_)
+            | AccountCommand::Border(_)
+            | AccountCommand::Forwarding(_),
+        )
+        | Command::Address(_)
+        | Command::Domain(_)
+        | Command::Mailbox(_)
+        | Command::Message(_)
+        | Command::Transfer(_)
+        | Command::Script(_)
+        | Command::Outgoing(_)
+        | Command::ImapSieveEvent(_)
+        | Command::Import(_)
+        | Command::Undelete(_) => false,
+    }
 }

@@ -63,18 +63,44 @@ fn change(
 }
 
 /// Rejects a command that would give a team address a login or a quota.
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountCommand) -> Result<(), Rejection> {
-    let is_for_logins = matches!(
-        command,
+    let is_for_logins = match command {
         AccountCommand::SetCredentials(_)
-            | AccountCommand::UpgradeCredentials { .. }
-            | AccountCommand::SetLimits(_)
-            | AccountCommand::ChangeBackend(_)
-            | AccountCommand::ChangeLogin(_)
-            | AccountCommand::Border(
-                BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }
-            )
-    );
+        | AccountCommand::UpgradeCredentials { .. }
+        | AccountCommand::SetLimits(_)
+        | AccountCommand::ChangeBackend(_)
+        | AccountCommand::ChangeLogin(_)
+        | AccountCommand::Border(BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }) => {
+            true
+        }
+        AccountCommand::Create(_)
+        | AccountCommand::SetSuspended(_)
+        | AccountCommand::SetAddress(_)
+        | AccountCommand::AddAlias(_)
+        | AccountCommand::RemoveAlias(_)
+        | AccountCommand::Remove { .. }
+        | AccountCommand::Restore
+        | AccountCommand::Purge
+        | AccountCommand::RenewUidValidity
+        | AccountCommand::SetRestoration(_)
+        | AccountCommand::AddBodyKey(_)
+        | AccountCommand::SetDomainPolicy(..)
+        | AccountCommand::DropShares(_)
+        | AccountCommand::Pack(_)
+        | AccountCommand::Forwarding(_)
+        | AccountCommand::Webhook(_)
+        | AccountCommand::Border(
+            BorderCommand::SetSuspended(_)
+            | BorderCommand::Remove { .. }
+            | BorderCommand::Restore
+            | BorderCommand::ReleaseDomain(_)
+            | BorderCommand::BeginRename { .. }
+            | BorderCommand::FinishRename { .. }
+            | BorderCommand::Settle(_)
+            | BorderCommand::EndRetention,
+        ) => false,
+    };
     match is_for_logins && work.profile.marks.has(AccountMarks::TEAM) {
         true => Err(ForwardingError::IsTeam.into()),
         false => Ok(()),

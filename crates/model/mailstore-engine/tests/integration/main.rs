@@ -2,3 +2,4 @@
 
 mod corruption;
 mod model;
+mod row_kinds;

@@ -1,4 +1,9 @@
 //! The blobs that a command references for the first time.
+//!
+//! A blob that is missing here would not be encrypted, replicated or backed up, so the commands that can carry one are matched
+//! without wildcards.
+
+#![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{AccountCommand, Command, MessageCommand, NewDelivery};
 use crate::fallback::Fallback;
@@ -50,15 +55,41 @@ impl Command {
     /// pack, which are not mail to be encrypted or backed up.
     #[must_use]
     pub fn stored_blobs(&self) -> Vec<BlobId> {
-        match self {
-            Self::Account(AccountCommand::Pack(PackCommand::Commit(commit))) => {
+        let Self::Account(command) = self else {
+            return self.new_blobs();
+        };
+        match command {
+            AccountCommand::Pack(PackCommand::Commit(commit)) => {
                 let summaries = commit.contents.bodies.first().map(|_| commit.contents.summaries);
                 summaries
                     .into_iter()
                     .chain(commit.returned.iter().copied())
                     .collect()
             }
-            _ => self.new_blobs(),
+            AccountCommand::Pack(
+                PackCommand::Begin(_) | PackCommand::Abandon(_) | PackCommand::Forget(_),
+            )
+            | AccountCommand::Create(_)
+            | AccountCommand::SetCredentials(_)
+            | AccountCommand::UpgradeCredentials { .. }
+            | AccountCommand::SetSuspended(_)
+            | AccountCommand::SetAddress(_)
+            | AccountCommand::AddAlias(_)
+            | AccountCommand::RemoveAlias(_)
+            | AccountCommand::SetLimits(_)
+            | AccountCommand::Remove { .. }
+            | AccountCommand::Restore
+            | AccountCommand::Purge
+            | AccountCommand::RenewUidValidity
+            | AccountCommand::ChangeBackend(_)
+            | AccountCommand::ChangeLogin(_)
+            | AccountCommand::SetRestoration(_)
+            | AccountCommand::AddBodyKey(_)
+            | AccountCommand::SetDomainPolicy(..)
+            | AccountCommand::DropShares(_)
+            | AccountCommand::Border(_)
+            | AccountCommand::Forwarding(_)
+            | AccountCommand::Webhook(_) => self.new_blobs(),
         }
     }
 
@@ -88,16 +119,44 @@ impl Command {
                 of_delivery(&mut review.delivery)
             }
             Self::ImapSieveEvent(ImapSieveCommand::Trigger(_, command)) => command.new_blobs_mut(),
-            Self::Transfer(TransferCommand::Receive { payload, .. }) => payload
-                .messages
-                .iter_mut()
-                .map(|message| &mut message.blob)
-                .collect(),
-            Self::Message(_)
-            | Self::Import(_)
-            | Self::Outgoing(_)
-            | Self::ImapSieveEvent(_)
-            | Self::Transfer(_)
+            Self::Transfer(TransferCommand::Receive { payload, .. }) => {
+                payload.messages.iter_mut().map(|sent| &mut sent.blob).collect()
+            }
+            Self::Message(
+                MessageCommand::Store { .. }
+                | MessageCommand::Copy { .. }
+                | MessageCommand::Move { .. }
+                | MessageCommand::Expunge { .. }
+                | MessageCommand::Expire(_)
+                | MessageCommand::ClaimRecent { .. }
+                | MessageCommand::PinUidls { .. }
+                | MessageCommand::RefreshVirtual(_),
+            )
+            | Self::Import(
+                ImportCommand::Mailbox(_)
+                | ImportCommand::Changes { .. }
+                | ImportCommand::Script(_)
+                | ImportCommand::Tracked(TrackedImport {
+                    step:
+                        ImportStep::Open(_)
+                        | ImportStep::Link { .. }
+                        | ImportStep::Unlink { .. }
+                        | ImportStep::Changes { .. }
+                        | ImportStep::Finish { .. }
+                        | ImportStep::Retire { .. },
+                    ..
+                }),
+            )
+            | Self::Outgoing(OutgoingCommand::RecordAttempt { .. } | OutgoingCommand::Retry(_))
+            | Self::ImapSieveEvent(ImapSieveCommand::Settle { .. })
+            | Self::Transfer(
+                TransferCommand::Begin(_)
+                | TransferCommand::Refuse { .. }
+                | TransferCommand::Settle { .. }
+                | TransferCommand::RecordSharing(_)
+                | TransferCommand::SharingAcknowledged { .. }
+                | TransferCommand::RemoveGrantee(_),
+            )
             | Self::Address(_)
             | Self::Domain(_)
             | Self::Account(_)

@@ -9,6 +9,7 @@ use mailstore::name::MailboxName;
 use mailstore::ports::Caller;
 use mailstore::query::MailboxRef;
 use mailstore::rights::Rights;
+use mailstore::script::ScriptCommand;
 use mailstore::transfer::{TransferCommand, TransferKind};
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
@@ -172,7 +173,9 @@ impl AccountStore {
     }
 }
 
-/// Returns the right that the account's owner needs for a command.
+/// Returns the right that the account's owner needs for a command. The commands that an owner may submit are listed one by one,
+/// so that a new one is not permitted by default.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn required_right(caller: &Caller, command: &Command) -> Right {
     match command {
         // Users can write only their own private annotations.
@@ -188,7 +191,32 @@ fn required_right(caller: &Caller, command: &Command) -> Right {
         Command::Message(
             MessageCommand::Deliver(_) | MessageCommand::Expire(_) | MessageCommand::RefreshVirtual(_),
         ) => Right::Administer,
-        Command::Mailbox(_) | Command::Message(_) | Command::Script(_) => Right::Change,
+        Command::Mailbox(
+            MailboxCommand::Create { .. }
+            | MailboxCommand::Delete { .. }
+            | MailboxCommand::Rename { .. }
+            | MailboxCommand::MoveInbox { .. }
+            | MailboxCommand::Subscribe { .. }
+            | MailboxCommand::Annotate(_)
+            | MailboxCommand::Grant(_)
+            | MailboxCommand::ChangeAccessKey(_),
+        )
+        | Command::Message(
+            MessageCommand::Append { .. }
+            | MessageCommand::Store { .. }
+            | MessageCommand::Replace { .. }
+            | MessageCommand::Copy { .. }
+            | MessageCommand::Move { .. }
+            | MessageCommand::Expunge { .. }
+            | MessageCommand::ClaimRecent { .. }
+            | MessageCommand::PinUidls { .. },
+        )
+        | Command::Script(
+            ScriptCommand::Put { .. }
+            | ScriptCommand::Delete { .. }
+            | ScriptCommand::Rename { .. }
+            | ScriptCommand::Activate(_),
+        ) => Right::Change,
         Command::Account(AccountCommand::SetLimits(_)) => Right::SetLimits,
         Command::Account(_)
         | Command::Address(_)
