@@ -2,7 +2,7 @@
 # docs/install/installation.md for building the image, usage and limitations.
 #
 # FACTEUR_IMAGE, HAPROXY_IMAGE and PROMETHEUS_IMAGE select the images. FACTEUR_HOST_NAME is the host name that clients
-# connect to, and is used in the certificate.
+# connect to, and is used in the certificate. FACTEUR_ENGINE is the table engine: fjall or sled.
 name: facteur
 
 x-facteur: &facteur
@@ -24,6 +24,8 @@ x-storage: &storage
   <<: *cluster
   FACTEUR_SERVER__ROLES: storage
   FACTEUR_LISTEN__RPC: 0.0.0.0:7700
+  # fjall's tables survive a power loss. A node whose volume has the other engine's tables rebuilds them at its start.
+  FACTEUR_STORAGE__ENGINE: ${FACTEUR_ENGINE:-fjall}
 
 x-proxy: &proxy
   <<: *cluster

@@ -137,6 +137,7 @@ impl Member {
             "node_id = {}\n\
              \n\
              [storage]\n\
+             engine = \"fjall\"\n\
              groups = {}\n\
              cache_bytes = \"32MiB\"\n\
              reserve_bytes = \"64MiB\"\n\
