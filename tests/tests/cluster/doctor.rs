@@ -1,6 +1,7 @@
 //! `facteur doctor` on real processes: each fault is provoked, found, and gone after the repair.
 
 mod fixes;
+mod load;
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
