@@ -1,6 +1,6 @@
 //! Benchmarks of the resource use and client latency of a three-node cluster on this machine.
 //!
-//! Each benchmark starts its own cluster, so it can run alone: [`idle`] measures the cost of idle groups, [`stalls`]
+//! Each benchmark starts its own cluster, so it can run alone: [`idle`] measures the cost of idle groups, [`leader_change`]
 //! the slowest command while a leader is killed or transfers leadership, and [`appends`] the cost of replication.
 //! [`import_and_backup`] measures imports, backups and restores on one server, and [`recovery`] its memory after a power cut.
 //! [`capacity`] measures how the memory, disk use and start times of one server grow with its data, and
@@ -8,14 +8,18 @@
 //! [`repair`] measures how fast an empty node is refilled, and [`scaling`] how throughput grows with the number of nodes.
 //! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
+//! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
 
 pub mod appends;
 pub mod capacity;
 mod cgroup;
+mod checks;
 pub mod fairness;
 pub mod idle;
 pub mod import_and_backup;
+pub mod leader_change;
 pub mod offload;
+pub mod overload;
 pub mod portal;
 pub mod recovery;
 pub mod repair;
@@ -25,6 +29,7 @@ pub mod telemetry;
 pub mod webhooks;
 
 use std::fmt;
+use std::time::Duration;
 
 /// One line of the table.
 #[derive(Clone, Debug)]
@@ -40,5 +45,24 @@ pub struct BenchmarkResult {
 impl fmt::Display for BenchmarkResult {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{:<62} {:>12}   {}", self.name, self.value, self.aim)
+    }
+}
+
+/// Returns a percentile of sorted values.
+fn percentile(sorted: &[Duration], share: usize) -> Duration {
+    let index = (sorted.len() * share).div_ceil(100).saturating_sub(1);
+    sorted.get(index).copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn p99_of_small_sample_is_the_maximum() {
+        let values: Vec<Duration> = (1..=30).map(Duration::from_secs).collect();
+        assert_eq!(percentile(&values, 50), Duration::from_secs(15));
+        assert_eq!(percentile(&values, 99), Duration::from_secs(30));
+        assert_eq!(percentile(&[], 99), Duration::ZERO);
     }
 }

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use cluster_tests::figures::stalls::Change;
+use cluster_tests::figures::leader_change::Change;
 use cluster_tests::figures::{
-    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, offload, portal, recovery, repair,
-    scaling, stalls, telemetry, webhooks,
+    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, leader_change, offload, overload,
+    portal, recovery, repair, scaling, stalls, telemetry, webhooks,
 };
 
 /// Number of leader changes to measure.
@@ -23,9 +23,11 @@ fn main() -> ExitCode {
     let outcome = match names.first().map(String::as_str) {
         Some("capacity") => capacity::measure(&Parser::parse_from(names), &report),
         Some("offload") => offload::measure(&Parser::parse_from(names), &load(), &report),
+        Some("overload") => overload::measure(&Parser::parse_from(names), &say),
         Some("portal") => portal::measure(&Parser::parse_from(names), &report),
         Some("repair") => repair::measure(&Parser::parse_from(names), &load(), &report),
         Some("scaling") => scaling::measure(&Parser::parse_from(names), &load(), &say),
+        Some("stalls") => stalls::measure(&Parser::parse_from(names), &say),
         Some("webhooks") => webhooks::measure(&Parser::parse_from(names), &report),
         _ => measure_named(&names),
     };
@@ -58,7 +60,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|offload|portal|repair|scaling|webhooks [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|offload|overload|portal|repair|scaling|stalls|webhooks [options]",
             all.join("|")
         ));
     }
@@ -73,8 +75,8 @@ fn measure_named(names: &[String]) -> Result<(), String> {
 fn measure(name: &str) -> Vec<BenchmarkResult> {
     match name {
         "idle" => idle::measure(),
-        "kill" => stalls::measure(Change::Kill, KILLS),
-        "transfer" => stalls::measure(Change::Transfer, TRANSFERS),
+        "kill" => leader_change::measure(Change::Kill, KILLS),
+        "transfer" => leader_change::measure(Change::Transfer, TRANSFERS),
         "import" => import_and_backup::import(),
         "accounts" => import_and_backup::accounts(),
         "backup" => import_and_backup::backup(),
