@@ -54,7 +54,7 @@ pub fn start(
     })
 }
 
-/// Waits until the background work that new mail causes has ended: no node uses more than 5 % of a core for a while.
+/// Waits until the storage nodes have finished their work: no node uses more than 5 % of a core for a while.
 pub fn await_idle(cluster: &Cluster) {
     const PERIOD: Duration = Duration::from_secs(4);
     let cpu_times = || -> Vec<_> {
@@ -74,7 +74,7 @@ pub fn await_idle(cluster: &Cluster) {
         used.all(|time| time <= PERIOD / 20).then_some(())
     });
     if idle.is_none() {
-        log::info("the storage nodes are still busy, which distorts the first figures");
+        log::info("the storage nodes are still busy, which distorts the next figures");
     }
 }
 

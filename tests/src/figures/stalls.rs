@@ -23,8 +23,8 @@ const ORDINARY_MESSAGES: usize = 500;
 const FAST_RUNS: usize = 21;
 /// Number of stalled downloads that are resumed at the end.
 const RESUMED: usize = 10;
-/// Time in which the downloads fill their buffers, before the checks start.
-const SETTLE: Duration = Duration::from_secs(10);
+/// Time in which the slow downloads fill their buffers, before the checks start.
+const SETTLE: Duration = Duration::from_secs(5);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
@@ -213,6 +213,9 @@ fn beside_downloads(
             .map_err(|error| format!("failed to reset the peak memory of a server: {error}"))?;
     }
     stalled.iter_mut().try_for_each(|client| client.begin(DOWNLOAD))?;
+    log::timed("filling the buffers of the stalled downloads", || {
+        checks::await_idle(cluster)
+    });
     let duration = SETTLE + Duration::from_secs(options.seconds);
     let end = Instant::now() + duration;
     let (checks, doctor, slow_outcomes) = std::thread::scope(|scope| {
@@ -252,11 +255,15 @@ fn beside_downloads(
 fn download_slowly(client: &mut Client, end: Instant) -> Result<(), String> {
     client.bytes_per_second = Some(SLOW_BYTES_PER_SECOND);
     client.deadline = end;
+    let expected = (end - Instant::now()).as_secs_f64() * SLOW_BYTES_PER_SECOND;
     loop {
         match client.run(DOWNLOAD) {
             Ok(()) => {}
-            Err(failure) if failure == TIMED_OUT => return Ok(()),
-            Err(failure) => return Err(failure),
+            Err(failure) if failure != TIMED_OUT => return Err(failure),
+            Err(_) if (client.literal_bytes as f64) < expected / 2.0 => {
+                return Err("below half speed".to_owned());
+            }
+            Err(_) => return Ok(()),
         }
     }
 }
