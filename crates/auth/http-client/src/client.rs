@@ -13,7 +13,6 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tls::MailClient;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::endpoint::Endpoint;
@@ -104,7 +103,7 @@ impl HttpClient {
 
     async fn connect(&self, endpoint: &Endpoint) -> Result<HttpConnection, HttpError> {
         let host = endpoint.host();
-        let connected = TcpStream::connect((host, endpoint.port())).await;
+        let connected = bulkhead::connect(host, endpoint.port()).await;
         let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
         let stream = connected.map_err(|source| HttpError::Connect {
             host: host.to_owned(),

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::entry::Entry;
 use crate::error::IdentityError;
 use crate::pattern::Pattern;
-use crate::pool::{Pool, Route};
+use crate::pool::{Pool, Route, await_resolver};
 use crate::source::Source;
 
 /// Result codes of RFC 4511 appendix A.
@@ -107,6 +107,9 @@ impl LdapSource {
             Route::Idle(connection) => return Ok(connection),
             Route::New(server) => self.options.urls.get(server).ok_or(IdentityError::NoServer)?,
         };
+        if let Some(host) = host_name(url) {
+            await_resolver(host).await;
+        }
         let mut settings = LdapConnSettings::new().set_starttls(self.options.start_tls);
         if let Some(tls) = &self.options.tls {
             settings = settings.set_config(tls.config());
@@ -218,6 +221,14 @@ fn verdict(result: LdapResult) -> Result<bool, IdentityError> {
         code if REFUSALS.contains(&code) => Ok(false),
         _ => Err(LdapError::from(result).into()),
     }
+}
+
+/// Returns the host of a URL, unless it is a socket or an IPv6 address.
+fn host_name(url: &str) -> Option<&str> {
+    let rest = url.strip_prefix("ldap://").or(url.strip_prefix("ldaps://"))?;
+    rest.split([':', '/'])
+        .next()
+        .filter(|host| !host.is_empty() && !host.starts_with('['))
 }
 
 #[cfg(test)]

@@ -4,10 +4,11 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bulkhead::Bulkhead;
 use mailstore::address::Address;
 use sasl::{IdentityQuery, Secret};
 use tokio::sync::Mutex;
@@ -22,6 +23,8 @@ pub(crate) struct PasswdFile {
     /// The domain of users without one.
     default_domain: Option<Arc<str>>,
     read: Mutex<Option<(Stamp, Arc<Users>)>>,
+    /// One thread. A timeout releases the lock, but not a call that hangs.
+    bulkhead: Bulkhead,
 }
 
 type Users = HashMap<Address, Entry>;
@@ -40,7 +43,13 @@ impl PasswdFile {
             path,
             default_domain,
             read: Mutex::new(None),
+            bulkhead: Bulkhead::new(1),
         }
+    }
+
+    async fn access<T: Send + 'static>(&self, call: fn(&Path) -> std::io::Result<T>) -> std::io::Result<T> {
+        let path = self.path.clone();
+        self.bulkhead.run_blocking(move || call(&path)).await?
     }
 
     async fn users(&self) -> Result<Arc<Users>, IdentityError> {
@@ -51,12 +60,12 @@ impl PasswdFile {
         // Held while reading, so that concurrent logins read the file only once.
         let mut read = self.read.lock().await;
         loop {
-            let now = stamp(&tokio::fs::metadata(&self.path).await.map_err(failed)?);
+            let now = stamp(&self.access(|path| path.metadata()).await.map_err(failed)?);
             match &*read {
                 Some((before, users)) if *before == now => return Ok(Arc::clone(users)),
                 // A writer may not have finished, so the loop checks the file again.
                 Some(_) | None => {
-                    let content = tokio::fs::read(&self.path).await.map_err(failed)?;
+                    let content = self.access(|path| std::fs::read(path)).await.map_err(failed)?;
                     if content.is_empty() && read.as_ref().is_some_and(|(_, users)| !users.is_empty()) {
                         let cause = "the file has been truncated; to remove all users, leave a comment in it";
                         return Err(failed(std::io::Error::other(cause)));
@@ -226,5 +235,31 @@ mod tests {
             knows("ann").await.is_err(),
             "a missing file is an error, not an unknown user"
         );
+    }
+
+    /// Opening a FIFO without a writer hangs, as a file on a dead share does.
+    #[test]
+    fn abandoned_lookups_in_a_hung_file_leave_threads_to_others() {
+        use rustix::fs::{CWD, Mode, mkfifoat};
+        use std::time::Duration;
+        use tokio::time::timeout;
+
+        let directory = tempfile::tempdir().expect("a directory");
+        let source = PasswdFile::new(directory.path().join("users"), None);
+        mkfifoat(CWD, &source.path, Mode::RUSR).expect("a FIFO");
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder
+            .max_blocking_threads(2)
+            .enable_time()
+            .build()
+            .expect("a runtime");
+        let other = runtime.block_on(async {
+            for _ in 0..8 {
+                assert!(timeout(Duration::from_millis(10), source.users()).await.is_err());
+            }
+            timeout(Duration::from_secs(30), tokio::task::spawn_blocking(|| ())).await
+        });
+        runtime.shutdown_background();
+        assert!(other.is_ok());
     }
 }

@@ -23,6 +23,12 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// a replaced SQLite file.
 const FAILBACK_AFTER: Duration = Duration::from_secs(300);
 
+/// Waits until the resolver responds for a host. The client libraries then repeat the lookup and report its errors, but they use
+/// the runtime's blocking pool, where each attempt that times out would leave a thread behind.
+pub(crate) async fn await_resolver(host: &str) {
+    drop(bulkhead::resolve(host, 0).await);
+}
+
 /// The connection that an attempt uses.
 pub(crate) enum Route<C> {
     Idle(C),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use account_store::AccountStore;
 use backup::{Destination, LogArchive, Repository, Retention};
+use bulkhead::Bulkhead;
 use mailstore::GroupId;
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
@@ -81,6 +82,8 @@ pub(crate) struct BackupAgent {
     pub(crate) replicas: Box<dyn Deref<Target = Replicas> + Send + Sync>,
     /// The pool for body reads, separate from the one that serves clients.
     pub(crate) pool: Pool,
+    /// One thread, because a catch-up outlives its caller and waits as long as the destination hangs.
+    pub(crate) catch_ups: Bulkhead,
     pub(crate) rate_limiter: Arc<Pacer>,
     /// The groups that this node leads.
     pub(crate) groups: Mutex<BTreeMap<GroupId, Arc<GroupBackup>>>,
@@ -146,6 +149,7 @@ impl BackupAgent {
             destination_state: Mutex::default(),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),
+            catch_ups: Bulkhead::new(1),
             rate_limiter: Arc::new(Pacer::new(options.bytes_per_second_max)),
             groups: Mutex::default(),
             requested: Notify::new(),

@@ -99,7 +99,10 @@ impl BackupAgent {
             }
             backup::Result::Ok(flushed)
         };
-        let flushed = tokio::task::spawn_blocking(move || runtime.block_on(flushing)).await;
+        let flushed = self
+            .catch_ups
+            .run_blocking(move || runtime.block_on(flushing))
+            .await;
         match flushed
             .map_err(|error| failed(&error))?
             .map_err(|error| failed(&error))?

@@ -104,7 +104,7 @@ impl SmtpClient {
             source,
         };
         let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
-        let found = tokio::net::lookup_host((self.host.as_str(), self.port));
+        let found = bulkhead::resolve(&self.host, self.port);
         let found = tokio::time::timeout(CONNECT_TIMEOUT, found).await;
         let addresses = found.unwrap_or_else(|_| Err(timed_out())).map_err(failed)?;
         let mut last = io::Error::from(io::ErrorKind::NotFound);

@@ -107,7 +107,8 @@ impl ObjectBucket {
         let failed = |cause: &dyn std::fmt::Display| BucketError::Failed(cause.to_string());
         let open = async || {
             let location = self.location.clone();
-            let opened = tokio::task::spawn_blocking(move || match &location {
+            let bulkhead = location.bulkhead();
+            let opened = bulkhead.run_blocking(move || match &location {
                 // Otherwise mail would go to the mount point of an absent share.
                 Location::Directory(directory) if !directory.is_dir() => Err(failed(&format_args!(
                     "there is no directory {location}; create or mount it"

@@ -7,6 +7,7 @@
 #![deny(missing_docs)]
 
 mod bucket;
+mod directory;
 mod error;
 pub mod file;
 mod location;

@@ -3,12 +3,14 @@
 use std::fmt;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bulkhead::Bulkhead;
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 
+use crate::directory::Directory;
 use crate::error::{Error, Result};
 use crate::s3::S3Location;
 
@@ -22,6 +24,15 @@ pub enum Location {
 }
 
 impl Location {
+    /// Maximum number of blocking threads that one location occupies in a process.
+    pub const THREADS_MAX: usize = 16;
+
+    /// Returns the bulkhead for calls that block on this location, such as [`open`](Self::open).
+    #[must_use]
+    pub fn bulkhead(&self) -> Bulkhead {
+        Bulkhead::of_path(Path::new(&self.to_string()), Self::THREADS_MAX)
+    }
+
     /// Opens the object store without sending a request. A missing directory is created with mode 0700.
     ///
     /// # Errors
@@ -37,7 +48,10 @@ impl Location {
                     object: directory.display().to_string(),
                     source,
                 })?;
-                Ok(Arc::new(store.with_fsync(true)))
+                Ok(Arc::new(Directory {
+                    files: store.with_fsync(true),
+                    bulkhead: self.bulkhead(),
+                }))
             }
             Self::S3(location) => location.open(),
         }

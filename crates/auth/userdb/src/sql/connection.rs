@@ -1,5 +1,6 @@
 //! Connections to PostgreSQL, MySQL and SQLite. sqlx's common driver is not used, because it misreads or refuses usual column types.
 
+use bulkhead::Bulkhead;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use sasl::IdentityQuery;
@@ -14,6 +15,7 @@ use super::SqlOptions;
 use super::values::{self, Row, Value};
 use crate::entry::Entry;
 use crate::error::IdentityError;
+use crate::pool::await_resolver;
 use crate::statement::Statement;
 
 /// How to reach one server.
@@ -84,10 +86,26 @@ impl Server {
     }
 
     pub(super) async fn connect(&self) -> Result<Connection, sqlx::Error> {
+        let host = match self {
+            Self::Postgres(server) => Some(server.get_host()),
+            Self::MySql(server) => Some(server.get_host()),
+            Self::Sqlite(_) => None,
+        };
+        if let Some(host) = host.filter(|host| !is_this_machine(host)) {
+            await_resolver(host).await;
+        }
         match self {
             Self::Postgres(server) => server.connect().await.map(Connection::Postgres),
             Self::MySql(server) => server.connect().await.map(Connection::MySql),
-            Self::Sqlite(server) => server.connect().await.map(Connection::Sqlite),
+            Self::Sqlite(server) => {
+                // Each connection has a thread, which stays while the file hangs.
+                let bulkhead = Bulkhead::of_path(server.get_filename(), 1);
+                let server = server.clone();
+                let opened = bulkhead.run(async move { server.connect().await }).await;
+                opened
+                    .map_err(|_| sqlx::Error::WorkerCrashed)?
+                    .map(Connection::Sqlite)
+            }
         }
     }
 }

@@ -69,7 +69,7 @@ impl Destination {
     /// Runs file system calls off the executor: on a network share they can hang.
     pub(super) async fn blocking<T: Send + 'static>(&self, work: fn(&Self) -> Result<T>) -> Result<T> {
         let this = self.clone();
-        tokio::task::spawn_blocking(move || work(&this)).await?
+        self.location.bulkhead().run_blocking(move || work(&this)).await?
     }
 
     pub(super) fn check_not_vanished(&self) -> Result<()> {

@@ -32,12 +32,16 @@ impl Destination {
         });
         let missing = step("open", missing).await?;
         let findings = self.probe_files().await;
-        for directory in &missing {
-            // Fails if it was not created, or a server has started to use it.
-            let _ = fs::remove_dir(directory);
-        }
+        let is_missing = missing.len() > 1;
+        // Fails if it was not created, or a server has started to use it.
+        let remove = move || {
+            missing
+                .iter()
+                .for_each(|directory| drop(fs::remove_dir(directory)))
+        };
+        let _ = tokio::time::timeout(STEP_TIMEOUT, self.location.bulkhead().run_blocking(remove)).await;
         let mut findings = findings?;
-        if missing.len() > 1 {
+        if is_missing {
             findings
                 .push("the directory does not exist and will be created; is the share mounted?".to_owned());
         }

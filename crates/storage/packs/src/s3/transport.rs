@@ -26,6 +26,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody,
     HttpService,
 };
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::sync::Notify;
 
 use super::{S3Location, describe, is_header_value};
@@ -58,6 +59,7 @@ impl Transport {
         let mut builder = reqwest::Client::builder()
             .user_agent(concat!("facteur/", env!("CARGO_PKG_VERSION")))
             .http1_only()
+            .dns_resolver(Resolver)
             // Only configured addresses are contacted.
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT);
@@ -104,6 +106,18 @@ impl Transport {
         // Hashing a pack takes too long for the executor.
         let signing = tokio::task::spawn_blocking(move || sign(request, &credential, &region));
         signing.await.map_err(|error| failure(error.to_string()))?
+    }
+}
+
+/// Keeps lookups out of the runtime's blocking pool.
+struct Resolver;
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            let addresses: Addrs = Box::new(bulkhead::resolve(name.as_str(), 0).await?.into_iter());
+            Ok(addresses)
+        })
     }
 }
 

@@ -103,7 +103,7 @@ impl Transport {
             credentials,
             ..
         } = &*self.0;
-        let stream = TcpStream::connect((endpoint.host(), endpoint.port())).await?;
+        let stream = bulkhead::connect(endpoint.host(), endpoint.port()).await?;
         stream.set_nodelay(true)?;
         if !endpoint.is_secure() {
             return Ok(Either::Left(stream));
