@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use bulkhead::Bulkhead;
 use consensus::Formats;
 use data_dir::DataDirMarker;
 use futures::future::LocalBoxFuture;
@@ -25,6 +26,10 @@ use crate::{compose, options};
 
 /// How long blocking threads may keep running after everything else has stopped.
 const BLOCKING_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Blocking threads for what may hang: the backup and offload directories, the backup's own tasks, and single files.
+const DEPENDENCY_THREADS: usize = 2 * packs::Location::THREADS_MAX + 8;
+/// How long a reload waits for the log files. Signals and failures are not handled meanwhile.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The warning of a binary that was built without optimisation.
 pub const UNOPTIMISED_WARNING: &str = "this build is not optimised and runs several times slower; \
@@ -87,7 +92,7 @@ pub fn runtime(settings: &Settings) -> Result<Runtime, Failure> {
         builder.worker_threads(threads);
     }
     // A hung disk occupies the two pools that store bodies and apply entries. The third share is for all other calls.
-    builder.max_blocking_threads(3 * options::storage::blocking_threads(settings));
+    builder.max_blocking_threads(3 * options::storage::blocking_threads(settings) + DEPENDENCY_THREADS);
     builder.thread_name("facteur").enable_all();
     builder.build().or_exit(Exit::TemporaryFailure, "runtime")
 }
@@ -198,6 +203,7 @@ async fn run_until_stopped(
     telemetry: &Observability,
 ) -> Result<(), Failure> {
     let (started, mut is_announced) = (server.started(), false);
+    let log_files = Bulkhead::new(1);
     loop {
         // All branches are cancel-safe: they wait on a token or receive from queues.
         let request = tokio::select! {
@@ -217,7 +223,10 @@ async fn run_until_stopped(
         };
         match request {
             Request::Stop => break,
-            Request::Reload => reload(inputs, &server, telemetry).await,
+            Request::Reload => {
+                reopen_logs(telemetry, &log_files).await;
+                reload(inputs, &server, telemetry).await;
+            }
         }
     }
     notify(State::Stopping);
@@ -269,6 +278,9 @@ fn announce(inputs: &ServeOptions<'_>, server: &Server) {
     if !inputs.build.is_optimised {
         tracing::warn!("{UNOPTIMISED_WARNING}");
     }
+    if observability::is_stderr_stalled() {
+        return;
+    }
     if let Err(failure) = output::print(&addresses.lines()) {
         tracing::warn!(
             reason = failure.lines().join("; "),
@@ -277,9 +289,8 @@ fn announce(inputs: &ServeOptions<'_>, server: &Server) {
     }
 }
 
-/// Reopens the log files and reloads the certificates and the log level. Other settings need a restart.
+/// Reloads the certificates and the log level. Other settings need a restart.
 async fn reload(inputs: &ServeOptions<'_>, server: &Server, telemetry: &Observability) {
-    reopen_logs(telemetry).await;
     let check = server.certificate_check();
     match tokio::task::spawn_blocking(move || check.reload()).await {
         Ok(outcome) => tracing::info!(?outcome, "checked certificates for changes"),
@@ -304,14 +315,15 @@ async fn reload(inputs: &ServeOptions<'_>, server: &Server, telemetry: &Observab
 }
 
 /// Reopens the log files, even if the rest of the reload fails, because log rotation has moved them.
-async fn reopen_logs(telemetry: &Observability) {
-    match tokio::task::spawn_blocking(telemetry.reopening()).await {
-        Ok(errors) => {
+async fn reopen_logs(telemetry: &Observability, bulkhead: &Bulkhead) {
+    match tokio::time::timeout(REOPEN_TIMEOUT, bulkhead.run_blocking(telemetry.reopening())).await {
+        Ok(Ok(errors)) => {
             for error in errors {
                 tracing::error!(%error, "failed to reopen a log file; still writing to the old one");
             }
         }
-        Err(error) => tracing::error!(%error, "failed to reopen the log files"),
+        Ok(Err(error)) => tracing::error!(%error, "failed to reopen the log files"),
+        Err(_) => tracing::error!("timed out reopening the log files; still writing to the old ones"),
     }
 }
 

@@ -74,8 +74,11 @@ impl Failure {
 
     /// Writes the lines to standard error and returns the exit code.
     pub fn report(&self) -> ExitCode {
-        for line in &self.lines {
-            output::print_error(line);
+        // A server that has failed must exit, or nothing restarts it.
+        if !observability::is_stderr_stalled() {
+            for line in &self.lines {
+                output::print_error(line);
+            }
         }
         self.exit.into()
     }

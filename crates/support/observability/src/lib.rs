@@ -29,7 +29,7 @@ pub use error::{Error, ErrorKind};
 pub use health::{GroupHealth, Health, State};
 pub use log::auth::AUTH_TARGET;
 pub use log::level::LevelControl;
-pub use log::sink::{Sink, flush_log};
+pub use log::sink::{Sink, flush_log, is_stderr_stalled};
 pub use log::{LogFormat, LogOptions, SideLogOptions};
 pub use metrics::{Metrics, Violation};
 pub use otlp::{Collector, OtlpOptions};

@@ -358,8 +358,10 @@ fn stalled_reader_blocks_no_caller_and_drops_are_counted() {
     for number in 0..LINES {
         tracing::info!(number, "a line that somebody should read");
     }
+    assert!(observability::is_stderr_stalled());
     drop(closed);
     observability::flush_log();
+    assert!(!observability::is_stderr_stalled());
     let text = log.text();
     let missing = text.lines().find(|line| line.contains("dropped log lines"));
     let missing = missing.and_then(|line| line.rsplit_once("lines=")?.1.parse().ok());

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use opentelemetry::metrics::Meter;
 use tracing_subscriber::fmt::MakeWriter;
@@ -18,7 +18,7 @@ const QUEUE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// How long a flush waits for queued lines to be written.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
 
-/// The sinks of the installed subscriber.
+/// The sinks of the installed subscriber, that of the general log first.
 static INSTALLED: OnceLock<Vec<Sink>> = OnceLock::new();
 
 /// A shared log destination in which lines never interleave. A dedicated thread does the writing, so a stalled reader
@@ -41,8 +41,8 @@ struct Pending {
     lines: Vec<u8>,
     /// Lines dropped because the queue was full.
     dropped: u64,
-    /// Whether the thread is writing a batch.
-    writing: bool,
+    /// Since when the thread is writing a batch.
+    writing: Option<Instant>,
     /// The reopened file, which receives all queued and later lines.
     next: Option<File>,
 }
@@ -128,9 +128,16 @@ impl Sink {
 
     /// Waits, with a short timeout, until the queued lines are written.
     pub(crate) fn flush(&self) {
-        let unwritten = |waiting: &mut Pending| waiting.writing || !waiting.is_idle();
+        let unwritten = |waiting: &mut Pending| waiting.writing.is_some() || !waiting.is_idle();
         let Queue { changed, .. } = &*self.0;
         drop(changed.wait_timeout_while(self.0.lock(), FLUSH_MAX, unwritten));
+    }
+
+    /// Returns whether a write has been blocked for at least half of a flush.
+    fn is_stalled(&self) -> bool {
+        self.flush();
+        let writing = self.0.lock().writing;
+        writing.is_some_and(|since| since.elapsed() >= FLUSH_MAX / 2)
     }
 }
 
@@ -161,7 +168,7 @@ impl Queue {
             let lines = std::mem::take(&mut waiting.lines);
             let dropped = std::mem::take(&mut waiting.dropped);
             let next = waiting.next.take();
-            waiting.writing = true;
+            waiting.writing = Some(Instant::now());
             drop(waiting);
             if let Some(file) = next {
                 writer = Box::new(file);
@@ -178,7 +185,7 @@ impl Queue {
                 let count = lines.iter().filter(|byte| **byte == b'\n').count();
                 self.lost.fetch_add(count as u64, Ordering::Relaxed);
             }
-            self.lock().writing = false;
+            self.lock().writing = None;
             self.changed.notify_all();
         }
     }
@@ -192,13 +199,28 @@ pub(crate) fn install(sinks: Vec<Sink>) {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         flush_log();
-        report(panic);
+        match stalled_stderr() {
+            Some(sink) => sink.write_line(&format!("{panic}\n")),
+            None => report(panic),
+        }
     }));
 }
 
 /// Waits, with a short timeout, until the log is written. Call it before the process exits.
 pub fn flush_log() {
     INSTALLED.get().into_iter().flatten().for_each(Sink::flush);
+}
+
+/// Returns whether the log goes to stderr and its reader has stopped. A direct write would then block for ever, also to stdout,
+/// which is usually the same pipe. Waits as [`flush_log`] does.
+#[must_use]
+pub fn is_stderr_stalled() -> bool {
+    stalled_stderr().is_some()
+}
+
+fn stalled_stderr() -> Option<&'static Sink> {
+    let log = INSTALLED.get()?.first()?;
+    (log.0.path.is_none() && log.is_stalled()).then_some(log)
 }
 
 /// Buffers one event and queues it as a whole line.
