@@ -6,7 +6,7 @@ use std::time::Duration;
 use http_client::Endpoint;
 use jsonwebtoken::Header;
 use parking_lot::RwLock;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
 use crate::client::{IssuerClient, IssuerRequest};
@@ -18,6 +18,9 @@ const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// Delay before retrying a failed refresh.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Maximum number of logins waiting for a refresh. Each holds a request permit of its proxy.
+pub(crate) const WAITING_MAX: usize = 256;
 
 /// The time and outcome of the last refresh.
 #[derive(Clone, Copy)]
@@ -33,6 +36,7 @@ pub(crate) struct KeyCache {
     keys: RwLock<Arc<KeySet>>,
     /// Held during a refresh, so that concurrent logins fetch only once.
     last: Mutex<Option<RefreshAttempt>>,
+    waiting: Semaphore,
 }
 
 impl KeyCache {
@@ -42,6 +46,7 @@ impl KeyCache {
             client,
             keys: RwLock::default(),
             last: Mutex::new(None),
+            waiting: Semaphore::new(WAITING_MAX),
         }
     }
 
@@ -95,6 +100,7 @@ impl KeyCache {
 
     /// Refreshes the keys unless that happened recently.
     async fn refresh_if_due(&self, known: &Arc<KeySet>) -> Result<(), OAuthError> {
+        let _waiting = self.waiting.try_acquire().map_err(|_| OAuthError::Busy)?;
         let mut last = self.last.lock().await;
         if !Arc::ptr_eq(known, &self.keys()) {
             return Ok(());

@@ -312,3 +312,18 @@ fn hint_includes_discovery_url() {
     assert_eq!(issuer.hint().discovery_url.as_deref(), Some(expected));
     assert_eq!(issuer.hint().scope.as_deref(), Some("mail.read"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_bounded_number_of_logins_wait_for_the_keys() {
+    use futures::FutureExt;
+
+    let (_, issuer) = issuer(options());
+    let token = SigningKey::new("a").token();
+    let mut waiting = Vec::new();
+    for _ in 0..crate::key_cache::WAITING_MAX {
+        let mut login = Box::pin(tokio::task::unconstrained(is_unavailable(&issuer, &token)));
+        assert_eq!((&mut login).now_or_never(), None);
+        waiting.push(login);
+    }
+    assert_eq!(is_unavailable(&issuer, &token).now_or_never(), Some(true));
+}
