@@ -133,10 +133,14 @@ impl Router {
             true => Err(StoreError::unavailable("no recipient")),
             false => self.upload(&local, size).await,
         };
+        // A backend has the share of an account, so one that hangs leaves the share of deliveries to local recipients.
+        let owner = remote.keys().next().map_or(SpoolOwner::Deliveries, |backend| {
+            SpoolOwner::Account(passthrough_account_id(backend.as_str()))
+        });
         Ok(Box::new(SplitUpload {
             local: (positions, upload),
             remote,
-            spooled: self.spool().keep(SpoolOwner::Deliveries)?,
+            spooled: self.spool().keep(owner)?,
             transports: (self.clone(), delivery),
         }))
     }

@@ -10,6 +10,7 @@
 //! Start reading at `servers.rs`, then `imap.rs`.
 #![deny(missing_docs)]
 
+mod breaker;
 mod connection;
 mod credentials;
 mod error;

@@ -15,6 +15,7 @@ use opentelemetry::metrics::Meter;
 use smarthost::{Message, Protocol, RecipientResult, Refusal, Smarthost, SmarthostError, SmtpClient};
 use tokio::time::timeout;
 
+use crate::breaker::{Breaker, SILENCE_MAX};
 use crate::metrics::{BackendMetrics, Outcome};
 use crate::options::BackendMailOptions;
 
@@ -32,6 +33,7 @@ pub struct BackendMailRelay {
     /// The client template, cloned for each backend.
     client: SmtpClient,
     metrics: BackendMetrics,
+    breaker: Breaker,
 }
 
 #[async_trait]
@@ -42,9 +44,11 @@ impl BackendDelivery for BackendMailRelay {
         address: &EnvelopeAddress,
     ) -> Result<(), RecipientRefusal> {
         let client = self.client(backend).ok_or(RecipientRefusal::Temporary)?;
-        let asked = timeout(CHECK_MAX, client.check_recipient(&address.quoted())).await;
-        let result = asked.unwrap_or(Err(SmarthostError::Timeout(CHECK_MAX)));
-        match result {
+        let ask = async {
+            let asked = timeout(CHECK_MAX, client.check_recipient(&address.quoted())).await;
+            asked.unwrap_or(Err(SmarthostError::Timeout(CHECK_MAX)))
+        };
+        match self.unless_stalled(backend, "recipient", ask).await {
             Ok(RecipientResult::Accepted { .. }) => Ok(()),
             Ok(RecipientResult::Refused(refusal)) => Err(self.refused(backend, &refusal)),
             Ok(RecipientResult::Deferred(_)) => Err(RecipientRefusal::Temporary),
@@ -91,6 +95,7 @@ impl BackendMailRelay {
                 credentials: None,
                 host_name: options.host_name,
             },
+            breaker: Breaker::default(),
             metrics: BackendMetrics::new(meter, &["lmtp"]),
         }
     }
@@ -171,9 +176,20 @@ impl BackendMailRelay {
             connection.quit().await;
             Ok::<_, SmarthostError>(results)
         };
-        let sent = sent.await;
+        let sent = self.unless_stalled(backend, "message", sent).await;
         sent.inspect_err(|error| self.metrics.log_failure(backend, "lmtp", &error.detail()))
             .ok()
+    }
+
+    async fn unless_stalled<T>(
+        &self,
+        backend: &BackendServer,
+        kind: &'static str,
+        request: impl Future<Output = Result<T, SmarthostError>>,
+    ) -> Result<T, SmarthostError> {
+        let admitted = self.breaker.admit(backend, kind);
+        let admitted = admitted.ok_or(SmarthostError::Timeout(SILENCE_MAX))?;
+        request.await.inspect(|_| admitted.responded())
     }
 
     /// Maps a backend's refusal to a recipient status.

@@ -7,9 +7,9 @@ use listener::ByteStream;
 use logins::{BackendConnection, BackendConnector, BackendCredentials, BackendLoginError};
 use mailstore::backend::BackendServer;
 use opentelemetry::metrics::Meter;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::breaker::{Breaker, SILENCE_MAX};
 use crate::connection::TlsParameters;
 use crate::credentials::BackendLogin;
 use crate::error::BackendError;
@@ -26,6 +26,7 @@ const LOGIN_MAX: Duration = Duration::from_secs(60);
 pub struct TcpBackendConnector {
     options: BackendOptions,
     metrics: BackendMetrics,
+    breaker: Breaker,
 }
 
 #[async_trait]
@@ -35,11 +36,17 @@ impl BackendConnector for TcpBackendConnector {
         backend: &BackendServer,
         visitor: BackendCredentials<'_>,
     ) -> Result<BackendConnection, BackendLoginError> {
+        let Some(admitted) = self.breaker.admit(backend, visitor.protocol) else {
+            return Err(self.record_failure(backend, visitor.protocol, &BackendError::Timeout(SILENCE_MAX)));
+        };
         let visited = timeout(LOGIN_MAX, async {
             let stream = self.dial(backend, visitor.protocol).await?;
             self.enter(stream, backend, &visitor).await
         });
         let visited = visited.await.unwrap_or(Err(BackendError::Timeout(LOGIN_MAX)));
+        if !matches!(visited, Err(BackendError::Timeout(_))) {
+            admitted.responded();
+        }
         visited.map_err(|error| self.record_failure(backend, visitor.protocol, &error))
     }
 }
@@ -50,6 +57,7 @@ impl TcpBackendConnector {
     pub fn new(options: BackendOptions, meter: &Meter) -> Self {
         Self {
             options,
+            breaker: Breaker::default(),
             metrics: BackendMetrics::new(meter, &["imap", "managesieve", "pop3", "submission"]),
         }
     }
@@ -101,7 +109,7 @@ impl TcpBackendConnector {
             // Submission logins are verified against IMAP.
             _ => ports.imap,
         };
-        let connected = timeout(CONNECT_MAX, TcpStream::connect((backend.as_str(), port))).await;
+        let connected = timeout(CONNECT_MAX, bulkhead::connect(backend.as_str(), port)).await;
         let connected = connected.map_err(|_| BackendError::Timeout(CONNECT_MAX))?;
         let stream = connected.map_err(BackendError::Connect)?;
         // Interactive traffic must not wait for Nagle's algorithm.
