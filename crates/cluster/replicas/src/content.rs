@@ -117,8 +117,8 @@ pub trait Content: Send + Sync + 'static {
     /// [`StoreError::ContentUnavailable`] when no reachable replica has it.
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError>;
 
-    /// Adds offloaded bodies to a cache of about `bytes_max` on the disk. Reads of a body and [`adopt`](Self::adopt) find it there,
-    /// but it does not count as stored. Blocks.
+    /// Adds offloaded bodies to a cache of about `bytes_max` on the disk, or in memory while the disk is close to its reserve.
+    /// Reads of a body and [`adopt`](Self::adopt) find it there, but it does not count as stored. Blocks.
     ///
     /// # Errors
     /// [`StoreError::NoSpace`] and disk errors.
@@ -132,6 +132,12 @@ pub trait Content: Send + Sync + 'static {
     /// # Errors
     /// Disk errors.
     fn age_cache(&self) -> Result<(), StoreError>;
+
+    /// Drops the cache from the disk if that is close to its reserve. Blocks.
+    ///
+    /// # Errors
+    /// Disk errors.
+    fn trim_cache(&self) -> Result<(), StoreError>;
 
     /// Returns whether a blob is confirmed to be stored here, and not known to be corrupt. `false` does not prove that it
     /// is absent: a failed lookup confirms nothing, and stops the node.

@@ -270,11 +270,15 @@ impl Content for StoredContent {
     }
 
     fn is_cached(&self, blob: BlobId) -> bool {
-        self.cached_in(blob).is_some()
+        self.cached_in_memory(blob).is_some() || self.cached_in(blob).is_some()
     }
 
     fn age_cache(&self) -> Result<(), StoreError> {
-        self.turn_cache(&mut self.inner.cache.lock())
+        self.turn_cache()
+    }
+
+    fn trim_cache(&self) -> Result<(), StoreError> {
+        self.leave_disk_if_full()
     }
 
     fn has(&self, group: GroupId, blob: BlobId) -> bool {

@@ -24,7 +24,7 @@ const MIB: u64 = 1024 * 1024;
 /// Time limit of a request, plus a second for every `BYTES_PER_SECOND_MIN`. Also the longest wait for a turn.
 const REQUEST_TIME: Duration = Duration::from_secs(5);
 const BYTES_PER_SECOND_MIN: u64 = 4 * MIB;
-/// After this many failures in a row, reads fail at once for `REQUEST_TIME`.
+/// After this many failures in a row, reads fail at once, except for one in every `REQUEST_TIME`.
 const FAILURES_MAX: u32 = 3;
 /// A second miss in a pack within this time reads ahead, by this much.
 const READ_AHEAD_WITHIN: Duration = Duration::from_secs(60);
@@ -48,7 +48,7 @@ pub(crate) struct Recalls {
     /// Readers of one pack take turns, because the first may read ahead what the next needs.
     turns: Mutex<LruCache<PackId, Arc<tokio::sync::Mutex<Option<Instant>>>>>,
     running: Semaphore,
-    /// The number of requests that have failed in a row, and the time of the last.
+    /// The number of requests that have failed in a row, and when the last one failed or was let through.
     failures: Mutex<Option<(u32, Instant)>>,
     /// Packs that readers have found missing or damaged.
     suspects: Mutex<BTreeSet<(AccountId, PackId)>>,
@@ -248,11 +248,12 @@ impl AccountStore {
         length: u64,
     ) -> Result<Bytes, StoreError> {
         let failures = &self.recalls().failures;
-        if failures
-            .lock()
-            .is_some_and(|(count, last)| count >= FAILURES_MAX && last.elapsed() < REQUEST_TIME)
-        {
-            return Err(StoreError::OffloadUnavailable);
+        if let Some((FAILURES_MAX.., last)) = &mut *failures.lock() {
+            if last.elapsed() < REQUEST_TIME {
+                return Err(StoreError::OffloadUnavailable);
+            }
+            // Only this read waits to find out. Each one that waits holds a request permit of its proxy.
+            *last = Instant::now();
         }
         let time = REQUEST_TIME + Duration::from_secs(length / BYTES_PER_SECOND_MIN);
         let read = timeout(

@@ -19,6 +19,8 @@ use crate::offloader::{Offloader, Owner};
 use crate::plan::Source;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between checks whether the cache must give way to mail.
+const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of entries that prune an account's expunged records in one run.
 const PRUNING_ENTRIES_MAX: usize = 256;
 
@@ -40,7 +42,13 @@ impl Offloader {
                 self.run_due_groups().await;
             }
         };
-        tokio::join!(self.keep_claim(), self.scrub_suspects(), self.age_cache(), runs);
+        tokio::join!(
+            self.keep_claim(),
+            self.scrub_suspects(),
+            self.age_cache(),
+            self.trim_cache(),
+            runs
+        );
     }
 
     /// Runs a task in those of the groups that this node leads, and streams its progress. Dropping the stream ends it.
@@ -339,6 +347,18 @@ impl Offloader {
             self.change(owner.1, PackCommand::Forget(PackId([0; 16]))).await?;
         }
         Ok(())
+    }
+
+    /// Keeps the cache off a disk that mail has nearly filled. Never returns.
+    async fn trim_cache(&self) {
+        loop {
+            tokio::time::sleep(TRIM_INTERVAL).await;
+            let store = self.store.clone();
+            let trim = move || store.content_store().trim_cache();
+            if let Err(error) = self.store.content_pool().run(trim).await.flatten() {
+                tracing::debug!(%error, "failed to trim the cache of offloaded mail; will retry");
+            }
+        }
     }
 
     /// Drops cached bodies within two intervals, so that deleted mail does not stay on the nodes. Never returns.

@@ -77,7 +77,7 @@ impl StoredContent {
             .and_then(whole)
             .map_err(|error| self.unreadable(group, blob, &error))
         {
-            Err(StoreError::ContentUnavailable) if self.cached_in(blob).is_some() => Ok(None),
+            Err(StoreError::ContentUnavailable) if crate::Content::is_cached(self, blob) => Ok(None),
             read => read,
         }
     }
@@ -93,7 +93,16 @@ impl StoredContent {
             let read = self.inner.store.read(holder, &store_blob(blob), range.clone());
             read.map_err(|error| self.unreadable(group, blob, &error))
         };
-        read(store_group(group)).or_else(|error| self.cached_in(blob).map_or(Err(error), read))
+        read(store_group(group)).or_else(|error| match self.cached_in_memory(blob) {
+            Some(body) => {
+                let clamp = |at: u64| usize::try_from(at).map_or(body.len(), |at| at.min(body.len()));
+                // A slice would keep the whole body in memory for a slow client.
+                Ok(Bytes::copy_from_slice(
+                    body.get(clamp(range.start)..clamp(range.end)).unwrap_or_default(),
+                ))
+            }
+            None => self.cached_in(blob).map_or(Err(error), read),
+        })
     }
 
     /// Returns the summary of a blob, through the cache. Blocks.

@@ -73,6 +73,17 @@ impl StoredContent {
             accepts_packed,
         } = request;
         let local = self.has_blob(group, blob)?.then(|| store_group(group));
+        if local.is_none()
+            && let Some(body) = self.cached_in_memory(blob)
+        {
+            let pieces = (0..body.len()).step_by(blobstore::CHUNK_BYTES).map(move |start| {
+                Ok(ContentPiece {
+                    octets: body.slice(start..body.len().min(start + blobstore::CHUNK_BYTES)),
+                    unpacked_size: None,
+                })
+            });
+            return Ok(futures::stream::iter(pieces).boxed());
+        }
         let holder = local
             .or_else(|| self.cached_in(blob))
             .ok_or(StoreError::ContentUnavailable)?;

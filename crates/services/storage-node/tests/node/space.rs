@@ -170,7 +170,7 @@ async fn full_follower_redirects_to_the_leader() {
 }
 
 /// Fills the disk until this much is free.
-fn leave_free(world: &World, bytes: u64) {
+pub(crate) fn leave_free(world: &World, bytes: u64) {
     let disk = &world.first().disk;
     disk.set_capacity_bytes(u64::MAX / 2);
     let used = u64::MAX / 2 - disk.free_bytes().expect("the disk works");

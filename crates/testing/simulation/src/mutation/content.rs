@@ -121,6 +121,10 @@ impl Content for MutatedContent {
         self.inner.age_cache()
     }
 
+    fn trim_cache(&self) -> Result<(), StoreError> {
+        self.inner.trim_cache()
+    }
+
     fn has(&self, group: GroupId, blob: BlobId) -> bool {
         self.inner.has(group, blob)
     }

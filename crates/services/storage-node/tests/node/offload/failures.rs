@@ -1,4 +1,4 @@
-//! A bucket that is down, stalls or returns the wrong bytes.
+//! A bucket that is down, stalls or returns the wrong bytes, and a disk without room for the cache.
 
 use std::time::Duration;
 
@@ -9,8 +9,9 @@ use replicas::Content;
 use simulation::BucketState;
 use storage_node::OffloadError;
 
-use super::{GROUP, Site, nodes, offload_all};
+use super::{GROUP, MIB, OTHER, Site, nodes, offload_all};
 use crate::filtering::deliver_to;
+use crate::space::leave_free;
 use crate::support::{DEMO, mail};
 
 /// Awaits work that must end within this much simulated time.
@@ -137,4 +138,63 @@ async fn lost_summaries_come_from_a_replica_or_else_from_the_bodies() {
             site.bucket.reads() - reads <= requests + 1 && (requests == 0) == (site.bucket.reads() == reads)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_one_read_waits_for_a_bucket_that_keeps_stalling() {
+    let mut site = Site::new(1).await.offloaded().await;
+    let second = mail("second", "in another pack");
+    let (inbox, flags) = (crate::support::inbox(), crate::support::no_flags());
+    site.session
+        .append(&inbox, &second, flags)
+        .await
+        .expect("appended");
+    assert_eq!(offload_all(&site.world).await, 1);
+    site.bucket.set_state(BucketState::Stalled);
+    for _ in 0..3 {
+        assert_eq!(site.range(1, 0, 10).await, Err(StoreError::OffloadUnavailable));
+    }
+    tokio::time::sleep(Duration::from_secs(6)).await;
+    let reads = site.bucket.reads();
+    let both = tokio::join!(site.range(1, 0, 10), site.range(6, 0, 10));
+    assert!(both.0.is_err() && both.1.is_err());
+    assert_eq!(site.bucket.reads(), reads + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_mail_is_read_without_filling_a_nearly_full_disk() {
+    let site = Site::new(1).await.offloaded().await;
+    let content = &site.world.first_running().content;
+    let reserve = content.usage().reserve_bytes;
+    for free in [reserve + MIB, reserve - 1] {
+        leave_free(&site.world, free);
+        let stored = content.usage().stored_bytes;
+        site.assert_inbox_of(DEMO).await;
+        assert_eq!(content.usage().stored_bytes, stored);
+        super::empty_caches(&site.world);
+        assert!(!content.is_cached(BlobId::of(&site.messages[4])));
+    }
+    leave_free(&site.world, reserve + MIB);
+    site.assert_inbox_of(DEMO).await;
+    let delivered = deliver_to(&site.world, OTHER, 1, &mail("new", "text")).await;
+    assert_eq!(delivered, DeliveryOutcome::Done);
+
+    // Storing a body again reads it from the cache.
+    let blob = BlobId::of(&site.messages[4]);
+    content.adopt(GROUP, blob, GROUP).await.expect("stored");
+    assert_eq!(site.copies(blob), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_cache_leaves_a_disk_that_mail_has_nearly_filled() {
+    let site = Site::new(1).await.offloaded().await;
+    let content = &site.world.first_running().content;
+    let is_cached = || content.is_cached(BlobId::of(&site.messages[0]));
+    site.assert_inbox_of(DEMO).await;
+    site.pass(Duration::from_secs(10)).await;
+    assert!(is_cached());
+    leave_free(&site.world, content.usage().reserve_bytes + 60 * MIB);
+    site.pass(Duration::from_secs(10)).await;
+    assert!(!is_cached());
+    site.assert_inbox_of(DEMO).await;
 }
