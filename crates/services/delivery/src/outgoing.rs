@@ -39,7 +39,7 @@ use tokio_util::sync::CancellationToken;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
 use crate::queues::{AccountQueue, AllQueuesDue, find_queues};
-use crate::queues::{QueueStatus, Schedule};
+use crate::queues::{Lane, QueueStatus, Schedule};
 use crate::srs::SenderRewriting;
 
 /// Maximum number of discovered accounts waiting to be scheduled.
@@ -262,6 +262,7 @@ impl Outbox {
                 tracing::info!(account = %queue.account, %error, "failed to read an outgoing queue; will retry");
                 let now = self.store.steady_now();
                 Some(QueueStatus {
+                    lane: Lane::Main,
                     due: now.after(PAUSE_MIN),
                     waiting: 0,
                     oldest: now,

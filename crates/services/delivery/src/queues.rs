@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use due::Due;
 
 pub use due::{AllQueuesDue, QueuesDue};
-pub(crate) use schedule::{QueueStatus, Schedule};
+pub(crate) use schedule::{Lane, QueueStatus, Schedule};
 
 /// Delay before a failed scan of a group is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -2,6 +2,8 @@
 //!
 //! An account's events go one at a time, in order. What the receiver has confirmed is kept in memory and committed every few
 //! seconds, so the next leader may repeat some. A failed attempt costs no log entry, and nothing here can delay mail.
+//!
+//! Retries have their own senders, so accounts whose events the receiver rejects delay no other account.
 
 mod health;
 mod next;
@@ -26,9 +28,9 @@ use health::Attempts;
 pub use health::WebhookHealth;
 use next::Unconfirmed;
 
-use crate::queues::{AccountQueue, AllQueuesDue, QueueStatus, Schedule, find_queues};
+use crate::queues::{AccountQueue, AllQueuesDue, Lane, QueueStatus, Schedule, find_queues};
 
-/// Number of concurrent requests, each for another account.
+/// Number of concurrent requests in each lane, each for another account.
 const SENDERS: u32 = 16;
 /// Maximum number of discovered accounts waiting to be scheduled.
 const FOUND_MAX: usize = 64;
@@ -98,7 +100,8 @@ impl Webhooks {
                 tokio::join!(
                     find_queues(&self.store, &due.webhook_events, read::has_events, found),
                     self.schedule_found(queues),
-                    join_all((0..SENDERS).map(|_| self.run_sender(options)))
+                    join_all((0..SENDERS).map(|_| self.run_sender(options, Lane::Main))),
+                    join_all((0..SENDERS).map(|_| self.run_sender(options, Lane::Retry)))
                 )
             };
             // The next leader repeats what is not committed.
@@ -116,9 +119,9 @@ impl Webhooks {
         }
     }
 
-    async fn run_sender(&self, options: &WebhookOptions) {
+    async fn run_sender(&self, options: &WebhookOptions, lane: Lane) {
         loop {
-            let queue = self.schedule.next(|| self.store.steady_now()).await;
+            let queue = self.schedule.next_in(lane, || self.store.steady_now()).await;
             if self.update(queue, |_| {}).retry > self.store.steady_now() {
                 // A new event does not shorten the pause after a failure.
                 self.release(queue).await;
@@ -143,8 +146,11 @@ impl Webhooks {
                 };
             });
             self.release(queue).await;
-            // A million accounts must not each find out that the receiver is down.
-            if let Some(failures) = self.attempts.failures_while_down().filter(|_| has_failed) {
+            // A million accounts must not each keep finding out that the receiver is down.
+            if has_failed
+                && lane == Lane::Retry
+                && let Some(failures) = self.attempts.failures_while_down()
+            {
                 tokio::time::sleep(pause(failures / SENDERS)).await;
             }
         }
@@ -209,11 +215,16 @@ impl Webhooks {
     async fn status(&self, queue: AccountQueue) -> Option<QueueStatus> {
         let progress = self.progress.lock().get(&queue).copied().unwrap_or_default();
         let (now, never) = (self.store.steady_now(), Timestamp(u64::MAX));
+        let lane = match progress.failures {
+            0 => Lane::Main,
+            _ => Lane::Retry,
+        };
         let Unconfirmed { queued, lost, first } = match self.unconfirmed(queue, progress.confirmed).await {
             Ok(found) => found,
             Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return None,
             Err(_) => {
                 return Some(QueueStatus {
+                    lane,
                     due: now.after(pause(progress.failures)),
                     waiting: 0,
                     oldest: never,
@@ -238,6 +249,7 @@ impl Webhooks {
             }
         };
         Some(QueueStatus {
+            lane,
             due: due.max(progress.retry),
             waiting: queued.waiting.saturating_sub(uncommitted),
             oldest,

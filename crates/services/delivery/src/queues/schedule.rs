@@ -22,8 +22,8 @@ pub(crate) struct Schedule {
 #[derive(Default)]
 struct Queues {
     known: BTreeMap<AccountQueue, Entry>,
-    /// The unclaimed queues, ordered by due time.
-    order: BTreeSet<(Timestamp, AccountQueue)>,
+    /// The unclaimed queues of each lane, ordered by due time.
+    order: BTreeMap<Lane, BTreeSet<(Timestamp, AccountQueue)>>,
 }
 
 struct Entry {
@@ -31,9 +31,18 @@ struct Entry {
     holder: Holder,
 }
 
+/// Which senders serve a queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Lane {
+    Main,
+    /// For queues whose last attempt has failed, so that no other queue waits behind them.
+    Retry,
+}
+
 /// The last known state of a queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct QueueStatus {
+    pub(crate) lane: Lane,
     /// When it is next due.
     pub(crate) due: Timestamp,
     /// The number of queued messages, and when the oldest was queued.
@@ -53,6 +62,7 @@ enum Holder {
 impl From<&OutgoingQueue> for QueueStatus {
     fn from(queue: &OutgoingQueue) -> Self {
         Self {
+            lane: Lane::Main,
             due: queue.next.due,
             waiting: queue.waiting,
             oldest: queue.oldest,
@@ -73,12 +83,17 @@ impl Schedule {
         self.changed.notify_waiters();
     }
 
-    /// Waits for the earliest queue to be due and claims it until it is released.
+    /// As [`next_in`](Self::next_in), for the main lane.
     pub(crate) async fn next(&self, now: impl Fn() -> Timestamp) -> AccountQueue {
+        self.next_in(Lane::Main, now).await
+    }
+
+    /// Waits for the earliest queue of a lane to be due and claims it until it is released.
+    pub(crate) async fn next_in(&self, lane: Lane, now: impl Fn() -> Timestamp) -> AccountQueue {
         loop {
             // Subscribe first, so that no change is missed.
             let changed = self.changed.notified();
-            let due = match self.queues.lock().take(now()) {
+            let due = match self.queues.lock().take(lane, now()) {
                 Ok(queue) => return queue,
                 Err(due) => due,
             };
@@ -122,23 +137,27 @@ impl Queues {
     fn put(&mut self, queue: AccountQueue, status: QueueStatus) {
         let holder = Holder::Nobody;
         if let Some(before) = self.known.insert(queue, Entry { status, holder }) {
-            self.order.remove(&(before.status.due, queue));
+            self.lane(before.status.lane).remove(&(before.status.due, queue));
         }
-        self.order.insert((status.due, queue));
+        self.lane(status.lane).insert((status.due, queue));
     }
 
-    /// Claims the earliest queue.
+    fn lane(&mut self, lane: Lane) -> &mut BTreeSet<(Timestamp, AccountQueue)> {
+        self.order.entry(lane).or_default()
+    }
+
+    /// Claims the earliest queue of a lane.
     ///
     /// # Errors
     /// If none is due: the next due time, if there is one.
-    fn take(&mut self, now: Timestamp) -> Result<AccountQueue, Option<Timestamp>> {
-        let Some((due, queue)) = self.order.first().copied() else {
+    fn take(&mut self, lane: Lane, now: Timestamp) -> Result<AccountQueue, Option<Timestamp>> {
+        let Some((due, queue)) = self.lane(lane).first().copied() else {
             return Err(None);
         };
         if due > now {
             return Err(Some(due));
         }
-        self.order.pop_first();
+        self.lane(lane).pop_first();
         if let Some(entry) = self.known.get_mut(&queue) {
             entry.holder = Holder::Sender;
         }
@@ -162,6 +181,7 @@ mod tests {
 
     fn status(due: u64) -> QueueStatus {
         QueueStatus {
+            lane: Lane::Main,
             due: Timestamp(due),
             waiting: 2,
             oldest: Timestamp(due / 2),

@@ -160,7 +160,7 @@ async fn dead_receiver_costs_no_entries_and_hears_of_what_was_dropped() {
 #[tokio::test(start_paused = true)]
 async fn refused_events_hold_up_only_their_own_account() {
     let (world, receiver) = start(false, Some("refused")).await;
-    let refused: Vec<_> = (0..40)
+    let refused: Vec<_> = (0..150)
         .map(|number| format!("refused{number}@example.org"))
         .collect();
     for address in &refused {
@@ -170,15 +170,20 @@ async fn refused_events_hold_up_only_their_own_account() {
         for (address, number) in refused.iter().zip(10..) {
             deliver(&world, address, number).await;
         }
-        // One accepted event shows that the receiver is up.
-        deliver(&world, DEMO, 1).await;
-        tokio::time::sleep(30 * MINUTE).await;
-        deliver(&world, DEMO, 2).await;
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        assert_eq!(
-            receiver.0.lock().accepted,
-            [1, 2].map(|uid| format!("{DEMO} {uid}"))
-        );
+        // Until it accepts an event, the receiver counts as down, and retries are paced.
+        tokio::time::sleep(3 * MINUTE).await;
+        let before = receiver.0.lock().attempts;
+        tokio::time::sleep(MINUTE).await;
+        assert!(receiver.0.lock().attempts - before < 100);
+        for uid in 1..=2 {
+            deliver(&world, DEMO, uid).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            assert_eq!(receiver.0.lock().accepted.pop(), Some(format!("{DEMO} {uid}")));
+            tokio::time::sleep(MINUTE).await;
+        }
+        receiver.0.lock().refuses = None;
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(receiver.0.lock().accepted.len(), refused.len());
     });
     run.await;
 }
