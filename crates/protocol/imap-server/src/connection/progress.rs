@@ -78,10 +78,15 @@ impl Connection {
             };
             self.write_status(status);
             // The work must go on while the client does not read: it holds a request permit, and its response a window.
-            match select(pin!(self.client.transport.flush()), &mut work).await {
-                Either::Left((flushed, _)) => flushed?,
+            let flushed = match select(pin!(self.client.transport.flush()), &mut work).await {
+                Either::Left((flushed, _)) => flushed,
                 Either::Right((done, _)) => return Ok(done),
+            };
+            if flushed.is_err() && matches!(on_reset, OnReset::Finish) {
+                // The next write fails too, and ends the session.
+                return Ok(work.await);
             }
+            flushed?;
         }
     }
 }

@@ -85,6 +85,33 @@ async fn slow_download_of_a_url_renews_its_ticket() {
     download(&server, &mut client, &text).await;
 }
 
+/// The second section is read after the first has been sent, whatever the length of that one.
+#[tokio::test(start_paused = true)]
+async fn section_of_a_mailbox_that_is_deleted_meanwhile_is_never_sent_empty() {
+    let text = format!("X-Long: {}\r\n{}", "x".repeat(40 * KIB), message(600 * KIB));
+    for length in (32..=512).step_by(32) {
+        let server = Server::local();
+        let mut owner = server.logged_in().await;
+        owner.command("a", "CREATE Box").await;
+        owner
+            .command("a", &format!("APPEND Box {{{}+}}\r\n{text}", text.len()))
+            .await;
+        let sections = format!(
+            "BODY.PEEK[]<0.{}> BODY.PEEK[HEADER.FIELDS (Subject)]",
+            length * KIB
+        );
+        let command = format!("SELECT Box\r\nd FETCH 1 ({sections})\r\ne LOGOUT");
+        let mut client = begin(&server, USER, &command).await;
+        sleep(Duration::from_secs(1)).await;
+        assert!(is_ok(&owner.command("a", "DELETE Box").await));
+        sleep(PAUSE).await;
+        let mut received = String::new();
+        client.read_to_string(&mut received).await.unwrap();
+        let is_complete = received.contains("(Subject)] {16}\r\nSubject: abc");
+        assert!(is_complete || !received.contains("(Subject)]"), "{length} KiB");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn stalled_listing_holds_no_stream_and_ends_complete() {
     const MESSAGES: usize = 1500;

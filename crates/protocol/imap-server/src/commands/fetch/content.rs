@@ -127,7 +127,12 @@ async fn write_batch(
             counts.undecodable += 1;
             continue;
         }
-        match reader.probe(pieces).await? {
+        match connection
+            .client
+            .transport
+            .unless_reset(reader.probe(pieces))
+            .await??
+        {
             Readable::Gone => {}
             Readable::Damaged => {
                 status::log(&StoreError::ContentUnavailable);

@@ -79,7 +79,7 @@ impl ContentReader {
         if ranges == 0 {
             return Ok(Readable::Yes);
         }
-        match self.next().await {
+        match self.receive().await {
             Ok(chunk) => {
                 let gone = chunk.missing;
                 self.peeked = Some(chunk);
@@ -102,7 +102,7 @@ impl ContentReader {
     /// Skips the ranges of these pieces.
     pub(super) async fn skip(&mut self, pieces: &[Piece]) -> Result<(), StoreError> {
         for _ in 0..pieces::readings(pieces) {
-            while !self.next().await?.last {}
+            while !self.receive().await?.last {}
         }
         Ok(())
     }
@@ -128,7 +128,7 @@ impl ContentReader {
     pub(super) async fn abandon_range(&mut self) -> Result<(), StoreError> {
         let left = self.rest.front().map_or(0, |range| range.length);
         if left <= DISCARD_BYTES_MAX {
-            while !self.next().await?.last {}
+            while !self.receive().await?.last {}
         } else {
             // The remaining ranges need a new request.
             self.stream = None;
@@ -137,8 +137,16 @@ impl ContentReader {
         Ok(())
     }
 
-    /// Returns the next chunk of the current range.
+    /// Returns the next chunk of the current range. A message that has gone since its probe is an error, not an empty range.
     pub(super) async fn next(&mut self) -> Result<ContentChunk, StoreError> {
+        let chunk = self.receive().await?;
+        match chunk.missing {
+            true => Err(StoreError::ContentUnavailable),
+            false => Ok(chunk),
+        }
+    }
+
+    async fn receive(&mut self) -> Result<ContentChunk, StoreError> {
         if let Some(chunk) = self.peeked.take() {
             return Ok(chunk);
         }

@@ -102,9 +102,6 @@ impl SectionReader {
         if chunk.last {
             self.reader = None;
         }
-        match chunk.missing {
-            true => Err(StoreError::ContentUnavailable),
-            false => Ok(Some(chunk.bytes)),
-        }
+        Ok(Some(chunk.bytes))
     }
 }
