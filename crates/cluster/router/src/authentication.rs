@@ -238,7 +238,7 @@ impl RetryingExchange {
                     self.challenged = true;
                     return Ok(outcome);
                 }
-                Err(error) if should_retry(&error) => {
+                Err(error) if should_retry(&error) && error != StoreError::Overloaded => {
                     self.attempts.pause(self.params.router.jitter()).await?;
                     self.exchange = self.params.exchange(&mut self.attempts).await?;
                 }

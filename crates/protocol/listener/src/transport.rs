@@ -437,7 +437,7 @@ mod tests {
             let mut transport = Transport::new(Box::new(server), 1024, WRITE_MAX);
             transport.held = Some(load.track_usage());
             transport.output().extend_from_slice(&[b'x'; 4096]);
-            let began = Instant::now();
+            let began = tokio::time::Instant::now();
             assert_eq!(
                 transport.checkpoint().await.unwrap_err().kind(),
                 io::ErrorKind::TimedOut

@@ -222,8 +222,8 @@ impl Exchange<'_> {
             Some(relayed) => relayed,
             None => match self.names_in(&message) {
                 Some(named) => match self.relay(named, client).await? {
-                    Some(relayed) => relayed,
-                    None => return Ok(Step::Done(Err(LoginFailure::Cancelled))),
+                    Ok(relayed) => relayed,
+                    Err(failure) => return Ok(Step::Done(Err(failure))),
                 },
                 None => return Ok(Step::Done(self.refuse(LoginFailure::Malformed).await)),
             },
@@ -255,8 +255,9 @@ impl Exchange<'_> {
             acts_for: None,
         };
         let named = self.names_in(message.expose()).unwrap_or_else(unreadable);
-        let Some(relayed) = self.relay(named, client).await? else {
-            return Ok(Err(LoginFailure::Cancelled));
+        let relayed = match self.relay(named, client).await? {
+            Ok(relayed) => relayed,
+            Err(failure) => return Ok(Err(failure)),
         };
         match self.forward(relayed, Bytes::from_owner(message)).await? {
             // PLAIN completes after one message.
@@ -294,13 +295,13 @@ impl Exchange<'_> {
         sasl::claimed_names(self.mechanism, message, &self.logins.options.names)
     }
 
-    /// Starts the exchange on the account's storage node, unless the process is overloaded. Returns `None` if the client
+    /// Starts the exchange on the account's storage node, unless the process is at a limit or the client
     /// has gone while it waited. Once its credentials are being checked, the login goes on, so that a failure is logged.
     async fn relay(
         &mut self,
         named: ClaimedNames,
         client: Option<&Transport>,
-    ) -> Result<Option<Box<dyn SaslExchange>>, StoreError> {
+    ) -> Result<Result<Box<dyn SaslExchange>, LoginFailure>, StoreError> {
         let request = LoginRequest {
             user: named.user.clone(),
             ..self.request.clone()
@@ -308,7 +309,7 @@ impl Exchange<'_> {
         self.named = named;
         if let Some(limit) = self.connections.load.reached() {
             self.record(LoginOutcome::Unavailable, Some(limit));
-            return Err(StoreError::Overloaded);
+            return Ok(Err(LoginFailure::Unavailable));
         }
         let begin = in_span(
             storage_span!("login"),
@@ -322,10 +323,11 @@ impl Exchange<'_> {
                 .filter(|_| !client.is_reset()),
             None => Some(begin.await),
         };
-        if begun.is_none() {
+        let Some(begun) = begun else {
             self.record(LoginOutcome::Aborted, None);
-        }
-        begun.transpose().inspect_err(|_| self.record_unavailable())
+            return Ok(Err(LoginFailure::Cancelled));
+        };
+        begun.map(Ok).inspect_err(|_| self.record_unavailable())
     }
 
     async fn forward(

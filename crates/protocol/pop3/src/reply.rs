@@ -6,6 +6,9 @@ use line_protocol::Refusal;
 use mailstore::ports::LoginFailure;
 use mailstore::{ErrorKind, Rejection, StoreError};
 
+/// fetchmail ignores the response code, and takes a failed login without these words for a wrong password.
+const UNAVAILABLE: &str = "Service unavailable, try again";
+
 /// `+OK` or `-ERR`, with human-readable text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Reply {
@@ -80,9 +83,8 @@ impl line_protocol::Reply for Reply {
             LoginFailure::Forbidden(_) => reply.with(Code::SysPerm),
             LoginFailure::Malformed | LoginFailure::Cancelled => reply,
             LoginFailure::TooManySessions(_) => reply.with(Code::InUse),
-            LoginFailure::Limited(_) | LoginFailure::Mechanism | LoginFailure::Unavailable => {
-                reply.with(Code::SysTemp)
-            }
+            LoginFailure::Limited(_) | LoginFailure::Mechanism => reply.with(Code::SysTemp),
+            LoginFailure::Unavailable => Self::error(UNAVAILABLE).with(Code::SysTemp),
         }
     }
 
@@ -92,9 +94,7 @@ impl line_protocol::Reply for Reply {
         }
         match error.kind() {
             ErrorKind::Client => Self::error("Session is not valid any more"),
-            ErrorKind::Transient => {
-                Self::error("Mail storage is not available, try again").with(Code::SysTemp)
-            }
+            ErrorKind::Transient => Self::error(UNAVAILABLE).with(Code::SysTemp),
             ErrorKind::Internal => Self::error("Message cannot be read").with(Code::SysPerm),
         }
     }

@@ -35,18 +35,18 @@ fn logins_beyond_the_capacity_for_hashing_are_refused_temporarily() {
     let mut established = Imap::login(access);
     let login = format!("LOGIN \"{}\" \"{}\"", access.user, access.password);
     let mut newcomers = Vec::from_iter((0..16).map(|_| Imap::connect(access).expect("a greeting")));
-    let tags = Vec::from_iter(
-        newcomers
-            .iter_mut()
-            .map(|client| client.begin(&login).expect("sent")),
-    );
+    for client in &mut newcomers {
+        client.begin(&login).expect("sent");
+    }
     established.append_to_inbox(&mail::message("Meanwhile", "text"));
-    let responses = newcomers.iter_mut().zip(&tags);
-    let texts = responses.map(|(client, tag)| client.end(tag).expect("a response").text);
+    let responses = newcomers
+        .iter_mut()
+        .map(|client| client.read_response(wait::LIMIT).expect("a response"));
+    let texts = responses.map(|response| String::from_utf8_lossy(&response).into_owned());
     let refusals = Vec::from_iter(texts.filter(|text| !text.contains("Logged in")));
     assert!((1..16).contains(&refusals.len()), "{refusals:?}");
     assert!(
-        refusals.iter().all(|text| text.contains("[UNAVAILABLE]")),
+        refusals.iter().all(|text| text.contains("BYE [UNAVAILABLE]")),
         "{refusals:?}"
     );
 

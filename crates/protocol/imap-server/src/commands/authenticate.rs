@@ -35,7 +35,7 @@ pub(super) async fn authenticate(
     });
     let services = Arc::clone(&connection.services);
     let mut exchange = login::begin(connection, &services, mechanism);
-    let verdict = exchange.run(initial, connection).await?;
+    let verdict = exchange.run(initial, connection).await;
     login::conclude(connection, verdict)
 }
 

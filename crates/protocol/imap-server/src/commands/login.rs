@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use imap_wire::response::ResponseCode;
+use imap_wire::response::{Condition, ResponseCode, Status};
 use imap_wire::types::{Secret, Tag};
 use listener::{AdmissionPermit, Limit};
 use logins::{Admitted, BackendConnection, Exchange, StorageSession, Verdict};
-use mailstore::UidSet;
 use mailstore::ports::{Login, LoginFailure};
+use mailstore::{StoreError, UidSet};
 use sasl::Mechanism;
 
 use crate::account_store::AccountStore;
@@ -26,8 +26,8 @@ pub(super) async fn login(connection: &mut Connection, user: &[u8], password: &S
     let services = Arc::clone(&connection.services);
     let exchange = begin(connection, &services, Mechanism::Plain);
     let client = Some(&connection.client.transport);
-    let verdict = exchange.password(user, password.expose(), client).await?;
-    conclude(connection, verdict)
+    let verdict = exchange.password(user, password.expose(), client).await;
+    conclude(connection, verdict.map_err(Failure::from))
 }
 
 /// Starts a login exchange for this connection.
@@ -47,8 +47,18 @@ pub(super) fn privacy_required() -> Completion {
 }
 
 /// Responds to a finished login exchange.
-pub(super) fn conclude(connection: &mut Connection, verdict: Verdict) -> CommandResult {
-    match verdict {
+pub(super) fn conclude(connection: &mut Connection, verdict: Result<Verdict, Failure>) -> CommandResult {
+    if matches!(verdict, Err(Failure::Store(StoreError::Overloaded))) {
+        // The command is not completed: fetchmail and mutt take any NO for a wrong password, whatever its code.
+        connection.write_status(Status {
+            tag: None,
+            condition: Condition::Bye,
+            code: Some(ResponseCode::Unavailable),
+            text: "Server is overloaded, try again",
+        });
+        return Err(Disconnect::Silent.into());
+    }
+    match verdict? {
         Ok(Admitted {
             login,
             permit,

@@ -12,7 +12,7 @@ use listener::{ByteStream, Security};
 use testkit::transcript::Peer;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::replicas::Loss;
 use crate::support::{PASSWORD, Server, USER, append, is_ok, tagged};
@@ -32,10 +32,13 @@ async fn connect(server: &Server, number: u32, is_reset: &Arc<AtomicBool>) -> Pe
 
 /// Checks for mail, and returns whether the login was admitted.
 async fn check_mail(server: Arc<Server>, number: u32) -> bool {
-    let (mut peer, began) = (connect(&server, number, &Arc::default()).await, Instant::now());
+    let (mut peer, began) = (
+        connect(&server, number, &Arc::default()).await,
+        tokio::time::Instant::now(),
+    );
     let login = peer.command("a", &format!("LOGIN {USER} {PASSWORD}")).await;
     if !is_ok(&login) {
-        assert!(tagged(&login).starts_with("a NO [UNAVAILABLE]"), "{login:?}");
+        assert!(tagged(&login).starts_with("* BYE [UNAVAILABLE]"), "{login:?}");
         return false;
     }
     for command in [
@@ -71,12 +74,12 @@ async fn threefold_load_is_shed_and_established_sessions_go_on() {
     let mut established = server.selected().await;
     append(&mut established, "Subject: x\r\n\r\n").await;
     server.replicas.set_call_time(CALL_TIME);
-    let began = Instant::now();
+    let began = tokio::time::Instant::now();
     assert!(check_mail(Arc::clone(&server), 0).await);
     let check_time = began.elapsed();
     let working = async {
         loop {
-            let began = Instant::now();
+            let began = tokio::time::Instant::now();
             assert!(is_ok(&established.command("n", "NOOP").await));
             assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
             sleep(Duration::from_secs(1)).await;

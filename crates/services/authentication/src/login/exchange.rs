@@ -90,6 +90,11 @@ impl SaslExchange for LoginExchange {
         match outcome {
             // Not the client's fault, and an error would make the router retry.
             Err(error) if is_temporary(&error) => Ok(self.fail_temporarily()),
+            Err(StoreError::Overloaded) => {
+                // The client has not abandoned the exchange.
+                self.progress = Progress::Decided;
+                Err(StoreError::Overloaded)
+            }
             outcome => outcome,
         }
     }

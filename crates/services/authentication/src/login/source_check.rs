@@ -23,7 +23,7 @@ pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> Identity
 pub(super) fn is_temporary(error: &StoreError) -> bool {
     matches!(
         error,
-        StoreError::Overloaded | StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::OtherOwner)
+        StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::OtherOwner)
     )
 }
 

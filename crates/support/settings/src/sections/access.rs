@@ -21,7 +21,7 @@ section! {
         scram_iterations: u32 = "10000" in "4096" to "10000000";
         /// Maximum number of password hashes computed concurrently.
         hash_threads: u32 = "2" in "1" to "256";
-        /// Maximum number of logins queued for hashing; further ones get `NO [UNAVAILABLE]`.
+        /// Maximum number of logins queued for hashing. Further ones get a temporary error, as do those that wait for 5 seconds.
         hash_queue_max: u32 = "1000" in "1" to "1000000";
         /// Maximum size of a decoded SASL message. Access tokens can be large if the issuer includes groups or roles.
         /// Base64 adds a third on the wire, which `limits.preauth_command_bytes_max` must allow.

@@ -22,7 +22,7 @@ type Outcome = (Duration, Duration, bool);
 impl Server {
     fn new(sessions_per_second: u32, round_trip: Duration) -> Self {
         Self {
-            busy_until: Arc::new(Mutex::new(Instant::now())),
+            busy_until: Arc::new(Mutex::new(tokio::time::Instant::now())),
             call: Duration::from_secs(1) / sessions_per_second / (CALLS + 1),
             round_trip,
         }
@@ -31,7 +31,7 @@ impl Server {
     async fn call(&self) {
         let done = {
             let mut busy_until = self.busy_until.lock();
-            *busy_until = (*busy_until).max(Instant::now()) + self.call;
+            *busy_until = (*busy_until).max(tokio::time::Instant::now()) + self.call;
             *busy_until
         };
         sleep_until(done + self.round_trip).await;
@@ -40,12 +40,12 @@ impl Server {
     /// Offers sessions in phases, each of so many seconds at so many per second.
     async fn offer(&self, phases: &[(u32, u32)]) -> Vec<Outcome> {
         let queue = AdmissionQueue::adaptive(WaitLog::default());
-        let (start, mut due, mut sessions) = (Instant::now(), Duration::ZERO, JoinSet::new());
+        let (start, mut due, mut sessions) = (tokio::time::Instant::now(), Duration::ZERO, JoinSet::new());
         for (seconds, rate) in phases {
             for _ in 0..seconds * rate {
                 due += Duration::from_secs(1) / *rate;
                 sleep_until(start + due).await;
-                let (server, queue, began) = (self.clone(), queue.clone(), Instant::now());
+                let (server, queue, began) = (self.clone(), queue.clone(), tokio::time::Instant::now());
                 sessions.spawn(async move {
                     let is_served = run(&queue, server.call()).await.is_ok();
                     for _ in 0..CALLS * u32::from(is_served) {
@@ -112,7 +112,7 @@ async fn distant_server_is_not_throttled() {
 async fn fixed_queue_is_bounded_by_length_and_by_time() {
     let queue = AdmissionQueue::fixed(1, 1);
     let timed = async |trip: Duration| {
-        let began = Instant::now();
+        let began = tokio::time::Instant::now();
         (run(&queue, sleep(trip)).await, began.elapsed())
     };
     let (_, waited) = tokio::join!(timed(WAIT_MAX * 3), timed(Duration::ZERO));
