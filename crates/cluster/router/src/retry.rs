@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use mailstore::ids::SessionId;
 use mailstore::{GroupId, StoreError};
+use throttle::{Wait, WaitLog};
 use tokio::time::Instant;
 
 use crate::request_limiter::LoginStep;
@@ -73,10 +74,13 @@ pub(crate) struct Attempts {
     session: Option<SessionId>,
     /// Set if the caller is a newcomer, whose requests can be shed.
     pub(crate) login_step: Option<LoginStep>,
+    /// Counts the call if its retries take long or fail.
+    waits: WaitLog,
+    is_long: bool,
 }
 
 impl Attempts {
-    pub(crate) fn new(retry_policy: RetryPolicy) -> Self {
+    pub(crate) fn new(retry_policy: RetryPolicy, waits: WaitLog) -> Self {
         Self {
             deadline: Instant::now() + retry_policy.total,
             overtime: Duration::ZERO,
@@ -84,6 +88,8 @@ impl Attempts {
             retry_policy,
             session: None,
             login_step: None,
+            waits,
+            is_long: false,
         }
     }
 
@@ -128,7 +134,13 @@ impl Attempts {
     /// # Errors
     /// When the sleep would reach the deadline.
     pub(crate) async fn pause(&mut self, jitter: f64) -> Result<(), StoreError> {
-        if Instant::now() + self.pause >= self.deadline {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        if !self.is_long && self.retry_policy.total.saturating_sub(left) >= WaitLog::LONG {
+            self.is_long = true;
+            self.waits.record(Wait::Long);
+        }
+        if self.pause >= left {
+            self.waits.record(Wait::TimedOut);
             return Err(StoreError::unavailable("timed out waiting for a leader"));
         }
         tokio::time::sleep(self.pause.mul_f64(0.5 + 0.5 * jitter)).await;

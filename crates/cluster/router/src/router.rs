@@ -20,7 +20,7 @@ use mailstore::{AccountId, GroupId, StoreError};
 use opentelemetry::metrics::Meter;
 use parking_lot::{Mutex, RwLock};
 use rand::RngCore;
-use throttle::{Wait, WaitLog};
+use throttle::WaitLog;
 
 use crate::account_turns::AccountTurns;
 use crate::destination::Destination;
@@ -103,6 +103,7 @@ struct Inner {
     spool: Arc<Spool>,
     read_ahead: ReadAhead,
     hedges: HedgeBudget,
+    retry_waits: WaitLog,
     searches: AccountTurns,
     refusals: RefusalLog,
     leader_checks: LeaderChecks,
@@ -142,6 +143,7 @@ impl Router {
             spool: Arc::new(Spool::new(options.spool)),
             read_ahead: ReadAhead::new(READ_AHEAD_BYTES),
             hedges: HedgeBudget::default(),
+            retry_waits: WaitLog::default(),
             searches: AccountTurns::new(calls::SEARCHES_PER_USER_MAX),
             refusals: RefusalLog::default(),
             leader_checks: LeaderChecks::default(),
@@ -275,6 +277,12 @@ impl Router {
             .collect()
     }
 
+    /// Returns the waits of calls that found no node to serve them, as in a group without a leader.
+    #[must_use]
+    pub fn retry_waits(&self) -> &WaitLog {
+        &self.inner.retry_waits
+    }
+
     /// Returns the waits for message records and content, which several nodes or the bucket may serve.
     #[must_use]
     pub fn content_waits(&self) -> &WaitLog {
@@ -386,11 +394,11 @@ impl Router {
         self.limiter(name)?.time()
     }
 
-    /// Counts a wait of such a request.
-    pub(crate) fn record_wait(&self, name: &str, wait: Wait) {
-        if let Some(limiter) = self.limiter(name) {
-            limiter.waits.record(wait);
-        }
+    /// Returns the log for the waits of such a request.
+    pub(crate) fn waits_for(&self, name: &str) -> WaitLog {
+        self.limiter(name)
+            .map(|limiter| limiter.waits.clone())
+            .unwrap_or_default()
     }
 
     fn limiter(&self, name: &str) -> Option<Arc<RequestLimiter>> {

@@ -197,7 +197,10 @@ async fn call_to_leaderless_group_fails_at_the_timeout() {
         Arc::new(FakeNode::following(Vec::new())),
     );
     let (began, policy) = (tokio::time::Instant::now(), RetryPolicy::default());
-    let failed = router(&[&down, &follower]).account_suspend(&ACCOUNT, true).await;
+    let router = router(&[&down, &follower]);
+    let failed = router.account_suspend(&ACCOUNT, true).await;
+    let waits = router.retry_waits().recent();
+    assert_eq!((waits.long, waits.timed_out), (1, 1));
     assert!(matches!(failed, Err(StoreError::Unavailable(_))), "{failed:?}");
     let took = began.elapsed();
     assert!(

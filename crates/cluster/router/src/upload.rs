@@ -109,7 +109,7 @@ impl SpooledUpload {
             return Err(error);
         }
         if error == STALLED {
-            self.router.record_wait(&self.node, Wait::TimedOut);
+            self.router.waits_for(&self.node).record(Wait::TimedOut);
         }
         tracing::debug!(node = self.node, %error, "upload failed; retrying on another node");
         self.attempts.get_or_insert_with(|| self.router.attempts());
@@ -131,7 +131,8 @@ impl SpooledUpload {
             return Ok(());
         };
         let earned = Duration::from_micros(piece.raw().len() as u64);
-        match within(CALL_TIMEOUT, upload.push_piece(piece)).await {
+        let waits = self.router.waits_for(&self.node);
+        match waits.watch(within(CALL_TIMEOUT, upload.push_piece(piece))).await {
             Ok(()) => self.attempts = None,
             Err(error) => {
                 drop(upload);
@@ -218,7 +219,8 @@ impl BlobUpload for SpooledUpload {
         loop {
             name_destination(&self.node, self.group());
             let timed = self.router.time(&self.node);
-            let finished = within(FINISH_TIMEOUT, upload.finish()).await;
+            let waits = self.router.waits_for(&self.node);
+            let finished = waits.watch(within(FINISH_TIMEOUT, upload.finish())).await;
             drop(timed);
             match finished {
                 Ok(stored) => {

@@ -64,8 +64,8 @@ impl Resource {
                 "facteur doctor",
             ),
             Self::Storage => (
-                "Check the node's CPU, disk and network. If it leads more groups than the others, transfer some; if all nodes are \
-                 named, add one. If the proxy lacks CPU too, add a proxy first.",
+                "Check the CPU, disk and network of the storage nodes. If one leads more groups than the others, transfer some; if \
+                 all are busy, add one. If the proxy lacks CPU too, add a proxy first.",
                 "facteur group list",
             ),
             Self::Content => (
@@ -73,7 +73,8 @@ impl Resource {
                 "facteur doctor",
             ),
             Self::PasswordHashing => (
-                "If the node has idle CPUs, raise `auth.hash_threads` and restart it; otherwise add a node. Then check again.",
+                "Look for password guessing in the authentication log. If the load is real and lasts, raise `auth.hash_threads` where \
+                 CPUs are idle, or add a node. Then check again.",
                 "facteur doctor",
             ),
         };

@@ -53,7 +53,7 @@ impl Router {
     /// Starts a retry budget. All requests of one port call share it, so that the configured deadline covers the whole
     /// call.
     pub(crate) fn attempts(&self) -> Attempts {
-        Attempts::new(self.inner.retry_policy)
+        Attempts::new(self.inner.retry_policy, self.inner.retry_waits.clone())
     }
 
     /// Runs `call` on the group leader under the configured retry policy.

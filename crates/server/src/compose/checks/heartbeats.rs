@@ -7,7 +7,7 @@ use diagnosis::HEARTBEAT_INTERVAL;
 use futures::future::join_all;
 use mailstore::{GroupId, StoreError};
 use parking_lot::Mutex;
-use rpc::{ProcessChecks, ProcessReport};
+use rpc::{ProcessChecks, ProcessReport, WaitReport};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +21,14 @@ const PROCESSES_MAX: usize = 10_000;
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which a process that sends heartbeats tests its services.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
+/// Interval at which it looks for waits of its clients.
+const WAITS_INTERVAL: Duration = Duration::from_millis(500);
+
+fn has_waits(waits: &[WaitReport]) -> bool {
+    waits
+        .iter()
+        .any(|waits| waits.long + waits.timed_out + waits.shed > 0)
+}
 
 /// Identifies a process.
 pub(super) fn key(report: &ProcessReport) -> (String, String) {
@@ -65,8 +73,14 @@ impl Checks {
             // Announce the process before its first probes, which may be slow.
             self.send(self.own.without_services(), false).await;
             loop {
-                self.send(self.own.report(PROBE_INTERVAL).await, false).await;
-                tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+                let report = self.own.report(PROBE_INTERVAL).await;
+                let has_told = has_waits(&report.waits);
+                self.send(report, false).await;
+                // The first wait is reported at once, so that the doctor is not content until the next heartbeat.
+                let due = Instant::now() + HEARTBEAT_INTERVAL;
+                while Instant::now() < due && (has_told || !has_waits(&self.own.waits.report())) {
+                    tokio::time::sleep(WAITS_INTERVAL).await;
+                }
             }
         };
         // Cancel-safe: the state is only in memory.

@@ -35,11 +35,10 @@ impl Waits {
             logs.push((Resource::Memory, load.memory_waits().clone()));
             logs.push((Resource::Storage, load.storage_waits().clone()));
         }
-        logs.extend(
-            routers
-                .iter()
-                .map(|router| (Resource::Content, router.content_waits().clone())),
-        );
+        for router in &routers {
+            logs.push((Resource::Storage, router.retry_waits().clone()));
+            logs.push((Resource::Content, router.content_waits().clone()));
+        }
         logs.extend(node.map(|node| {
             (
                 Resource::PasswordHashing,
