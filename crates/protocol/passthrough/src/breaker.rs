@@ -4,16 +4,19 @@
 //! webmail server, which the users of other backends and of this cluster need too.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 use mailstore::backend::BackendServer;
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// A backend that has responded to no request for this long is stalled. Dovecot delays a refusal by up to 17 seconds.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Number of requests that may wait for a stalled backend. They find out when it is back.
 const TRIALS_MAX: usize = 4;
+/// Interval at which a waiting request checks for a stall.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A backend, and a kind of request that can hang independently of the others.
 type Key = (BackendServer, &'static str);
@@ -56,6 +59,19 @@ impl Breaker {
 }
 
 impl Admitted<'_> {
+    /// Awaits a request that is safe to abandon. Returns `None` if the backend stalls while too many wait for it.
+    pub(crate) async fn unless_excess<T>(&self, request: impl Future<Output = T>) -> Option<T> {
+        let mut request = pin!(request);
+        let is_excess = |backlog: &Backlog| backlog.waiting > TRIALS_MAX && backlog.is_stalled();
+        loop {
+            match timeout(CHECK_INTERVAL, &mut request).await {
+                Ok(response) => return Some(response),
+                Err(_) if self.breaker.0.lock().get(&self.key).is_some_and(is_excess) => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
     /// Records that the backend has responded.
     pub(crate) fn responded(self) {
         if let Some(backlog) = self.breaker.0.lock().get_mut(&self.key) {
@@ -81,6 +97,21 @@ impl Drop for Admitted<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_that_already_wait_are_released_when_the_backend_stalls() {
+        let (breaker, hung) = (
+            Breaker::default(),
+            BackendServer::parse("a.example.org").expect("a name"),
+        );
+        let request = |_| async {
+            let admitted = breaker.admit(&hung, "recipient").expect("not stalled yet");
+            let response = admitted.unless_excess(std::future::pending::<()>());
+            timeout(SILENCE_MAX + 2 * CHECK_INTERVAL, response).await.is_err()
+        };
+        let still_waiting = futures::future::join_all((0..20).map(request)).await;
+        assert_eq!(still_waiting.iter().filter(|waits| **waits).count(), TRIALS_MAX);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn only_a_few_requests_wait_for_a_stalled_backend() {

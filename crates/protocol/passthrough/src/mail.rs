@@ -15,7 +15,7 @@ use opentelemetry::metrics::Meter;
 use smarthost::{Message, Protocol, RecipientResult, Refusal, Smarthost, SmarthostError, SmtpClient};
 use tokio::time::timeout;
 
-use crate::breaker::{Breaker, SILENCE_MAX};
+use crate::breaker::{Admitted, Breaker, SILENCE_MAX};
 use crate::metrics::{BackendMetrics, Outcome};
 use crate::options::BackendMailOptions;
 
@@ -45,10 +45,15 @@ impl BackendDelivery for BackendMailRelay {
     ) -> Result<(), RecipientRefusal> {
         let client = self.client(backend).ok_or(RecipientRefusal::Temporary)?;
         let ask = async {
-            let asked = timeout(CHECK_MAX, client.check_recipient(&address.quoted())).await;
-            asked.unwrap_or(Err(SmarthostError::Timeout(CHECK_MAX)))
+            let (admitted, address) = (self.admit(backend, "recipient")?, address.quoted());
+            let asked = admitted
+                .unless_excess(timeout(CHECK_MAX, client.check_recipient(&address)))
+                .await;
+            let asked = asked.ok_or(SmarthostError::Timeout(SILENCE_MAX))?;
+            let result = asked.unwrap_or(Err(SmarthostError::Timeout(CHECK_MAX)));
+            result.inspect(|_| admitted.responded())
         };
-        match self.unless_stalled(backend, "recipient", ask).await {
+        match ask.await {
             Ok(RecipientResult::Accepted { .. }) => Ok(()),
             Ok(RecipientResult::Refused(refusal)) => Err(self.refused(backend, &refusal)),
             Ok(RecipientResult::Deferred(_)) => Err(RecipientRefusal::Temporary),
@@ -176,20 +181,18 @@ impl BackendMailRelay {
             connection.quit().await;
             Ok::<_, SmarthostError>(results)
         };
-        let sent = self.unless_stalled(backend, "message", sent).await;
+        // A message is never abandoned early: the backend may have it already.
+        let sent = match self.admit(backend, "message") {
+            Ok(admitted) => sent.await.inspect(|_| admitted.responded()),
+            Err(error) => Err(error),
+        };
         sent.inspect_err(|error| self.metrics.log_failure(backend, "lmtp", &error.detail()))
             .ok()
     }
 
-    async fn unless_stalled<T>(
-        &self,
-        backend: &BackendServer,
-        kind: &'static str,
-        request: impl Future<Output = Result<T, SmarthostError>>,
-    ) -> Result<T, SmarthostError> {
+    fn admit(&self, backend: &BackendServer, kind: &'static str) -> Result<Admitted<'_>, SmarthostError> {
         let admitted = self.breaker.admit(backend, kind);
-        let admitted = admitted.ok_or(SmarthostError::Timeout(SILENCE_MAX))?;
-        request.await.inspect(|_| admitted.responded())
+        admitted.ok_or(SmarthostError::Timeout(SILENCE_MAX))
     }
 
     /// Maps a backend's refusal to a recipient status.

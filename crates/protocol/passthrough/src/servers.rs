@@ -43,7 +43,10 @@ impl BackendConnector for TcpBackendConnector {
             let stream = self.dial(backend, visitor.protocol).await?;
             self.enter(stream, backend, &visitor).await
         });
-        let visited = visited.await.unwrap_or(Err(BackendError::Timeout(LOGIN_MAX)));
+        let visited = match admitted.unless_excess(visited).await {
+            Some(visited) => visited.unwrap_or(Err(BackendError::Timeout(LOGIN_MAX))),
+            None => Err(BackendError::Timeout(SILENCE_MAX)),
+        };
         if !matches!(visited, Err(BackendError::Timeout(_))) {
             admitted.responded();
         }
