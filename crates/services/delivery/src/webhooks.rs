@@ -3,7 +3,7 @@
 //! An account's events go one at a time, in order. What the receiver has confirmed is kept in memory and committed every few
 //! seconds, so the next leader may repeat some. A failed attempt costs no log entry, and nothing here can delay mail.
 //!
-//! Retries have their own senders, so accounts whose events the receiver rejects delay no other account.
+//! Retries after the first have their own senders, so accounts whose events the receiver rejects delay no other account.
 
 mod health;
 mod next;
@@ -216,7 +216,8 @@ impl Webhooks {
         let progress = self.progress.lock().get(&queue).copied().unwrap_or_default();
         let (now, never) = (self.store.steady_now(), Timestamp(u64::MAX));
         let lane = match progress.failures {
-            0 => Lane::Main,
+            // A single failure must not put an account behind those that are always rejected.
+            0 | 1 => Lane::Main,
             _ => Lane::Retry,
         };
         let Unconfirmed { queued, lost, first } = match self.unconfirmed(queue, progress.confirmed).await {
