@@ -4,6 +4,7 @@ mod administration;
 mod backup_destination;
 mod backups;
 mod bootstrap;
+mod bystanders;
 mod chaos;
 mod demo;
 mod disaster;
