@@ -195,8 +195,10 @@ mod tests {
                     (
                         _,
                         "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption"
-                    ) | (_, "trace-context" | "audit" | "throttle" | "http-server")
-                        | ("data-dir", "host")
+                    ) | (
+                        _,
+                        "trace-context" | "audit" | "throttle" | "bulkhead" | "http-server"
+                    ) | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")
                         | (_, "account-store")
