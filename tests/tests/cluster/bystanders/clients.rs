@@ -29,7 +29,7 @@ pub fn listings() -> Site {
     let mut client = Imap::login(site.access());
     client.append_to_inbox(format!("Subject: {subject}\r\n\r\ntext\r\n").as_bytes());
     multiply(&mut client, 9);
-    stall_readers(site, "FETCH 1:* (ENVELOPE BODY.PEEK[HEADER])")
+    stall_readers(site, "FETCH 1:* (ENVELOPE)")
 }
 
 fn stall_readers(site: Site, command: &str) -> Site {
