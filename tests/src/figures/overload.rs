@@ -51,7 +51,7 @@ pub struct Options {
     /// Duration of the overload, and of the low load after it, in seconds. The capacity is measured for a third of it.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(10..))]
     pub seconds: u64,
-    /// The processes to throttle, one after the other.
+    /// The processes to throttle, in turn.
     #[arg(long, value_delimiter = ',', default_value = "proxy,storage")]
     pub bottleneck: Vec<Bottleneck>,
     /// CPU quota of the bottleneck, in thousandths of a core.

@@ -20,7 +20,7 @@ const SUMMARY_BYTES: u64 = 1536;
 /// After a piece without any message, the next spans this many times as many UIDs.
 const GAP_GROWTH: u64 = 256;
 /// Pieces end where a stored chunk ends, so that it can travel compressed.
-const CHUNK_BYTES: u64 = 64 * 1024;
+const CHUNK_BYTES: u64 = mailstore::chunks::CHUNK_BYTES as u64;
 
 /// The mailbox that a session reads.
 #[derive(Clone)]

@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::try_unfold;
-use mailstore::ids::{MailboxId, Uid};
-use mailstore::ports::{BoxStream, Caller};
+use mailstore::ids::Uid;
+use mailstore::ports::BoxStream;
 use mailstore::query::{ContentChunk, ContentRange, FetchedMessage, MessageParts};
 use mailstore::{StoreError, UidSet};
 
 use crate::pieces::Origin;
 use crate::retry::{Attempts, should_retry};
-use crate::router::Router;
 
 /// Timeout for the next item, after which the node is considered lost.
 const ITEM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,9 +20,7 @@ type Chunks = BoxStream<Result<ContentChunk, StoreError>>;
 
 /// A stream's request and its progress.
 struct Source<Q> {
-    router: Router,
-    caller: Caller,
-    mailbox: MailboxId,
+    origin: Origin,
     remaining: Q,
     /// Created on a failure and cleared on progress, so that each failure has the whole deadline.
     attempts: Option<Attempts>,
@@ -32,9 +29,7 @@ struct Source<Q> {
 impl<Q> Source<Q> {
     fn new(origin: Origin, remaining: Q) -> Self {
         Self {
-            router: origin.router,
-            caller: origin.caller,
-            mailbox: origin.mailbox,
+            origin,
             remaining,
             attempts: None,
         }
@@ -50,9 +45,14 @@ impl<Q> Source<Q> {
         }
         tracing::debug!(%error, "stream failed; reopening it");
         match &mut self.attempts {
-            Some(attempts) => attempts.pause(self.router.jitter()).await,
+            Some(attempts) => attempts.pause(self.origin.router.jitter()).await,
             None => {
-                self.attempts = Some(self.router.attempts().of_session(self.caller.session));
+                self.attempts = Some(
+                    self.origin
+                        .router
+                        .attempts()
+                        .of_session(self.origin.caller.session),
+                );
                 Ok(())
             }
         }
@@ -95,11 +95,15 @@ pub(crate) async fn resumed_messages(
 
 impl Source<UidSet> {
     async fn open(&mut self, parts: MessageParts) -> Result<Batches, StoreError> {
-        let attempts = self
-            .attempts
-            .get_or_insert_with(|| self.router.attempts().of_session(self.caller.session));
-        let (caller, mailbox, remaining) = (&self.caller, self.mailbox, &self.remaining);
-        self.router
+        let attempts = self.attempts.get_or_insert_with(|| {
+            self.origin
+                .router
+                .attempts()
+                .of_session(self.origin.caller.session)
+        });
+        let (caller, mailbox, remaining) = (&self.origin.caller, self.origin.mailbox, &self.remaining);
+        self.origin
+            .router
             .at_leader_within(attempts, caller.owner, |node| async move {
                 node.messages(caller, mailbox, remaining.clone(), parts).await
             })
@@ -171,11 +175,15 @@ pub(crate) async fn resumed_content(origin: Origin, ranges: RemainingRanges) -> 
 
 impl Source<RemainingRanges> {
     async fn open(&mut self) -> Result<Chunks, StoreError> {
-        let attempts = self
-            .attempts
-            .get_or_insert_with(|| self.router.attempts().of_session(self.caller.session));
-        let (caller, mailbox, ranges) = (&self.caller, self.mailbox, &self.remaining.ranges);
-        self.router
+        let attempts = self.attempts.get_or_insert_with(|| {
+            self.origin
+                .router
+                .attempts()
+                .of_session(self.origin.caller.session)
+        });
+        let (caller, mailbox, ranges) = (&self.origin.caller, self.origin.mailbox, &self.remaining.ranges);
+        self.origin
+            .router
             .at_leader_within(attempts, caller.owner, |node| async move {
                 node.content(caller, mailbox, ranges.clone()).await
             })
