@@ -72,7 +72,7 @@ pub struct Report {
 impl Report {
     pub fn print(&self) -> anyhow::Result<()> {
         let mut table = Table::new();
-        table.load_preset(presets::ASCII_MARKDOWN);
+        table.load_style(presets::ASCII_MARKDOWN);
         table.set_header([
             "row",
             "median",

@@ -58,9 +58,12 @@ impl Certificates {
         let ca = CertificateDer::from_pem_file(&self.ca).expect("the CA file");
         let mut roots = RootCertStore::empty();
         roots.add(ca).expect("a certificate to trust");
-        let client = ClientConfig::builder()
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let client =
+            ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+                .with_safe_default_protocol_versions()
+                .expect("the default versions")
+                .with_root_certificates(roots)
+                .with_no_client_auth();
         Arc::new(client)
     }
 

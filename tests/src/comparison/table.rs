@@ -222,7 +222,7 @@ fn reference_name(lines: &[RowResult]) -> &'static str {
 pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
     let rows: Vec<_> = rows.collect();
     let mut table = Table::new();
-    table.load_preset(presets::ASCII_MARKDOWN);
+    table.load_style(presets::ASCII_MARKDOWN);
     table.set_header(header);
     table.add_rows(&rows);
     for column in table.column_iter_mut().skip(1) {

@@ -37,9 +37,12 @@ fn mutual_tls(scratch: &Scratch) -> Receiver {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(der(ca.certificate_pem().as_bytes())).expect("a root");
     let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes()).expect("a key");
-    let mut config = rustls::ServerConfig::builder()
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let mut config = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
+        .with_safe_default_protocol_versions()
+        .expect("the default versions")
         .with_client_cert_verifier(
-            WebPkiClientVerifier::builder(roots.into())
+            WebPkiClientVerifier::builder_with_provider(roots.into(), provider)
                 .build()
                 .expect("a verifier"),
         )

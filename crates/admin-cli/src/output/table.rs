@@ -91,6 +91,6 @@ pub(crate) fn write_fields(output: &mut dyn Write, fields: &[(&str, String)]) ->
 
 fn plain() -> Table {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING);
+    table.load_style(presets::NOTHING);
     table
 }

@@ -120,7 +120,7 @@ pub fn expiry(path: &Path, lifetime: &Lifetime, now: SystemTime) -> String {
 
 fn day(time: SystemTime) -> String {
     let time = jiff::Timestamp::try_from(time).unwrap_or_default();
-    time.to_zoned(TimeZone::UTC).date().to_string()
+    time.to_zoned_datetime(TimeZone::UTC).date().to_string()
 }
 
 #[cfg(test)]

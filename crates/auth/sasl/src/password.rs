@@ -11,7 +11,8 @@ mod value;
 
 use std::fmt;
 
-use argon2::password_hash::{PasswordHash as PhcString, PasswordVerifier, SaltString};
+use argon2::password_hash::PasswordVerifier;
+use argon2::password_hash::phc::{Output, PasswordHash as PhcString, Salt};
 use argon2::{Algorithm, Argon2, PasswordHasher, Version};
 use zeroize::Zeroizing;
 
@@ -153,10 +154,9 @@ impl PasswordHash {
         salt: &[u8],
     ) -> Result<Self, AuthError> {
         let password = prepare_new(password)?;
-        let salt = SaltString::encode_b64(salt).map_err(|_| AuthError::MalformedHash)?;
         let hash = parameters
             .argon2()?
-            .hash_password(password.expose().as_bytes(), &salt)
+            .hash_password_with_salt(password.expose().as_bytes(), salt)
             .map_err(|_| AuthError::MalformedHash)?;
         let text = hash.to_string();
         Ok(Self {
@@ -206,8 +206,8 @@ impl PasswordHash {
         salt: &[u8; 16],
         digest: &[u8; 32],
     ) -> Result<Self, AuthError> {
-        let salt = SaltString::encode_b64(salt).map_err(|_| AuthError::MalformedHash)?;
-        let output = argon2::password_hash::Output::new(digest).map_err(|_| AuthError::MalformedHash)?;
+        let salt = Salt::new(salt).map_err(|_| AuthError::MalformedHash)?;
+        let output = Output::new(digest).map_err(|_| AuthError::MalformedHash)?;
         let HashParameters {
             argon2_kib,
             argon2_passes,

@@ -168,7 +168,7 @@ fn message(text: &str, seconds: i64) -> String {
 /// Returns a date as in RFC 5322 §3.3.
 fn date(seconds: i64) -> String {
     let at = jiff::Timestamp::from_second(seconds).unwrap_or_default();
-    jiff::fmt::rfc2822::to_string(&at.to_zoned(TimeZone::UTC)).unwrap_or_default()
+    jiff::fmt::rfc2822::to_string(&at.to_zoned_datetime(TimeZone::UTC)).unwrap_or_default()
 }
 
 #[cfg(test)]

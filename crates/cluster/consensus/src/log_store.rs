@@ -3,6 +3,8 @@
 //! The log preserves the order of a group's votes, entries, truncations and purges, so this module needs no locking or
 //! ordering of its own. It passes encoded bytes through.
 
+pub(crate) mod prefetch;
+
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -13,7 +15,7 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
 use prost::Message;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tracing::Span;
 use wal::{GroupLog, LogIndex, Term};
 
@@ -40,6 +42,8 @@ pub(crate) struct LogStore {
     pub(crate) history: Arc<History>,
     /// The term of the first entry of the last append.
     appended_term: u64,
+    /// One permit for each byte that may be read ahead of the state machine.
+    prefetch_room: Arc<Semaphore>,
     _task_guard: TaskGuard,
 }
 
@@ -58,6 +62,7 @@ impl LogStore {
             blocking,
             history: Arc::new(History::new(origins)),
             appended_term: 0,
+            prefetch_room: Arc::new(Semaphore::new(prefetch::BYTES_MAX)),
             _task_guard: task_guard,
         })
     }
@@ -130,7 +135,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.entries(range, usize::MAX).await
     }
 
-    /// Reads as the entries are consumed, because a follower that catches up may commit its whole log at once.
+    /// Reads for the state machine. Pass the entries through [`prefetch::complete`] before they are applied.
     async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -141,11 +146,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
                 return io::Result::Ok(None);
             }
             if next > start {
-                // This ends the consumer's batch. A read that began now would hold a place in the pool while that batch
-                // is applied.
+                // Reads from the cache never wait, and a follower that catches up may commit its whole log at once.
                 tokio::task::yield_now().await;
             }
-            let entries = store.entries(next..end, READ_BYTES_MAX).await?;
+            let mut entries = store.entries(next..end, READ_BYTES_MAX).await?;
+            store.prefetch(&mut entries);
             let next = entries.last().map(|last| last.log_id.index + 1);
             Ok(next.map(|next| (stream::iter(entries).map(Ok), next)))
         });

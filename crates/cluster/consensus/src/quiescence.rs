@@ -42,6 +42,8 @@ pub(crate) struct Quiescence {
     attempts: u32,
     /// The term in which the replica is the leader.
     leads: Option<u64>,
+    /// Whether a restart still keeps the replica from starting elections.
+    is_held_back: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,7 +87,18 @@ impl Quiescence {
             campaign: None,
             attempts: 0,
             leads: None,
+            is_held_back: false,
         }
+    }
+
+    /// Keeps the replica from starting elections, or lets it again.
+    pub(crate) fn hold_back(&mut self, is_held_back: bool) {
+        self.is_held_back = is_held_back;
+    }
+
+    /// Returns whether the replica's election timer runs.
+    pub(crate) fn elects(&self) -> bool {
+        self.ticks() && !self.is_held_back
     }
 
     /// Returns whether the replica ticks.

@@ -1,12 +1,10 @@
 //! The async runtime for openraft: tokio, made deterministic for simulation.
 //!
-//! openraft draws election timeouts and its tick phase from the runtime's RNG, and tokio's watch channel wakes
+//! openraft draws election timeouts from the runtime's RNG, and tokio's watch channel wakes
 //! receivers in random order. Here the RNG can be seeded, and receivers wake in FIFO order.
 //!
-//! Leases are measured by a different clock than tokio's, see [`uptime`]. No task deadlocks on its own queue, see
-//! [`queue`].
+//! Leases are measured by a different clock than tokio's, see [`uptime`].
 
-mod queue;
 pub(crate) mod uptime;
 mod watch;
 
@@ -19,7 +17,6 @@ use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
 use rand::RngCore;
 
-use self::queue::Queue;
 use self::uptime::UptimeInstant;
 use self::watch::OrderedWatch;
 
@@ -61,7 +58,7 @@ impl AsyncRuntime for Runtime {
     type TimeoutError = <Tokio as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <Tokio as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <Seeded as AsyncRuntime>::ThreadLocalRng;
-    type Mpsc = Queue;
+    type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
     type Watch = OrderedWatch;
     type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;

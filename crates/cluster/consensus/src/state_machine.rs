@@ -8,9 +8,10 @@ use std::io;
 use std::sync::Arc;
 
 use futures::{FutureExt, Stream, StreamExt};
+use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
-use openraft::{EntryPayload, OptionalSend};
 
+use crate::log_store::prefetch::{self, size};
 use crate::snapshot::{SnapshotHandle, SnapshotStore, StoredSnapshot};
 use crate::task_guard::TaskGuard;
 use crate::types::{Entry, LogId, Outcome, SnapshotMeta, StoredMembership, TypeConfig};
@@ -62,6 +63,7 @@ impl StateMachine {
     async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let (entries, responders): (Vec<Entry>, Vec<Option<ApplyResponder<TypeConfig>>>) =
             batch.into_iter().unzip();
+        let entries = prefetch::complete(entries).await?;
         let outcomes = self
             .apply_entries(entries)
             .await
@@ -166,11 +168,4 @@ where
         batch.push(next);
     }
     Ok(Some(batch))
-}
-
-fn size(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(command) => command.bytes.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    }
 }

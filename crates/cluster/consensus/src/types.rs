@@ -9,6 +9,7 @@ use openraft::impls::leader_id_std;
 use tracing::Span;
 
 use crate::ids::{NodeId, ReplicaId};
+use crate::log_store::prefetch::Prefetch;
 use crate::runtime::Runtime;
 
 openraft::declare_raft_types!(
@@ -25,7 +26,7 @@ openraft::declare_raft_types!(
 );
 
 pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
-pub(crate) type EntryPayload = openraft::EntryPayload<Command, ReplicaId, Host>;
+pub(crate) type EntryPayload = openraft::EntryPayload<Command, Membership>;
 pub(crate) type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub(crate) type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<ReplicaId, Host>;
@@ -53,6 +54,8 @@ pub(crate) struct Command {
     pub(crate) bytes: Bytes,
     /// The proposer's tracing span, on the proposing node only. Never stored or sent.
     pub(crate) proposed: Span,
+    /// Set if the command was read ahead of the state machine.
+    pub(crate) prefetch: Option<Prefetch>,
 }
 
 impl Command {
@@ -61,6 +64,7 @@ impl Command {
         Self {
             bytes,
             proposed: Span::none(),
+            prefetch: None,
         }
     }
 
@@ -69,6 +73,7 @@ impl Command {
         Self {
             bytes,
             proposed: Span::current(),
+            prefetch: None,
         }
     }
 }

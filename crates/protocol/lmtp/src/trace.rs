@@ -79,7 +79,7 @@ impl Trace<'_> {
 fn date(now: Timestamp) -> String {
     let seconds = i64::try_from(now.seconds()).unwrap_or(i64::MAX);
     let instant = jiff::Timestamp::from_second(seconds).unwrap_or_default();
-    let zoned = instant.to_zoned(TimeZone::UTC);
+    let zoned = instant.to_zoned_datetime(TimeZone::UTC);
     // Formatting fails only for years after 9999, which no timestamp has.
     jiff::fmt::rfc2822::to_string(&zoned).unwrap_or_default()
 }

@@ -89,5 +89,5 @@ impl OwnerNotifier {
 pub(crate) fn date(time: Timestamp) -> String {
     let seconds = i64::try_from(time.seconds()).unwrap_or(i64::MAX);
     let instant = jiff::Timestamp::from_second(seconds).unwrap_or_default();
-    jiff::fmt::rfc2822::to_string(&instant.to_zoned(TimeZone::UTC)).unwrap_or_default()
+    jiff::fmt::rfc2822::to_string(&instant.to_zoned_datetime(TimeZone::UTC)).unwrap_or_default()
 }

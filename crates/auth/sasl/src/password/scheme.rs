@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use argon2::password_hash::PasswordHash as PhcString;
+use argon2::password_hash::phc::PasswordHash as PhcString;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::{hmac, pbkdf2};
 use mailstore::address::split_address;

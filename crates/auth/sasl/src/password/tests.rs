@@ -26,6 +26,7 @@ const HASHES: &[&str] = &[
     "$5$saltstring$acS7SU0UBZiwScV1/yRLI74GoTzaeyyRdzsBi5G8tc3",
     "$5$rounds=1000$od82o7h/uKG4G0l.$3es8DkwiAjUk4UwIO7cgafcRexMNYqShE0HPj.g2af/",
     "$6$saltstring$nan1LaIqKe3LnhaEjQ3adRAKA/N/y9RRuGHetEV7946Zi8THF47CKEUAO0.OSeFKhGi0ybbBn0DbT1vVBy23s.",
+    "$6$pep_per#1$gPP.Up6SDsSyhC4RT2i9.Dey.Wyu1CspjdPPGL2D/phCHp5OwTGiHNdvRjO6TXobxsG5E3VhEPqsCoB0WgM2k.",
     "$y$j75$saltsaltsaltsalt$xnELXsTkjwKsQxtSrqeeEswlhoWuuLsJ9ZP9IUIwZo9",
     "$argon2i$v=19$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$ZDoH7lo7ojvceuKk1gZlZzcD4R1hrprmkn6g1lgFNCQ",
     "$argon2id$v=19$m=64,t=2,p=1$c2FsdHNhbHRzYWx0c2FsdA$weRqSgmhI7cuYHptpYEbDHxsmkMgjJWV8ewOCrRtGIo",

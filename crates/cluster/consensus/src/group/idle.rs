@@ -22,18 +22,16 @@ impl<M: Machine> Group<M> {
         self.quiescence.lock().is_quiesced()
     }
 
-    /// Updates the quiescence state and starts or stops openraft's ticker to match.
+    /// Updates the quiescence state and starts or stops openraft's timers to match.
     pub(crate) fn update_quiescence<T>(&self, change: impl FnOnce(&mut Quiescence) -> T) -> T {
         let mut quiescence = self.quiescence.lock();
-        let (rested, ticked, planned) = (
-            quiescence.quiesced_at(),
-            quiescence.ticks(),
-            quiescence.campaign(),
-        );
+        let (rested, planned) = (quiescence.quiesced_at(), quiescence.campaign());
+        let timers = (quiescence.ticks(), quiescence.elects());
         let result = change(&mut quiescence);
-        if quiescence.ticks() != ticked {
-            // Under the lock, so that the ticker and the state change in the same order.
+        if (quiescence.ticks(), quiescence.elects()) != timers {
+            // Under the lock, so that the timers and the state change in the same order.
             self.raft.runtime_config().tick(quiescence.ticks());
+            self.raft.runtime_config().elect(quiescence.elects());
         }
         if quiescence.campaign() != planned {
             self.campaign_changed.notify_one();

@@ -12,7 +12,7 @@ use openraft::alias::{CommittedLeaderIdOf, JoinErrorOf, SnapshotOf};
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, ClientWriteResponse, Precondition, SnapshotResponse,
+    AppendEntriesRequest, AppendResult, ClientWriteResponse, Precondition, SnapshotResponse,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{ChangeMembers, LinearizerOption};
@@ -113,7 +113,7 @@ impl RaftHandle {
     pub(crate) fn append_entries(
         &self,
         request: AppendEntriesRequest<C>,
-    ) -> Call<'_, AppendEntriesResponse<C>, RaftError<C>> {
+    ) -> Call<'_, AppendResult<C>, RaftError<C>> {
         Box::pin(Raft::append_entries(self, request))
     }
 

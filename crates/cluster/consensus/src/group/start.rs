@@ -6,6 +6,7 @@ use disk::{Disk, DiskPath};
 use futures::future::BoxFuture;
 use kv::{Engine, TableId};
 use mailstore::GroupId;
+use openraft::storage::RaftLogStorage;
 use openraft::{Raft, StorageHelper};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -51,7 +52,7 @@ pub(crate) struct SharedContext {
 
 /// What a replica learns from its persisted state at startup.
 struct StartupState {
-    /// It may have granted a lease before the restart, which openraft does not persist.
+    /// It may have granted a lease before the restart. openraft assumes one too, but leaves no margin for clock drift.
     may_have_granted_lease: bool,
     /// It is the only voter, so it need not wait for an election timeout.
     is_sole_voter: bool,
@@ -78,6 +79,8 @@ impl<M: Machine> Group<M> {
         machine: Arc<M>,
     ) -> Result<Arc<Self>> {
         let opened = parts.open_replica(id, replica, Arc::clone(&machine) as _).await?;
+        let mut quiescence = Quiescence::new(Instant::now());
+        quiescence.hold_back(opened.withheld_until.is_some());
         let group = Arc::new(Self {
             id,
             replica,
@@ -91,7 +94,7 @@ impl<M: Machine> Group<M> {
             typed_machine: machine,
             receiving: Arc::default(),
             withheld_until: opened.withheld_until,
-            quiescence: Mutex::new(Quiescence::new(Instant::now())),
+            quiescence: Mutex::new(quiescence),
             activity: Arc::clone(&parts.activity),
             uptime: Arc::clone(&parts.uptime),
             silence: Mutex::default(),
@@ -143,6 +146,9 @@ impl SharedContext {
             let startup_state = startup_state(&mut log_store, &mut machine, replica).await?;
             let may_be_bound = startup_state.may_have_granted_lease && !startup_state.is_sole_voter;
             let withholds = may_be_bound && self.options.remembers_leases;
+            if !self.options.remembers_leases {
+                forget_lease(&mut log_store).await?;
+            }
             let withheld_until = withholds.then(|| Instant::now() + self.options.vote_withholding());
             let config = self.options.config(!withholds)?;
             let (fence, history) = (Fence::default(), Arc::clone(&log_store.history));
@@ -253,6 +259,18 @@ impl SharedContext {
 fn snapshot_directory(replica: ReplicaId) -> Result<DiskPath> {
     let directory = DiskPath::new(&format!("snapshots/replica-{replica}"));
     Ok(directory.map_err(crate::SnapshotError::from)?)
+}
+
+/// Injects a defect: openraft assumes a lease only for the leader of a committed vote.
+async fn forget_lease(log_store: &mut LogStore) -> Result<()> {
+    let failed = |error: std::io::Error| Error::Failed {
+        detail: error.to_string(),
+    };
+    let Some(mut vote) = log_store.vote().map_err(failed)? else {
+        return Ok(());
+    };
+    vote.committed = false;
+    log_store.save_vote(&vote).await.map_err(failed)
 }
 
 async fn startup_state(

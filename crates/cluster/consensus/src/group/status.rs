@@ -215,7 +215,7 @@ fn status(metrics: &RaftMetrics<TypeConfig>) -> GroupStatus {
         purged: metrics.purged.as_ref().map(wire::position),
         membership: metrics.membership_config.log_id().as_ref().map(wire::position),
         voters: membership.voter_ids().collect(),
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
         quorums: membership.get_joint_config().clone(),
         members: membership
             .nodes()

@@ -3,8 +3,6 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use openraft::async_runtime::watch::WatchReceiver;
-
 use super::Group;
 use crate::Error;
 use crate::machine::Machine;
@@ -33,17 +31,23 @@ impl<M: Machine> Group<M> {
     }
 
     async fn failed(&self) -> Error {
-        // The channel closes when openraft exits, for any reason. So does the full metrics channel, but it would wake
+        // The channel closes when openraft exits, for any reason. So do the channels of metrics, but they would wake
         // this task for every entry.
-        let mut metrics = self.raft.server_metrics();
-        while metrics.changed().await.is_ok() {}
-        self.stop_cause()
+        let mut votes = self.raft.watch_vote_progress();
+        while votes.changed().await.is_ok() {}
+        match self.stop_cause() {
+            // This is how openraft reports a panic while applying. The caller ignores a stop that was requested.
+            Error::Stopped => Error::Failed {
+                detail: "Raft has stopped unexpectedly".to_owned(),
+            },
+            cause => cause,
+        }
     }
 
     async fn resume_campaigning(&self) {
         if let Some(until) = self.withheld_until {
             tokio::time::sleep_until(until + self.campaign_holdoff()).await;
-            self.raft.runtime_config().elect(true);
+            self.update_quiescence(|quiescence| quiescence.hold_back(false));
         }
         // Returning would end the supervisor.
         std::future::pending().await

@@ -14,7 +14,7 @@ use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message;
@@ -34,7 +34,7 @@ use crate::{Blocking, Divergence, Error, ReplicaId};
 
 type RpcError = RPCError<TypeConfig>;
 /// The result of one request in an append stream.
-type Appended = Result<StreamAppendResult<TypeConfig>, RpcError>;
+type Appended = Result<AppendResult<TypeConfig>, RpcError>;
 
 /// A follower may learn the commit index late by the heartbeat interval divided by this.
 const COMMIT_DELAY_SHARE: u32 = 4;
@@ -237,7 +237,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Appended {
         let (history, term) = (&self.network.history, request.vote.leader_id.term);
         let lineage = history.lineage(term, self.target);
         let (acknowledged, payload) = (lineage.acknowledged, messages::encode_append(&request, lineage));
@@ -246,20 +246,17 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             false => option.soft_ttl() * APPEND_DEADLINE_FACTOR + transmission_time(payload.len()),
         };
         let response = self.call(PeerCallKind::AppendEntries, payload, deadline).await;
-        let response =
-            response.and_then(|response| messages::decode_append_outcome(response).map_err(malformed));
+        let response = response
+            .and_then(|response| messages::decode_append_outcome(response, &request).map_err(malformed));
         let previous = request.prev_log_id.map(|id| id.index);
         let matched = match &response {
-            Ok(AppendEntriesResponse::Success) => {
-                request.entries.last().map(|last| last.log_id.index).or(previous)
-            }
-            Ok(AppendEntriesResponse::PartialSuccess(last)) => last.map(|last| last.index),
+            Ok(Ok(last)) => last.map(|last| last.index),
             // A follower of an earlier version does not notice that it has lost entries, and openraft must not see it.
-            Ok(AppendEntriesResponse::Conflict) if previous <= acknowledged => {
+            Ok(Err(AppendError::Conflict { .. })) if previous <= acknowledged => {
                 let index = acknowledged.unwrap_or_default();
                 return Err(rpc_error(Error::Diverged(Divergence::Forgot { index })));
             }
-            Ok(AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_)) | Err(_) => None,
+            Ok(Err(AppendError::Conflict { .. } | AppendError::HigherVote(_))) | Err(_) => None,
         };
         history.record_reply(term, self.target, response.is_ok(), matched);
         response

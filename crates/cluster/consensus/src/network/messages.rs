@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::{Message, Oneof};
@@ -167,6 +167,8 @@ pub(super) struct WireChunkOutcome {
 pub(super) struct VoteCall {
     pub(super) request: VoteRequest<TypeConfig>,
     pub(super) is_pre_vote: bool,
+    /// The leader has handed over to the candidate. The request does not say which leader.
+    pub(super) is_transfer: bool,
 }
 
 pub(super) fn encode_append(request: &AppendEntriesRequest<TypeConfig>, lineage: Lineage) -> Bytes {
@@ -198,14 +200,19 @@ pub(super) fn decode_append(
     Ok((request, wire.lineage.unwrap_or_default()))
 }
 
-pub(super) fn encode_append_outcome(response: &AppendEntriesResponse<TypeConfig>) -> Bytes {
+/// Returns the position up to which a follower matches the leader once it has accepted the whole request.
+pub(super) fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    let last = request.entries.last().map(|entry| entry.log_id);
+    last.or(request.prev_log_id)
+}
+
+/// Encodes the response to a request that ends at `last`.
+pub(super) fn encode_append_outcome(response: &AppendResult<TypeConfig>, last: Option<LogId>) -> Bytes {
     let outcome = match response {
-        AppendEntriesResponse::Success => WireAppended::Success(WireNothing {}),
-        AppendEntriesResponse::PartialSuccess(id) => {
-            WireAppended::PartialSuccess(WireMaybeLogId { id: to_wire(id) })
-        }
-        AppendEntriesResponse::Conflict => WireAppended::Conflict(WireNothing {}),
-        AppendEntriesResponse::HigherVote(vote) => WireAppended::HigherVote(WireVote::from(vote)),
+        Ok(matched) if *matched == last => WireAppended::Success(WireNothing {}),
+        Ok(matched) => WireAppended::PartialSuccess(WireMaybeLogId { id: to_wire(matched) }),
+        Err(AppendError::Conflict { log_id: _, hint: _ }) => WireAppended::Conflict(WireNothing {}),
+        Err(AppendError::HigherVote(vote)) => WireAppended::HigherVote(WireVote::from(vote)),
     };
     WireAppendOutcome {
         outcome: Some(outcome),
@@ -216,13 +223,17 @@ pub(super) fn encode_append_outcome(response: &AppendEntriesResponse<TypeConfig>
 
 pub(super) fn decode_append_outcome(
     payload: Bytes,
-) -> Result<AppendEntriesResponse<TypeConfig>, DecodeError> {
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendResult<TypeConfig>, DecodeError> {
     let wire: WireAppendOutcome = wire::decode(payload, "an append response")?;
     Ok(match wire.outcome.ok_or(MISSING)? {
-        WireAppended::Success(WireNothing {}) => AppendEntriesResponse::Success,
-        WireAppended::PartialSuccess(wire) => AppendEntriesResponse::PartialSuccess(wire.id.map(LogId::from)),
-        WireAppended::Conflict(WireNothing {}) => AppendEntriesResponse::Conflict,
-        WireAppended::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+        WireAppended::Success(WireNothing {}) => Ok(last_of(request)),
+        WireAppended::PartialSuccess(wire) => Ok(wire.id.map(LogId::from)),
+        WireAppended::Conflict(WireNothing {}) => Err(AppendError::Conflict {
+            log_id: request.prev_log_id.ok_or(MISSING)?,
+            hint: None,
+        }),
+        WireAppended::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
     })
 }
 
@@ -230,7 +241,7 @@ pub(super) fn encode_vote(request: &VoteRequest<TypeConfig>, pre_vote: bool) -> 
     let wire = WireVoteRequest {
         vote: Some(WireVote::from(&request.vote)),
         last: to_wire(&request.last_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         pre_vote,
     };
     wire.encode_to_vec().into()
@@ -238,10 +249,9 @@ pub(super) fn encode_vote(request: &VoteRequest<TypeConfig>, pre_vote: bool) -> 
 
 pub(super) fn decode_vote(payload: Bytes) -> Result<VoteCall, DecodeError> {
     let wire: WireVoteRequest = wire::decode(payload, "a vote request")?;
-    let mut request = VoteRequest::new(required_vote(wire.vote)?, wire.last.map(LogId::from));
-    request.leadership_transfer = wire.leadership_transfer;
     Ok(VoteCall {
-        request,
+        request: VoteRequest::new(required_vote(wire.vote)?, wire.last.map(LogId::from)),
+        is_transfer: wire.leadership_transfer,
         is_pre_vote: wire.pre_vote,
     })
 }
@@ -360,16 +370,17 @@ mod tests {
         );
         assert_eq!(decoded.entries, entries);
         for outcome in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::PartialSuccess(None),
-            AppendEntriesResponse::PartialSuccess(Some(log_id(1, 0))),
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::HigherVote(vote()),
+            Ok(Some(log_id(5, 8))),
+            Ok(None),
+            Ok(Some(log_id(1, 0))),
+            Err(AppendError::Conflict {
+                log_id: log_id(4, 7),
+                hint: None,
+            }),
+            Err(AppendError::HigherVote(vote())),
         ] {
-            assert_eq!(
-                decode_append_outcome(encode_append_outcome(&outcome)),
-                Ok(outcome)
-            );
+            let encoded = encode_append_outcome(&outcome, last_of(&request));
+            assert_eq!(decode_append_outcome(encoded, &request), Ok(outcome));
         }
     }
 
@@ -377,9 +388,10 @@ mod tests {
     fn vote_messages_round_trip() {
         for is_pre_vote in [false, true] {
             let mut request = VoteRequest::new(Vote::new(6, ReplicaId(3)), Some(log_id(5, 9)));
-            request.leadership_transfer = !is_pre_vote;
+            request.leadership_transfer_from = (!is_pre_vote).then(vote);
             let call = decode_vote(encode_vote(&request, is_pre_vote)).expect("decodes");
-            assert_eq!((call.request, call.is_pre_vote), (request, is_pre_vote));
+            assert_eq!((call.is_pre_vote, call.is_transfer), (is_pre_vote, !is_pre_vote));
+            assert_eq!(call.request, VoteRequest::new(request.vote, request.last_log_id));
             let response = VoteResponse::new(vote(), None, is_pre_vote);
             assert_eq!(decode_vote_outcome(encode_vote_outcome(&response)), Ok(response));
         }
@@ -409,10 +421,16 @@ mod tests {
 
     #[test]
     fn malformed_message_is_an_error() {
+        let request = AppendEntriesRequest {
+            vote: vote(),
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
         for bytes in [&b""[..], b"\xff\xff", b"\x0a\x7f"] {
             let bytes = Bytes::from_static(bytes);
             assert!(decode_append(bytes.clone()).is_err());
-            assert!(decode_append_outcome(bytes.clone()).is_err());
+            assert!(decode_append_outcome(bytes.clone(), &request).is_err());
             assert!(decode_vote(bytes.clone()).is_err());
             assert!(decode_vote_outcome(bytes.clone()).is_err());
             assert!(decode_transfer(bytes.clone()).is_err());

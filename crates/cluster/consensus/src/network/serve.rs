@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
-use openraft::raft::AppendEntriesResponse;
+use openraft::raft::AppendError;
 use prost::Message;
-use tokio::sync::OwnedMutexGuard;
 
 use super::messages::{self, VoteCall, WireChunk, WireChunkOutcome};
-use super::receive::{Received, SnapshotReceiver};
+use super::receive::Received;
 use super::{PeerCall, PeerCallKind};
 use crate::group::{Group, LeaderClaim};
 use crate::history::Lineage;
@@ -40,9 +40,10 @@ impl<M: Machine> Group<M> {
 
     async fn serve_append(&self, payload: Bytes) -> Result<Bytes> {
         let (mut request, lineage) = messages::decode_append(payload)?;
-        // A deposed leader's replication task can pair its old vote and entries with a commit index that its node learned
-        // from a later leader (databendlabs/openraft 2245, fixed in 0.10.2). That would commit entries which the later leader
-        // has overwritten. A leader commits only by entries of its own term (Raft §5.4.2), so any other commit can wait.
+        // In released builds, which lead during an upgrade or rollback, a deposed leader can pair its old vote and entries
+        // with a commit index that its node learned from a later leader (databendlabs/openraft 2245). That would commit
+        // entries which the later leader has overwritten. A leader commits only by entries of its own term (Raft §5.4.2),
+        // so any other commit can wait. `has_quorum` relies on that too.
         let term = request.vote.leader_id.term;
         request
             .leader_commit
@@ -61,25 +62,36 @@ impl<M: Machine> Group<M> {
             // A rejected append is fatal to openraft, so check for a full disk first.
             self.check_space()?;
         }
+        let last = messages::last_of(&request);
         let response = self
             .raft
             .append_entries(request)
             .await
             .map_err(|error| self.stopped(error))?;
         // Only after handling the message: the ticker must not see the lease that it renews as expired.
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.on_leader_message();
         }
-        Ok(messages::encode_append_outcome(&response))
+        Ok(messages::encode_append_outcome(&response, last))
     }
 
     async fn serve_vote(&self, payload: Bytes) -> Result<Bytes> {
-        let VoteCall { request, is_pre_vote } = messages::decode_vote(payload)?;
-        if self.withholds_votes() && !request.leadership_transfer {
+        let VoteCall {
+            mut request,
+            is_pre_vote,
+            is_transfer,
+        } = messages::decode_vote(payload)?;
+        if self.withholds_votes() && !is_transfer {
             return Err(Error::VoteWithheld);
         }
-        if !request.leadership_transfer && self.on_vote_request() {
+        if !is_transfer && self.on_vote_request() {
             return Err(Error::LeaderAlive);
+        }
+        if is_transfer {
+            // The leader of the previous term has authorised it, and a term has only one.
+            let followed = self.raft.metrics().borrow_watched().vote;
+            let is_previous = followed.leader_id.term + 1 == request.vote.leader_id.term;
+            request.leadership_transfer_from = (followed.committed && is_previous).then_some(followed);
         }
         let response = if is_pre_vote {
             self.raft.pre_vote(request).await
@@ -111,11 +123,10 @@ impl<M: Machine> Group<M> {
         self.check_space()?;
         let mut receiving = Arc::clone(&self.receiving).lock_owned().await;
         let store = Arc::clone(&self.machine.snapshots);
-        let take = move || (receiving.take(chunk, &store), receiving);
-        let (received, receiving) = self.machine.writers.run(take).await?;
-        let vote = match received? {
+        let take = move || receiving.take(chunk, &store);
+        let vote = match self.machine.writers.run(take).await?? {
             Received::Partial => None,
-            Received::Complete(vote, snapshot) => Some(self.install(vote, snapshot, receiving).await?),
+            Received::Complete(vote, snapshot) => Some(self.install(vote, snapshot).await?),
         };
         Ok(WireChunkOutcome {
             vote: vote.as_ref().map(WireVote::from),
@@ -125,19 +136,9 @@ impl<M: Machine> Group<M> {
         .into())
     }
 
-    /// Has openraft install a snapshot. No other snapshot is received until it has finished, even if the sender stops
-    /// waiting.
-    ///
-    /// openraft treats a snapshot as installed as soon as it receives it, so a resend of the same snapshot is reported
-    /// as successful. For a newer one it purges the log up to that snapshot before installing it, and panics if it
-    /// meanwhile applies entries that it has purged (databendlabs/openraft 2116, fixed in 0.10.2).
-    pub(crate) async fn install(
-        &self,
-        vote: Vote,
-        snapshot: SnapshotHandle,
-        receiving: OwnedMutexGuard<SnapshotReceiver>,
-    ) -> Result<Vote> {
-        let snapshot = with_meta(snapshot.holding(receiving));
+    /// Has openraft install a snapshot, and returns this replica's vote afterwards.
+    pub(crate) async fn install(&self, vote: Vote, snapshot: SnapshotHandle) -> Result<Vote> {
+        let snapshot = with_meta(snapshot);
         self.check_snapshot_claim(vote, &Lineage::default(), snapshot.meta.last_log_id)?;
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         self.on_leader_message();

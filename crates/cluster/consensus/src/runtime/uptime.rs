@@ -73,6 +73,14 @@ impl openraft::Instant for UptimeInstant {
                 .unwrap_or_else(|_| of_timers()),
         )
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(Self)
+    }
 }
 
 impl Add<Duration> for UptimeInstant {

@@ -12,7 +12,6 @@ pub(crate) struct SnapshotHandle {
     pub(crate) stored: Arc<StoredSnapshot>,
     // Present while the snapshot has been received but is not yet the current one.
     staged: Option<Arc<StagedSnapshot>>,
-    _held: Option<Arc<dyn Send + Sync>>,
 }
 
 impl SnapshotHandle {
@@ -22,7 +21,6 @@ impl SnapshotHandle {
             store,
             stored,
             staged: None,
-            _held: None,
         }
     }
 
@@ -32,15 +30,6 @@ impl SnapshotHandle {
             store,
             stored: Arc::clone(&staged.stored),
             staged: Some(Arc::new(staged)),
-            _held: None,
-        }
-    }
-
-    /// Attaches a value that is dropped with the last clone of the handle.
-    pub(crate) fn holding(self, held: impl Send + Sync + 'static) -> Self {
-        Self {
-            _held: Some(Arc::new(held)),
-            ..self
         }
     }
 

@@ -143,7 +143,7 @@ async fn proposal_ends_promptly_on_a_former_leader() {
         entries: Vec::new(),
         leader_commit: None,
     };
-    group.raft.append_entries(heartbeat).await.expect("accepted");
+    assert_eq!(group.raft.append_entries(heartbeat).await, Ok(Ok(None)));
     let outcome = timeout(Duration::from_secs(1), proposal).await;
     assert!(
         matches!(outcome, Ok(Err(crate::Error::OutcomeUnknown))),

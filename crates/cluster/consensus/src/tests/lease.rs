@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::testing::Cluster;
 use crate::{Error, GroupOptions, Role};
 
-/// openraft forgets a granted lease when a voter restarts. If that voter then voted immediately, a new leader could
+/// If a voter that has granted a lease voted immediately after a restart, a new leader could
 /// commit a write while the isolated old one still serves lease reads. docs/internals/invariants.md, "Leaders".
 #[tokio::test(start_paused = true)]
 async fn restarted_follower_honours_granted_lease() {

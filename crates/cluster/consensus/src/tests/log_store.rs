@@ -10,6 +10,7 @@ use sim_disk::SimDisk;
 use wal::{Log, Wal, WalOptions};
 
 use crate::Blocking;
+use crate::log_store::prefetch;
 use crate::testing::{TestStorage, path, wal_options};
 use crate::types::{Command, Entry, EntryPayload, log_id};
 
@@ -69,4 +70,36 @@ async fn committed_entries_are_read_a_mebibyte_at_a_time() {
     let indexes = entries.map(|entry| entry.expect("read").log_id.index);
     let reads: Vec<_> = indexes.ready_chunks(30).collect().await;
     assert_eq!(reads, [2..12, 12..22, 22..27].map(Vec::from_iter));
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_that_wait_to_be_applied_hold_bounded_memory() {
+    let mut storage = TestStorage::in_memory();
+    let written = Vec::from_iter((0..200).map(entry));
+    for entry in written.clone() {
+        let appended = storage.log_store.append([entry], IOFlushed::noop()).await;
+        appended.expect("appended");
+    }
+    let mut read_ahead = async |range| {
+        let entries = storage.log_store.entries_stream(range).await;
+        entries
+            .map(|entry| entry.expect("read"))
+            .collect::<Vec<_>>()
+            .await
+    };
+    let in_memory = |entries: &[Entry]| {
+        let has_bytes = |entry: &&Entry| matches!(&entry.payload, EntryPayload::Normal(command) if !command.bytes.is_empty());
+        entries.iter().filter(has_bytes).count()
+    };
+    let (first, second) = (read_ahead(0..100).await, read_ahead(100..200).await);
+    assert_eq!((in_memory(&first), in_memory(&second)), (40, 0));
+    assert_eq!(second.iter().map(prefetch::size).sum::<usize>(), 10_000_000);
+    assert_eq!(prefetch::complete(first).await.expect("read"), written[..100]);
+    assert_eq!(
+        in_memory(&read_ahead(100..110).await),
+        10,
+        "the room is free again"
+    );
+    storage.log_store.purge(log_id(1, 150)).await.expect("purged");
+    assert!(prefetch::complete(second).await.is_err());
 }

@@ -132,19 +132,10 @@ async fn append(group: &Group<Registers>, vote: Vote, previous: LogId, count: u6
     let _ = timeout(SHORT_WAIT, group.raft.append_entries(request)).await;
 }
 
-/// Installs a snapshot on a replica, either serialized like a received one or bypassing that lock.
-async fn install(group: &Group<Registers>, vote: Vote, snapshot: Snapshot, lock_replica: bool) {
-    if lock_replica {
-        let receiving = Arc::clone(&group.receiving).lock_owned().await;
-        let _ = group.install(vote, snapshot.snapshot, receiving).await;
-    } else {
-        let _ = group.raft.install_full_snapshot(vote, snapshot).await;
-    }
-}
-
 /// Stalls a snapshot installation while the replica receives entries, two probes from a new leader and a newer
-/// snapshot. Returns whether it ends up with the newer snapshot.
-async fn survives_second_snapshot(lock_replica: bool) -> bool {
+/// snapshot (databendlabs/openraft 2116).
+#[tokio::test(start_paused = true)]
+async fn second_snapshot_can_arrive_during_an_installation() {
     let cluster = Cluster::new(2, GroupOptions::default());
     let leader = cluster.node(1).start().await.expect("started");
     let alone = [(ReplicaId(1), NodeId(1))].into();
@@ -165,7 +156,7 @@ async fn survives_second_snapshot(lock_replica: bool) -> bool {
         Vote::new_committed(term, ReplicaId(1)),
         Vote::new_committed(term + 1, ReplicaId(3)),
     );
-    let _ = timeout(SHORT_WAIT, install(&follower, old, first, lock_replica)).await;
+    let _ = timeout(SHORT_WAIT, follower.install(old, first.snapshot)).await;
     append(&follower, old, covered, 8).await;
     append(&follower, new, covered, 2).await;
     append(&follower, new, log_id(term, covered.index + 2), 2).await;
@@ -173,18 +164,9 @@ async fn survives_second_snapshot(lock_replica: bool) -> bool {
         sleep(SHORT_WAIT).await;
         free.notify_one();
     };
-    tokio::join!(install(&follower, new, second, lock_replica), becomes_free);
+    let (installed, ()) = tokio::join!(follower.install(new, second.snapshot), becomes_free);
+    installed.expect("answered");
     let mut watch = follower.watch();
     let caught_up = watch.wait_for(|status| status.applied.map(|at| at.index) >= Some(newest.index));
-    matches!(timeout(SHORT_WAIT, caught_up).await, Ok(Ok(_)))
-}
-
-/// Otherwise openraft panics (databendlabs/openraft 2116).
-#[tokio::test(start_paused = true)]
-async fn snapshot_waits_for_previous_installation() {
-    assert!(
-        !survives_second_snapshot(false).await,
-        "the control case must fail"
-    );
-    assert!(survives_second_snapshot(true).await);
+    assert!(matches!(timeout(SHORT_WAIT, caught_up).await, Ok(Ok(_))));
 }

@@ -26,7 +26,7 @@ async fn single_voter_leads_and_serves_immediately() {
     assert_eq!(*cluster.group(1).machine().published.lock(), ["k", "k"]);
 }
 
-/// While the vote is being persisted, openraft's ticks fill the queue that reports its completion.
+/// While the vote is being persisted, openraft's timers must not fill the queue that reports its completion.
 #[tokio::test(start_paused = true)]
 async fn stalled_disk_only_delays_election() {
     let options = GroupOptions {

@@ -306,9 +306,6 @@ async fn ignored_snapshot_is_removed() {
     let snapshot = snapshot.copy_to(&receiver.machine.snapshots).expect("complete");
     assert_eq!(files(&cluster, 3 - leader).len(), 2);
     let vote = crate::types::Vote::new_committed(sender.status().term, ReplicaId(leader));
-    receiver
-        .install(vote, snapshot, receiver.receiving.clone().lock_owned().await)
-        .await
-        .expect("answered");
+    receiver.install(vote, snapshot).await.expect("answered");
     assert_eq!(files(&cluster, 3 - leader), [""; 0]);
 }

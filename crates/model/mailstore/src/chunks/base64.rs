@@ -11,8 +11,8 @@
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
-use base64_simd::Engine;
-use base64_simd::engine::general_purpose::NO_PAD;
+use base64::Engine;
+use base64::engine::general_purpose::NO_PAD;
 use bytes::Buf;
 
 use super::zstd;
@@ -29,11 +29,10 @@ const BLOCK_LINES: usize = 64;
 const SHARE_DIVISOR: usize = 8;
 
 #[cfg(any(target_arch = "x86_64", all(target_arch = "aarch64", target_feature = "neon")))]
-static CODEC: LazyLock<base64_simd::engine::Simd> =
-    LazyLock::new(|| base64_simd::engine::Simd::standard(NO_PAD));
+static CODEC: LazyLock<base64::engine::Simd> = LazyLock::new(|| base64::engine::Simd::standard(NO_PAD));
 #[cfg(not(any(target_arch = "x86_64", all(target_arch = "aarch64", target_feature = "neon"))))]
-static CODEC: LazyLock<base64_simd::engine::GeneralPurpose> =
-    LazyLock::new(|| base64_simd::engine::GeneralPurpose::new(&base64_simd::alphabet::STANDARD, NO_PAD));
+static CODEC: LazyLock<base64::engine::GeneralPurpose> =
+    LazyLock::new(|| base64::engine::GeneralPurpose::new(&base64::alphabet::STANDARD, NO_PAD));
 
 struct Run {
     text_before: usize,
@@ -246,7 +245,7 @@ mod tests {
     }
 
     fn attachment(data: &[u8], width: usize, line_end: &str) -> Vec<u8> {
-        let encoded = base64_simd::engine::general_purpose::STANDARD.encode(data);
+        let encoded = base64::engine::general_purpose::STANDARD.encode(data);
         let lines = encoded.as_bytes().chunks(width);
         lines
             .flat_map(|line| [line, line_end.as_bytes()].concat())
