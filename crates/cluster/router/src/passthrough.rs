@@ -133,16 +133,18 @@ impl Router {
             true => Err(StoreError::unavailable("no recipient")),
             false => self.upload(&local, size).await,
         };
-        // A backend has the share of an account, so one that hangs leaves the share of deliveries to local recipients.
-        let owner = remote.keys().next().map_or(SpoolOwner::Deliveries, |backend| {
-            SpoolOwner::Account(passthrough_account_id(backend.as_str()))
-        });
-        Ok(Box::new(SplitUpload {
+        let owner = remote
+            .keys()
+            .next()
+            .map_or(SpoolOwner::Deliveries, SpoolOwner::backend);
+        let upload = SplitUpload {
             local: (positions, upload),
             remote,
-            spooled: self.spool().keep(owner)?,
+            spooled: self.spool().keep(owner),
             transports: (self.clone(), delivery),
-        }))
+        };
+        upload.check()?;
+        Ok(Box::new(upload))
     }
 }
 
@@ -157,15 +159,30 @@ struct SplitUpload {
     /// The local recipients' indexes in the full list, and their upload.
     local: (Vec<usize>, Result<Box<dyn DeliveryUpload>, StoreError>),
     remote: RemoteRecipients,
-    /// Spooled for the backends, which need the sender before they accept a message.
-    spooled: Spooled,
+    /// Spooled for the backends, which need the sender before they accept a message. A failure defers only their
+    /// recipients.
+    spooled: Result<Spooled, StoreError>,
     transports: Transports,
+}
+
+impl SplitUpload {
+    /// Fails if no recipient can get the message any more.
+    fn check(&self) -> Result<(), StoreError> {
+        match (&self.local.1, &self.spooled) {
+            (Err(_), Err(error)) => Err(error.clone()),
+            (Ok(_), _) | (_, Ok(_)) => Ok(()),
+        }
+    }
 }
 
 #[async_trait]
 impl DeliveryUpload for SplitUpload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.spooled.push(&bytes).await?;
+        if let Ok(spooled) = &mut self.spooled
+            && let Err(error) = spooled.push(&bytes).await
+        {
+            self.spooled = Err(error);
+        }
         let (_, upload) = &mut self.local;
         if let Ok(open) = upload {
             let pushed = open.push(bytes).await;
@@ -173,7 +190,7 @@ impl DeliveryUpload for SplitUpload {
                 *upload = Err(error);
             }
         }
-        Ok(())
+        self.check()
     }
 
     async fn deliver(
@@ -192,14 +209,26 @@ impl DeliveryUpload for SplitUpload {
         };
         let local = match local {
             Ok(delivered) => restore_indexes(positions, delivered),
+            Err(error) => deferred(positions, error),
+        };
+        let there = match spooled {
+            Ok(spooled) => {
+                let relayed = stream::once(hand_on(transports, (remote, spooled), envelope));
+                relayed.flat_map(stream::iter).boxed()
+            }
             Err(error) => {
-                let later = move |position| (position, DeliveryOutcome::Deferred(error.clone()));
-                stream::iter(positions.into_iter().map(later)).boxed()
+                let positions = remote.into_values().flatten().map(|(position, _)| position);
+                deferred(positions.collect(), error)
             }
         };
-        let there = stream::once(hand_on(transports, (remote, spooled), envelope));
-        Ok(stream::select(local, there.flat_map(stream::iter)).boxed())
+        Ok(stream::select(local, there).boxed())
     }
+}
+
+/// Defers the recipients with these indexes.
+fn deferred(positions: Vec<usize>, error: StoreError) -> BoxStream<(usize, DeliveryOutcome)> {
+    let later = move |position| (position, DeliveryOutcome::Deferred(error.clone()));
+    stream::iter(positions.into_iter().map(later)).boxed()
 }
 
 /// Maps each outcome to its recipient's index in the full list.

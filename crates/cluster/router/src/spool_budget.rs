@@ -1,8 +1,10 @@
-//! Spool space accounting: in total, per account and for deliveries.
+//! Spool space accounting: in total, per account, for deliveries and for backends.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
+use mailstore::backend::BackendServer;
 use mailstore::{AccountId, StoreError};
 use parking_lot::Mutex;
 
@@ -18,6 +20,23 @@ pub(crate) enum SpoolOwner {
     Account(AccountId),
     /// Deliveries, which have no login and may have many recipients.
     Deliveries,
+    /// Mail for a passthrough backend, by a hash of its name. Each has the share of an account, and all together have
+    /// half of the spool.
+    Backend(u64),
+}
+
+impl SpoolOwner {
+    pub(crate) fn backend(backend: &BackendServer) -> Self {
+        Self::Backend(BuildHasherDefault::<DefaultHasher>::new().hash_one(backend.as_str()))
+    }
+
+    /// Returns how many of its units count towards the common share of backends.
+    fn backend_units(self, units: u64) -> u64 {
+        match self {
+            Self::Backend(_) => units,
+            Self::Account(_) | Self::Deliveries => 0,
+        }
+    }
 }
 
 /// Tracks the spool's capacity and usage. No single owner can take all of it, so others are not starved.
@@ -31,6 +50,7 @@ pub(crate) struct SpoolBudget {
 #[derive(Default)]
 struct Usage {
     units: u64,
+    backend_units: u64,
     /// Only owners with nonzero usage.
     by: HashMap<SpoolOwner, u64>,
 }
@@ -72,7 +92,9 @@ impl SpoolBudget {
     /// Returns an owner's limit and the name of its setting.
     fn share(&self, holder: SpoolOwner) -> (u64, &'static str) {
         match holder {
-            SpoolOwner::Account(_) => (self.account_units_max, "limits.spool_bytes_per_account_max"),
+            SpoolOwner::Account(_) | SpoolOwner::Backend(_) => {
+                (self.account_units_max, "limits.spool_bytes_per_account_max")
+            }
             SpoolOwner::Deliveries => (self.delivery_units_max, "limits.spool_bytes_for_lmtp_max"),
         }
     }
@@ -94,9 +116,12 @@ impl SpoolReservation {
         if own + more > share {
             return Err(StoreError::limit(setting));
         }
-        if taken.units + more > self.budget.units_max {
+        let backend_units = taken.backend_units + self.holder.backend_units(more);
+        let backend_units_max = (self.budget.units_max / 2).max(self.budget.account_units_max);
+        if taken.units + more > self.budget.units_max || backend_units > backend_units_max {
             return Err(StoreError::limit("limits.spool_bytes_max"));
         }
+        taken.backend_units = backend_units;
         taken.units += more;
         taken.by.insert(self.holder, own + more);
         self.units += more;
@@ -108,6 +133,7 @@ impl Drop for SpoolReservation {
     fn drop(&mut self) {
         let mut taken = self.budget.taken.lock();
         taken.units -= self.units;
+        taken.backend_units -= self.holder.backend_units(self.units);
         let left = taken.by.get(&self.holder).map_or(0, |own| own - self.units);
         match left {
             0 => taken.by.remove(&self.holder),
@@ -157,5 +183,21 @@ mod tests {
         assert_eq!(budget.taken_bytes(), 0);
         assert!(budget.taken.lock().by.is_empty());
         take(account(1), 4 * MIB).expect("released");
+    }
+
+    #[test]
+    fn backends_together_leave_half_of_the_spool() {
+        let budget = budget();
+        let take = |holder, bytes| {
+            let mut reservation = budget.begin(holder)?;
+            reservation.grow_to(bytes).map(|()| reservation)
+        };
+        let backends = || (0..8).filter_map(|backend| take(SpoolOwner::Backend(backend), MIB).ok());
+        assert!(take(SpoolOwner::Backend(0), 5 * MIB).is_err(), "its own share");
+        let hung: Vec<_> = backends().collect();
+        assert_eq!(hung.len(), 5);
+        take(SpoolOwner::Deliveries, 5 * MIB).expect("local mail is served");
+        drop(hung);
+        assert_eq!(backends().collect::<Vec<_>>().len(), 5);
     }
 }

@@ -290,7 +290,7 @@ impl World {
             let known = running.replicas.topology_cache().clone();
             let process = CancellationToken::new();
             let access = access((&self.network, name), &self.nodes, known, &process);
-            let router = self.router_of(name, &process);
+            let router = self.router_of(name, &process, in_memory());
             let controller = govern(
                 (self.machine(name), &running),
                 &self.layout,
@@ -373,7 +373,7 @@ impl World {
     /// Like [`start_proxy`](Self::start_proxy), with a public account whose mailboxes all users share.
     pub fn start_proxy_with(&self, name: &str, public_account: Option<&str>) {
         let process = CancellationToken::new();
-        let router = self.router_of(name, &process);
+        let router = self.router_of(name, &process, in_memory());
         let random = self.random.lock().fork();
         let environment = Arc::new(SimEnvironment::new(self.origin, random));
         let options = proxies::options(name, public_account);
@@ -384,7 +384,13 @@ impl World {
     /// directly; otherwise it goes over the network.
     #[must_use]
     pub fn router(&self) -> Router {
-        self.router_of(PROXY, &CancellationToken::new())
+        self.router_of(PROXY, &CancellationToken::new(), in_memory())
+    }
+
+    /// Returns a router whose spool has these limits.
+    #[must_use]
+    pub fn router_with_spool(&self, spool: SpoolOptions) -> Router {
+        self.router_of(PROXY, &CancellationToken::new(), spool)
     }
 
     /// Returns the newest topology that any running node knows, if any.
@@ -407,7 +413,7 @@ impl World {
         )
     }
 
-    fn router_of(&self, proxy: &str, process: &CancellationToken) -> Router {
+    fn router_of(&self, proxy: &str, process: &CancellationToken, spool: SpoolOptions) -> Router {
         let attempts = Arc::default();
         let nodes = self.nodes.iter().filter_map(|name| {
             let node: Arc<dyn StorageNode> = match self.nodes.len() {
@@ -424,7 +430,7 @@ impl World {
         let clock = Arc::clone(&self.clock);
         let options = RouterOptions {
             retry_policy: self.retry_policy,
-            spool: in_memory(),
+            spool,
             accounts: defaults(),
             clock: Arc::new(move || Environment::now(&*clock)),
         };
@@ -495,7 +501,7 @@ impl World {
         address: &str,
         password: &str,
     ) -> Result<Session, StoreError> {
-        let router = self.router_of(proxy, &CancellationToken::new());
+        let router = self.router_of(proxy, &CancellationToken::new(), in_memory());
         let login = log_in(&router, address, password).await?;
         let login = login.map_err(|_| StoreError::Unauthorized)?;
         Ok(Session::new(router, &login, self.clock()))

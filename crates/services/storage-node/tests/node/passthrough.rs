@@ -15,7 +15,7 @@ use mailstore::ports::{
     LoginRequest, Mail, RecipientRefusal, SaslExchange, SaslOutcome, SessionNotice,
 };
 use parking_lot::Mutex;
-use router::Router;
+use router::{Router, SpoolOptions};
 use simulation::{log_in, login_request};
 
 use crate::delivery::{deliver, envelope, resolve};
@@ -233,4 +233,29 @@ async fn mail_is_delivered_to_each_recipients_backend() {
     let late = deliver(&router, &recipients[..1], &content, &envelope(&world, 2)).await;
     assert!(matches!(late[..], [DeliveryOutcome::Deferred(_)]), "{late:?}");
     assert_eq!(old_server.0.lock().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_spool_share_of_a_backend_defers_only_its_recipients() {
+    let (world, session) = world().await;
+    let content = mail("One", &"text ".repeat(20_000));
+    let spool = SpoolOptions {
+        memory_bytes_max: u64::MAX,
+        account_bytes_max: 1,
+        ..SpoolOptions::default()
+    };
+    let old_server = Arc::new(FakeBackend::default());
+    let router = world.router_with_spool(spool).with_default_backends(everybody());
+    let router = router.with_backend_delivery(Arc::clone(&old_server) as _);
+    let mut recipients = Vec::new();
+    for name in [UNKNOWN_USER, DEMO] {
+        recipients.push(resolve(&router, name).await.expect("a recipient"));
+    }
+    let full = StoreError::limit("limits.spool_bytes_per_account_max");
+    assert_eq!(
+        deliver(&router, &recipients, &content, &envelope(&world, 1)).await,
+        [DeliveryOutcome::Deferred(full), DeliveryOutcome::Done]
+    );
+    assert_eq!(uids_in(&session, "INBOX").await, [1]);
+    assert!(old_server.0.lock().is_empty());
 }

@@ -61,8 +61,9 @@ section! {
         /// Maximum total size of the messages in transit through this process. When the spool is full, APPEND gets
         /// `NO [LIMIT]` and LMTP gets 452.
         spool_bytes_max: ByteSize = "4GiB" in "1MiB" to "1TiB";
-        /// Maximum share of `spool_bytes_max` for APPEND by one account; beyond it the reply is `NO [LIMIT]`. It is
-        /// capped at three quarters of the spool, but always fits one message.
+        /// Maximum share of `spool_bytes_max` for APPEND by one account, or for the mail to one passthrough backend;
+        /// beyond it the reply is `NO [LIMIT]` or 452. It is capped at three quarters of the spool, but always fits one
+        /// message.
         spool_bytes_per_account_max: ByteSize = "1GiB" in "1MiB" to "1TiB";
         /// Maximum share of `spool_bytes_max` for LMTP, with the same bounds; beyond it deliveries get 452. A message
         /// counts once for each replication group that has a recipient.
