@@ -309,7 +309,7 @@ impl Exchange<'_> {
         self.named = named;
         if let Some(limit) = self.connections.load.reached() {
             self.record(LoginOutcome::Unavailable, Some(limit));
-            return Ok(Err(LoginFailure::Unavailable));
+            return Err(StoreError::Overloaded);
         }
         let begin = in_span(
             storage_span!("login"),

@@ -101,14 +101,16 @@ async fn overload_rejects_only_new_clients() {
         matches!(refused.receive().await, ServerEvent::Response(line) if line.starts_with("* BYE [UNAVAILABLE]"))
     );
     let calls = server.replicas.fault_points();
-    let login = before_login.command("a", "LOGIN demo@example.org secret").await;
-    assert!(tagged(&login).starts_with("a NO [UNAVAILABLE]"), "{login:?}");
+    // Some clients take any NO for a wrong password.
+    before_login.send(b"a LOGIN demo@example.org secret\r\n").await;
+    assert!(
+        matches!(before_login.receive().await, ServerEvent::Response(line) if line.starts_with("* BYE [UNAVAILABLE]"))
+    );
     assert_eq!(server.replicas.fault_points(), calls, "the storage was called");
     assert!(is_ok(&append(&mut inside, "x").await));
     overloaded.store(false, Ordering::Relaxed);
-    assert!(is_ok(
-        &before_login.command("b", "LOGIN demo@example.org secret").await
-    ));
+    let mut again = server.greeted().await;
+    assert!(is_ok(&again.command("b", "LOGIN demo@example.org secret").await));
 }
 
 /// Buffered memory is bounded across all clients.
