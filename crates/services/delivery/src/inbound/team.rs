@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use mail_message::entity::fields_named;
+use mailstore::address::Address;
 use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery, Subject};
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError, Targets};
+use mailstore::limits::OUTGOING_MAX;
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient, TeamCopy};
 use mailstore::ports::{DeliveryOutcome, MessageKey, MtaDirectory, Overlap};
-use mailstore::script::TrackingRecord;
+use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::{Rejection, RequestId, StoreError};
+use mailstore_engine::read;
 
 use super::Inbound;
 use super::siblings::once_key;
@@ -18,6 +21,8 @@ use crate::mail_log::{DecisionLog, describe_delivery, log_committed};
 
 /// The targets in one entry of the queue. Every SMTP server accepts that many recipients (RFC 5321 §4.5.3.1.8).
 const ENTRY_TARGETS_MAX: usize = 100;
+/// The entries that may wait for the smarthost or a full mailbox. The rest of the queue is left to the other targets.
+const WAITING_MAX: u32 = OUTGOING_MAX - OUTGOING_MAX / 10;
 /// Size of one read of a message.
 const READ_BYTES: u32 = 1024 * 1024;
 
@@ -42,6 +47,61 @@ impl Inbound {
         if incoming.is_remembered(key).await? {
             return Ok(DeliveryOutcome::Done);
         }
+        let queue =
+            |targets, key, request| self.queue_for((incoming, mail), targets, (key, request), inline_blobs);
+        let Some(ready) = self.ready_if_crowded(incoming, targets).await? else {
+            return queue(targets, key, request).await.map(|()| DeliveryOutcome::Done);
+        };
+        // The MTA keeps the message for the other targets. If its retries cannot be recognised, each would be another copy.
+        let names = Vec::from_iter(ready.iter().map(Address::as_str)).join("\0");
+        let key = once_key(incoming, "team", &names);
+        if !ready.is_empty()
+            && incoming.identity != incoming.envelope.transaction
+            && !incoming.is_remembered(key).await?
+        {
+            queue(&ready, key, None).await?;
+        }
+        tracing::info!(
+            account = %incoming.account, ready = ready.len(),
+            "the queue of a team address is nearly full; deferring the message for the targets whose copies would wait"
+        );
+        Err(Rejection::OutgoingQueueFull.into())
+    }
+
+    /// Returns the targets that accept a copy at once, if the queue has no room for those of the others.
+    async fn ready_if_crowded(
+        &self,
+        incoming: &Incoming<'_>,
+        targets: &Targets,
+    ) -> Result<Option<Targets>, StoreError> {
+        let waiting = incoming.query(|rows| Ok(read::outgoing_count(rows)?)).await?;
+        if waiting < WAITING_MAX {
+            return Ok(None);
+        }
+        let router = self.store.router()?;
+        let (mut ready, mut would_wait) = (Targets::new(), false);
+        for target in targets {
+            let recipient = match Box::pin(router.resolve_target(&target.clone().into())).await {
+                Ok(Some(recipient)) => router.check_target(recipient).await,
+                other => other,
+            };
+            match recipient {
+                Ok(Some(_)) => ready.extend([target.clone()]),
+                // The bounce for an unknown target needs the smarthost too.
+                Ok(None) | Err(_) => would_wait = true,
+            }
+        }
+        Ok(would_wait.then_some(ready))
+    }
+
+    /// Queues the copies for these targets, and remembers that under `key`.
+    async fn queue_for(
+        &self,
+        (incoming, mail): (&Incoming<'_>, OutgoingMail),
+        targets: &Targets,
+        (key, request): (TrackingKey, Option<RequestId>),
+        inline_blobs: Vec<InlineBlob>,
+    ) -> Result<(), StoreError> {
         let recipients = targets.iter().map(|target| OutgoingRecipient {
             address: target.to_string(),
             reports: None,
@@ -77,7 +137,7 @@ impl Inbound {
             Err(StoreError::Rejected(Rejection::DecisionConflict)) if incoming.is_remembered(key).await? => {}
             Err(error) => return Err(error),
         }
-        Ok(DeliveryOutcome::Done)
+        Ok(())
     }
 
     /// Refuses a forward, a vacation reply or a target that this site could not send mail for.

@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
-use mailstore::limits::TEAM_TARGETS_MAX;
-use mailstore::ports::ScriptAdministration;
+use mailstore::limits::{OUTGOING_MAX, TEAM_TARGETS_MAX};
+use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient, QueueFilter, TeamCopy};
 use mailstore::ports::{
     AccountPage, Administration, DeliveryOutcome, ForwardingAdministration, MtaDirectory, RecipientRefusal,
     SecretChange, TenantAdministration,
 };
+use mailstore::ports::{DeliveryContent, ScriptAdministration};
 use mailstore::{Rejection, StoreError};
 use router::Router;
 use sasl::UserProfile;
@@ -610,4 +612,89 @@ async fn circle_that_a_rename_has_closed_returns_the_message() {
         .expect("renamed");
     office.send("A", &[INFO]).await;
     assert!(matches!(&office.sent()[..], [bounce] if bounce.contains("Status: 5.4.6")));
+}
+
+fn external_copy() -> OutgoingMail {
+    OutgoingMail {
+        sender: "ada@example.com".to_owned(),
+        recipients: vec![OutgoingRecipient {
+            address: "dan@example.net".to_owned(),
+            reports: None,
+            original: None,
+            account: None,
+        }],
+        reported: None,
+        envelope_id: None,
+        deliver_by: None,
+        head: Default::default(),
+        content: DeliveryContent::Inline("Subject: Old\r\n\r\n".into()),
+        notify_owner: false,
+        fallback: None,
+        team_copy: Some(TeamCopy::Relayed),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn backlog_for_the_smarthost_does_not_delay_local_members() {
+    let mut office = Office::new().await;
+    office.team(INFO, &[ANNA, OUTSIDE]).await.expect("a team");
+    office.smarthost.set_down(true);
+    let team = office
+        .router
+        .account_show(&by_address(INFO))
+        .await
+        .expect("a team")
+        .account
+        .id;
+    let change = async |office: &Office, command| {
+        office
+            .router
+            .restore_part(team, command)
+            .await
+            .expect("committed")
+    };
+    for _ in 0..9 {
+        let outgoing = vec![external_copy(); OUTGOING_MAX as usize / 10];
+        change(
+            &office,
+            Command::Message(MessageCommand::Deliver(NewDelivery {
+                outgoing,
+                ..NewDelivery::default()
+            })),
+        )
+        .await;
+    }
+    let deferred = [DeliveryOutcome::Refused(Rejection::OutgoingQueueFull)];
+    for id in ["A", "A", "B"] {
+        assert_eq!(office.send(id, &[INFO]).await, deferred);
+    }
+    assert_eq!(
+        office.receive("Subject: No trace\r\n\r\n", &[INFO]).await,
+        deferred
+    );
+    assert_eq!(office.stored(&[ANNA]).await, [2]);
+
+    let queue = async |office: &Office, domain: Option<&str>| {
+        let filter = QueueFilter {
+            number: None,
+            domain: domain.map(str::to_owned),
+        };
+        let queued = office.router.queue_list(None, filter).await.expect("a list");
+        queued.try_collect::<Vec<_>>().await.expect("a list")
+    };
+    let number = queue(&office, None).await[0].number;
+    let recipients = vec!["dan@example.net".to_owned()];
+    change(
+        &office,
+        Command::Outgoing(OutgoingCommand::Settle {
+            number,
+            recipients,
+            report: None,
+        }),
+    )
+    .await;
+    assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
+    assert_eq!(office.stored(&[ANNA]).await, [2]);
+    let last = queue(&office, Some("example.net")).await.pop().expect("an entry");
+    assert_eq!(last.recipients, [OUTSIDE]);
 }
