@@ -35,6 +35,23 @@ pub fn command(root: &Path, program: &str, arguments: &[&str]) -> Result<Command
     Ok(command)
 }
 
+/// Returns a command that does the same in the CPU time that others leave.
+pub fn at_low_priority(command: &Command) -> Command {
+    let mut nice = Command::new("nice");
+    nice.args(["-n", "15"])
+        .arg(command.get_program())
+        .args(command.get_args());
+    nice.envs(
+        command
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    if let Some(directory) = command.get_current_dir() {
+        nice.current_dir(directory);
+    }
+    nice
+}
+
 /// Runs a command and fails unless it exits with zero.
 pub fn finish(command: Command) -> Result<()> {
     wait(start(command)?)

@@ -68,33 +68,26 @@ pub fn everything(root: &Path) -> Result<()> {
     run::run(root, "bash", &[".ci/install"])?;
     run::finish(test_build::cargo(root, &["build", "--all-targets"], WORKSPACE)?)?;
     let servers = system_test_servers(root)?;
-    let suite = |filter: &str, threads| {
-        let mut command = stage(root, filter, threads)?;
-        command.envs(servers.clone());
-        Ok::<_, anyhow::Error>(command)
-    };
     let mut outcomes = run_pages(root, &servers)?;
     if !outcomes.iter().all(Outcome::has_passed) {
         return summarise(outcomes);
     }
-    let ignored = PAGE_FILES.map(|file| format!("--ignore={file}"));
-    let deploy = Vec::from_iter(ignored.iter().map(String::as_str).chain(["tests/deploy"]));
-    let real_time = [
-        (
-            "parallel tests",
-            suite("not (group(clusters) + package(simulation))", cpus() + 1)?,
-        ),
-        ("clusters", suite(&format!("group(clusters) - ({PAGES})"), 1)?),
-        ("deployment", pytest(root, &deploy)?),
-    ];
-    // Suites that depend on real time take turns. The others run beside them, at a low priority.
+    let mut system = stage(root, &format!("package(cluster-tests) - ({PAGES})"), cpus() + 1)?;
+    system.envs(servers);
+    let rendering = rendering_files(root)?;
+    let rendering = Vec::from_iter(rendering.iter().map(String::as_str));
+    let deploy = pytest(root, &["tests/deploy"], &[&rendering[..], &PAGE_FILES].concat())?;
+    let chart = pytest(root, &rendering, &[])?;
+    let mut crates = stage(root, "not package(cluster-tests)", cpus())?;
+    crates.arg("--profile=background");
+    // Suites that depend on real time take turns, and mostly wait. The others use the CPU time that they leave.
+    let real_time = [("system tests", system), ("deployment", deploy)];
     let background = [
-        (
-            "simulation, in the background",
-            suite(SIMULATION, cpus().div_ceil(2))?,
-        ),
+        ("crates and simulation, in the background", crates),
+        ("chart, in the background", chart),
         ("rustdoc, in the background", rustdoc(root)?),
     ];
+    let background = background.map(|(name, command)| (name, run::at_low_priority(&command)));
     std::thread::scope(|scope| {
         let background = scope.spawn(|| background.map(Outcome::of));
         outcomes.extend(real_time.map(Outcome::of));
@@ -130,10 +123,17 @@ pub fn has_system_packages(root: &Path) -> bool {
     require_programs().is_ok() && root.join(PYTHON).exists()
 }
 
+/// Returns the files of the chart's tests that run no pods and execute no page.
+fn rendering_files(root: &Path) -> Result<Vec<String>> {
+    let files = run::output(root, "git", &["ls-files", "tests/deploy/chart/test_*.py"])?;
+    let renders = |file: &&str| !file.ends_with("/test_pods.py") && !PAGE_FILES.contains(file);
+    Ok(files.lines().filter(renders).map(str::to_owned).collect())
+}
+
 fn run_pages(root: &Path, servers: &[(&'static str, PathBuf); 2]) -> Result<Vec<Outcome>> {
     let mut manual = stage(root, PAGES, 1)?;
     manual.envs(servers.clone());
-    let stages = [("manual", manual), ("runbooks", pytest(root, &PAGE_FILES)?)];
+    let stages = [("manual", manual), ("runbooks", pytest(root, &PAGE_FILES, &[])?)];
     Ok(stages.map(Outcome::of).into())
 }
 
@@ -192,7 +192,7 @@ pub fn suite(root: &Path, filter: &str) -> Result<()> {
 
 /// Runs the deployment tests: chart, packages, image, compose file, dashboards and alerts.
 pub fn deploy(root: &Path) -> Result<()> {
-    run::finish(pytest(root, &["tests/deploy"])?)
+    run::finish(pytest(root, &["tests/deploy"], &[])?)
 }
 
 /// Runs the tests that trigger alerts by real faults, which take too long for CI.
@@ -200,6 +200,7 @@ pub fn alerts(root: &Path, options: &[&str]) -> Result<()> {
     run::finish(pytest(
         root,
         &[&["-m", "long", "tests/deploy/monitoring"], options].concat(),
+        &[],
     )?)
 }
 
@@ -218,9 +219,10 @@ pub fn nextest(root: &Path, selection: &[&str], threads: usize) -> Result<Comman
     Ok(command)
 }
 
-fn pytest(root: &Path, selection: &[&str]) -> Result<Command> {
+fn pytest(root: &Path, selection: &[&str], ignored: &[&str]) -> Result<Command> {
     let [server, _] = test_build::servers(root)?;
     let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfER", "--durations=8"])?;
+    command.args(ignored.iter().map(|path| format!("--ignore={path}")));
     command.args(selection).env("FACTEUR_BINARY", server);
     Ok(command)
 }

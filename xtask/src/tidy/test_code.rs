@@ -49,6 +49,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
         let Some(source) = &file.source else { continue };
         check_ignored(file, source, &mut findings);
     }
+    check_harnesses(repo, &mut findings);
     for (file, source, package) in repo.product_sources() {
         // The simulator tests whole clusters on simulated time and network, and benchmarks are not tests.
         if package.name == "simulation" || file.path.contains("/benches/") {
@@ -79,6 +80,33 @@ fn holds_tests(source: &Source) -> bool {
 fn packages_simulate_time(repo: &Repo, name: &str) -> bool {
     repo.product_sources()
         .any(|(_, source, package)| package.name == name && simulates_time(source))
+}
+
+/// A target with `test = false` saves a link step, but would skip its tests silently.
+fn check_harnesses(repo: &Repo, findings: &mut Vec<Finding>) {
+    for manifest in &repo.files {
+        let Some(folder) = manifest.path.strip_suffix("Cargo.toml") else {
+            continue;
+        };
+        let table: toml::Table = manifest.text.parse().unwrap_or_default();
+        let binaries = table
+            .get("bin")
+            .and_then(toml::Value::as_array)
+            .into_iter()
+            .flatten();
+        let is_off = |target: &&toml::Value| target.get("test").and_then(toml::Value::as_bool) == Some(false);
+        for target in binaries.chain(table.get("lib")).filter(is_off) {
+            let path = target.get("path").and_then(toml::Value::as_str).unwrap_or("src/");
+            let prefix = format!("{folder}{path}");
+            let sources = repo.files.iter().filter(|file| file.path.starts_with(&prefix));
+            for file in
+                sources.filter(|file| file.text.contains("#[test]") || file.text.contains("#[tokio::test"))
+            {
+                let text = "these tests do not run: remove `test = false` from the manifest";
+                findings.push(Finding::new(&file.path, 1, text));
+            }
+        }
+    }
 }
 
 fn check_ignored(file: &File, source: &Source, findings: &mut Vec<Finding>) {
@@ -125,6 +153,19 @@ mod tests {
             ("tests/Cargo.toml", &cluster_tests),
         ];
         expect(check, &[manifests[0], manifests[1], (path, text)], expected);
+    }
+
+    #[test]
+    fn target_without_a_harness_may_not_have_tests() {
+        let manifest = manifest("audit", &[], &[]) + "[lib]\ntest = false\n";
+        let files = |text| {
+            [
+                ("crates/audit/Cargo.toml", manifest.as_str()),
+                ("crates/audit/src/a.rs", text),
+            ]
+        };
+        expect(check, &files("#[test]\nfn f() {}"), &["do not run"]);
+        expect(check, &files("fn f() {}"), &[]);
     }
 
     #[test]
