@@ -28,13 +28,13 @@ impl Certificates {
     /// If the files cannot be written.
     #[must_use]
     pub fn make(scratch: &Scratch) -> Self {
-        let ca_key = KeyPair::generate().expect("a key");
+        let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         let mut ca = CertificateParams::default();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.distinguished_name.push(DnType::CommonName, "Tests of Facteur");
         let ca_certificate = ca.self_signed(&ca_key).expect("a CA certificate");
         let issuer = Issuer::new(ca, ca_key);
-        let key = KeyPair::generate().expect("a key");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
         let mut certificate = CertificateParams::new(names).expect("invariant: names");
         // Older clients check only the common name.

@@ -22,7 +22,7 @@ pub struct Issuer {
 impl Issuer {
     /// Starts an issuer that attributes the opaque token to `user`.
     pub fn start(user: &str) -> Self {
-        let pair = KeyPair::generate().expect("a key");
+        let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         let key = EncodingKey::from_ec_der(&pair.serialize_der());
         let jwk = Jwk::from_encoding_key(&key, Algorithm::ES256).expect("its public key");
         let keys = json!({ "keys": [jwk] });

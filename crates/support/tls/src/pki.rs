@@ -45,7 +45,7 @@ impl std::fmt::Debug for CertificateAuthority {
 impl CertificateAuthority {
     /// Creates a CA with a fresh P-256 key.
     pub fn create(common_name: &str, validity: Validity) -> Result<Self, TlsError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let mut parameters = parameters(common_name, validity);
         // A path length of zero: it signs only end entities, never another CA.
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -128,7 +128,7 @@ impl CertificateAuthority {
     }
 
     fn sign(&self, mut parameters: CertificateParams) -> Result<CertificatePem, TlsError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.use_authority_key_identifier_extension = true;
         let certificate = parameters.signed_by(&key, &self.issuer)?;
@@ -168,4 +168,26 @@ fn ia5(text: &str) -> Result<Ia5String, TlsError> {
 /// Certificates have a resolution of one second (RFC 5280 §4.1.2.5).
 fn since_epoch(at: SystemTime) -> Duration {
     Duration::from_secs(at.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The default of rcgen is P-384, whose handshakes cost several times as much.
+    #[test]
+    fn keys_are_on_p256() {
+        let validity = Validity {
+            issued: UNIX_EPOCH + BACKDATED,
+            lasts: BACKDATED,
+        };
+        let authority = CertificateAuthority::create("test", validity).expect("a CA");
+        let server = authority
+            .issue_server(&["localhost".to_owned()], validity)
+            .expect("a certificate");
+        for pem in [authority.to_pem(), server] {
+            let key = KeyPair::from_pem(&pem.key).expect("a key");
+            assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
+    }
 }
