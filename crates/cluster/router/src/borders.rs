@@ -194,7 +194,7 @@ impl Router {
         let before = slots()?;
         if let Some(topology) = &self.topology {
             let revoked = topology
-                .submit(&topology::Command::RevokeDomain(name.clone()))
+                .submit_and_learn(&topology::Command::RevokeDomain(name.clone()))
                 .await?;
             revoked.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
         }

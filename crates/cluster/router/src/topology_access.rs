@@ -137,6 +137,20 @@ impl TopologyAccess {
         .await
     }
 
+    /// Like [`submit`](Self::submit), and then waits until this process knows the change, so that the caller's next request
+    /// sees it.
+    ///
+    /// # Errors
+    /// As [`submit`](Self::submit).
+    pub async fn submit_and_learn(&self, command: &Command) -> Result<Result<(), Rejection>, StoreError> {
+        let applied = self.submit(command).await?;
+        if let Ok(applied) = &applied {
+            // The change is committed even if this process is slow to learn of it.
+            let _ = tokio::time::timeout(REQUEST_TIMEOUT, self.known.reached(applied.epoch)).await;
+        }
+        Ok(applied.map(drop))
+    }
+
     /// Like [`submit`](Self::submit), for a caller's request.
     ///
     /// # Errors

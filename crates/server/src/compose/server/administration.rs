@@ -1,7 +1,6 @@
 //! Serves administrators: the gRPC API, the REST API and the status page.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use admin_access::TokenStore;
 use admin_access::{Authority, Guard, Ports};
@@ -24,9 +23,6 @@ use crate::compose::topology_service::TopologyService;
 use crate::compose::{frontends, gauges};
 use crate::machine::Machine;
 use crate::options;
-
-/// How long a change of the tokens waits until this node knows it.
-const TOPOLOGY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Server {
     /// Serves both APIs and the status page, which only storage nodes offer.
@@ -120,11 +116,6 @@ struct Tokens(TopologyAccess);
 #[async_trait]
 impl TokenStore for Tokens {
     async fn submit(&self, command: Command) -> Result<Result<(), topology::Rejection>, StoreError> {
-        let applied = self.0.submit(&command).await?;
-        if let Ok(applied) = &applied {
-            // The change is committed even if this node is slow to learn of it.
-            let _ = tokio::time::timeout(TOPOLOGY_WAIT_MAX, self.0.known().reached(applied.epoch)).await;
-        }
-        Ok(applied.map(drop))
+        self.0.submit_and_learn(&command).await
     }
 }
