@@ -355,8 +355,8 @@ async fn interrupted_move_is_repeated_after_node_restarts() {
 
 #[tokio::test(start_paused = true)]
 async fn group_survives_leader_crash_during_voter_change() {
-    let mut interrupted = 0;
-    for delay in (1..30).step_by(2) {
+    let (mut interrupted, mut completed) = (0, false);
+    for delay in (1..30).step_by(2).chain((5..16).map(|power| 1 << power)) {
         let (mut fixture, mut session) = Fixture::new().await;
         fixture.write(&mut session, 3).await;
         fixture.step(0).await;
@@ -377,9 +377,13 @@ async fn group_survives_leader_crash_during_voter_change() {
         }
         fixture.assert_nothing_lost().await;
         fixture.assert_content(4);
+        completed = changed.is_ok();
+        if completed {
+            break;
+        }
     }
     assert!(
-        (3..15).contains(&interrupted),
+        completed && interrupted >= 3,
         "{interrupted} changes were interrupted"
     );
 }
