@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use crate::carry::CarriedState;
 use crate::facts::{Facts, Span};
 use crate::names::{Account, Accounts};
-use crate::record::{Command, Outcome, Record};
+use crate::record::{Command, Record};
 use crate::report::Findings;
 
 pub use resync::MISSING;
@@ -87,6 +87,7 @@ impl Client {
     /// Replays one record.
     fn replay_record(&mut self, step: Step<'_>, facts: &mut Facts, findings: &mut Findings) {
         let record = step.record;
+        // A lost response does not end the view: commands that were pipelined behind it may still have run.
         if self.connection != record.session {
             self.connection = record.session;
             self.selected = None;
@@ -98,8 +99,5 @@ impl Client {
         self.compare(step, &before, facts);
         self.apply_responses(step, &before, facts, findings);
         self.finish(step, &before, facts, findings);
-        if record.outcome == Outcome::Unknown {
-            self.selected = None;
-        }
     }
 }

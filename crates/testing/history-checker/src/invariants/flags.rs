@@ -303,6 +303,19 @@ mod tests {
     }
 
     #[test]
+    fn write_pipelined_behind_a_lost_response_may_apply() {
+        let mut sample = sample();
+        sample.store(1, FlagChange::Add, "$Later");
+        for change in [FlagChange::Add, FlagChange::Remove] {
+            let record = sample.store(1, change, "$Later");
+            (record.t_invoke, record.t_complete, record.outcome) = (200, 300, Outcome::Unknown);
+        }
+        sample.wait(300).reconnect().select("INBOX", 1, 1);
+        sample.fetch_all(&[(1, "")]);
+        assert!(!sample.verdict().contains(&16));
+    }
+
+    #[test]
     fn one_compare_and_set_wins() {
         let two = |second_is_modified: bool| {
             let mut sample = sample();
