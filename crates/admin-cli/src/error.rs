@@ -409,7 +409,9 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
     match rejection {
         Rejection::NoSuchAccount | Rejection::NoSuchAddress => Exit::NoUser,
         Rejection::Domain(DomainError::Missing) => Exit::NoHost,
-        Rejection::Domain(DomainError::InUse | DomainError::IsAlias | DomainError::Suspended)
+        Rejection::Domain(
+            DomainError::InUse | DomainError::IsAlias | DomainError::Suspended | DomainError::ForeignAliases,
+        )
         | Rejection::Border(_)
         | Rejection::Forwarding(_) => Exit::Data,
         Rejection::AccountExists

@@ -5,7 +5,9 @@ mod usage;
 
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
-use mailstore::domain::{Domain, DomainChange, DomainError, DomainField, DomainName, DomainSettings};
+use mailstore::domain::{
+    Domain, DomainChange, DomainError, DomainField, DomainName, DomainSettings, Hosting,
+};
 use mailstore::ports::Administration;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
@@ -100,6 +102,8 @@ struct DomainView {
     default_mailboxes: Option<u64>,
     sharing: Option<&'static str>,
     alias_of: Option<String>,
+    /// Whether MTAs deliver its mail here.
+    hosted: bool,
     /// Whether the state or the sharing policy has yet to reach some accounts.
     pending: bool,
     /// Only in `show`.
@@ -128,6 +132,7 @@ impl From<&Domain> for DomainView {
             default_mailboxes: settings.default_limits.mailboxes,
             sharing: settings.sharing.map(|policy| policy.as_str()),
             alias_of: settings.alias_of.as_ref().map(ToString::to_string),
+            hosted: settings.hosting == Hosting::On,
             pending: domain.is_policy_pending,
             aliases: None,
         }
@@ -238,7 +243,14 @@ pub(crate) async fn check_available(
         "this command needs `facteur cluster finalize-upgrade`",
     );
     let (level, refusal) = match command {
-        AdminCommand::Domain(_) => domains,
+        AdminCommand::Domain(family) => match &family.command {
+            DomainCommand::Add { settings, .. } | DomainCommand::Set { settings, .. }
+                if settings.sets_hosting() =>
+            {
+                (FeatureLevel::IDENTITIES, newer.1)
+            }
+            _ => domains,
+        },
         AdminCommand::Team(_) | AdminCommand::Forward(_) | AdminCommand::Vacation(_) => newer,
         AdminCommand::Alias(family)
             if matches!(family.command, AliasCommand::List { domain: Some(_), .. }) =>
@@ -355,6 +367,9 @@ pub(crate) fn remedy(error: DomainError, name: &DomainName) -> String {
         }
         DomainError::Suspended => format!("run `facteur domain resume {name}`"),
         DomainError::IsAlias | DomainError::TooManyAccounts => format!("see `facteur domain show {name}`"),
+        DomainError::ForeignAliases => format!(
+            "see `facteur alias list --domain {name}`, and remove them, or keep them with `facteur domain set {name} --hosted yes`"
+        ),
         DomainError::TooMuchAssigned => {
             format!(
                 "each account needs a storage quota that fits, and gets no default if another limit is given; see `facteur domain show {name}`"
@@ -367,7 +382,12 @@ fn row(view: DomainView) -> [String; 8] {
     let none = || "none".to_owned();
     [
         view.domain,
-        format!("{}{}", view.state, if view.pending { " (pending)" } else { "" }),
+        format!(
+            "{}{}{}",
+            view.state,
+            if view.pending { " (pending)" } else { "" },
+            if view.hosted { "" } else { ", not hosted" }
+        ),
         view.accounts.to_string(),
         view.accounts_limit.map_or_else(none, |limit| limit.to_string()),
         if view.unlimited_accounts > 0 {
@@ -406,7 +426,10 @@ async fn show(
     let number = |number: u64| number.to_string();
     let mut fields = vec![
         ("Domain", view.domain),
-        ("State", view.state.to_owned()),
+        (
+            "State",
+            format!("{}{}", view.state, if view.hosted { "" } else { ", not hosted" }),
+        ),
         (
             "Accounts",
             format!(

@@ -7,9 +7,11 @@ use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::forwarding::{Forward, Forwarding, ForwardingError, Vacation};
 use mailstore::ports::{AccountSelector, Administration};
+use mailstore::target::TargetList;
 use mailstore::time::Timestamp;
 use serde_json::json;
 
+use super::team::{described, pending_note};
 use super::{invalid, named, read_text};
 use crate::arguments::addresses::{AccountArgument, parse_target};
 use crate::arguments::point_in_time::{end_of_period, start_of_period};
@@ -105,20 +107,23 @@ pub(crate) async fn forward(
         ForwardCommand::Remove(_) => (Forward::default(), "Removed"),
         ForwardCommand::Show(_) => {
             let forward = forwarding_of(account, service).await?.forward;
-            let targets: Vec<_> = forward.targets.iter().map(Address::as_str).collect();
+            let list = TargetList::from(&forward.targets);
             return Ok(match format {
                 Format::Json => json::write_value(
                     console.output,
-                    &json!({ "targets": targets, "keep_copy": forward.keeps_copy }),
+                    &json!({ "targets": list.targets, "pending": list.pending, "inactive": list.inactive, "keep_copy": forward.keeps_copy }),
                 ),
-                Format::Table if targets.is_empty() => {
+                Format::Table if forward.targets.is_empty() => {
                     writeln!(console.output, "{} has no forward.", named(account))
                 }
                 Format::Table => {
                     let copy = if forward.keeps_copy { "kept" } else { "not kept" };
                     write_fields(
                         console.output,
-                        &[("Targets", targets.join(", ")), ("Copy", copy.to_owned())],
+                        &[
+                            ("Targets", Vec::from_iter(described(list)).join(", ")),
+                            ("Copy", copy.to_owned()),
+                        ],
                     )
                 }
             }?);
@@ -128,7 +133,11 @@ pub(crate) async fn forward(
     confirm(
         format,
         console,
-        &format!("{done} the forward of {}.", named(account)),
+        &format!(
+            "{done} the forward of {}.{}",
+            named(account),
+            pending_note(account, service).await
+        ),
     )
 }
 

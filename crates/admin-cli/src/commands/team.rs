@@ -11,6 +11,7 @@ use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
 use mailstore::outgoing::QueueFilter;
 use mailstore::ports::{AccountPage, AccountSelector, Administration};
 use mailstore::query::AccountInfo;
+use mailstore::target::TargetList;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
 
@@ -101,6 +102,10 @@ struct TeamView {
     state: &'static str,
     from_source: bool,
     targets: Vec<String>,
+    /// Those of `targets` that do not exist yet.
+    pending: Vec<String>,
+    /// Targets that are skipped, and not in `targets`.
+    inactive: Vec<String>,
     /// Messages that could neither be passed on nor returned.
     kept_messages: u64,
 }
@@ -108,6 +113,11 @@ struct TeamView {
 impl From<&AccountInfo> for TeamView {
     fn from(info: &AccountInfo) -> Self {
         let account = AccountView::from(info);
+        let TargetList {
+            targets,
+            pending,
+            inactive,
+        } = TargetList::from(&info.forwarding.forward.targets);
         Self {
             id: account.id,
             address: account.address,
@@ -117,7 +127,9 @@ impl From<&AccountInfo> for TeamView {
                 AccountState::Removed { .. } => "removed",
             },
             from_source: account.from_source,
-            targets: account.forward,
+            targets,
+            pending,
+            inactive,
             kept_messages: info.account.usage.messages,
         }
     }
@@ -131,8 +143,11 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let sentence = match command {
         TeamCommand::Add { address, targets } => {
-            service.team_add(address.clone(), targets.read(console)?).await?;
-            format!("Added the team address {address}.")
+            let team = AccountSelector::Id(service.team_add(address.clone(), targets.read(console)?).await?);
+            format!(
+                "Added the team address {address}.{}",
+                pending_note(&team, service).await
+            )
         }
         TeamCommand::List { domain } => {
             let teams = service.domain_teams(domain, AccountPage::default()).await;
@@ -154,17 +169,15 @@ pub(crate) async fn run(
         }
         TeamCommand::Set(arguments) | TeamCommand::Include(arguments) | TeamCommand::Exclude(arguments) => {
             let (selector, given) = (&arguments.team.team, arguments.targets.read(console)?);
-            let known = team(selector, service).await?.forwarding.forward.targets;
+            let info = team(selector, service).await?;
             let change = match command {
-                TeamCommand::Exclude(_) => match given.difference(&known).next() {
-                    Some(other) => {
-                        return Err(invalid(format!("{other} is not a target of {}", named(selector))));
-                    }
-                    None => TargetChange {
+                TeamCommand::Exclude(_) => {
+                    check_are_targets(&info, &given, service).await?;
+                    TargetChange {
                         removed: given,
                         ..TargetChange::default()
-                    },
-                },
+                    }
+                }
                 _ => TargetChange {
                     replaces: matches!(command, TeamCommand::Set(_)),
                     added: given,
@@ -172,7 +185,11 @@ pub(crate) async fn run(
                 },
             };
             service.team_change(selector, change).await?;
-            format!("Changed the targets of {}.", named(selector))
+            format!(
+                "Changed the targets of {}.{}",
+                named(selector),
+                pending_note(selector, service).await
+            )
         }
         TeamCommand::Remove {
             team: argument,
@@ -188,6 +205,55 @@ pub(crate) async fn run(
         }
     };
     confirm(format, console, &sentence)
+}
+
+/// Fails unless each address is a target of the team, or belongs to the account of one.
+async fn check_are_targets(
+    team: &AccountInfo,
+    given: &Targets,
+    service: &dyn Administration,
+) -> Result<(), CliError> {
+    let targets = team.forwarding.forward.targets.iter();
+    let known: Targets = targets.map(|target| target.address.clone()).collect();
+    for other in given.difference(&known) {
+        let is_known =
+            |owner: AccountInfo| known.contains(&owner.account.address) || !known.is_disjoint(&owner.aliases);
+        if !service.address_owner(other).await.is_ok_and(is_known) {
+            return Err(invalid(format!(
+                "{other} is not a target of {}",
+                team.account.address
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Names the targets of an account that do not exist, since they may be typing errors.
+pub(super) async fn pending_note(account: &AccountSelector, service: &dyn Administration) -> String {
+    let info = service.account_show(account).await;
+    match info.map(|info| TargetList::from(&info.forwarding.forward.targets).pending) {
+        Ok(pending) if !pending.is_empty() => format!(
+            " Pending, because nobody has the address: {}.",
+            pending.join(", ")
+        ),
+        Ok(_) | Err(_) => String::new(),
+    }
+}
+
+/// Returns the targets for a table, each with its state.
+pub(super) fn described(list: TargetList) -> impl Iterator<Item = String> {
+    let listed = list
+        .targets
+        .into_iter()
+        .map(move |target| match list.pending.contains(&target) {
+            true => format!("{target} (pending)"),
+            false => target,
+        });
+    listed.chain(
+        list.inactive
+            .into_iter()
+            .map(|target| format!("{target} (inactive)")),
+    )
 }
 
 /// Removes a team address, and says what is left of it.
@@ -298,6 +364,19 @@ fn show(view: TeamView, format: Format, console: &mut Console<'_>) -> Result<(),
             ),
         )
     }));
-    fields.extend(view.targets.into_iter().map(|target| ("Target", target)));
+    let TeamView {
+        targets,
+        pending,
+        inactive,
+        ..
+    } = view;
+    fields.extend(
+        described(TargetList {
+            targets,
+            pending,
+            inactive,
+        })
+        .map(|target| ("Target", target)),
+    );
     Ok(write_fields(console.output, &fields)?)
 }

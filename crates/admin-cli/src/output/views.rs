@@ -11,6 +11,7 @@ use mailstore::outgoing::QueuedMail;
 use mailstore::ports::{GroupStatus, LeaderStatus, NodeStatus, SessionInfo};
 use mailstore::query::{AccountInfo, TreeEntry};
 use mailstore::script::{ScriptFailure, ScriptList};
+use mailstore::target::TargetList;
 use mailstore::time::Timestamp;
 use mailstore::undelete::{DeletedMail, DeletedMailbox, DeletedMessage};
 use serde::Serialize;
@@ -129,13 +130,7 @@ impl From<&AccountInfo> for AccountView {
             suspended_by_domain: info.is_suspended_by_domain,
             last_login: info.last_login.map(time),
             from_source: info.is_from_source,
-            forward: info
-                .forwarding
-                .forward
-                .targets
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            forward: TargetList::from(&info.forwarding.forward.targets).targets,
             protocols: some_protocols(info.login_rules.protocols),
             networks: info
                 .login_rules

@@ -18,7 +18,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 18] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 19] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -35,6 +35,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         backups::problems,
         offload::problems,
         domains::leftovers,
+        domains::orphaned_targets,
         redundancy::missing_voters,
         processes::missing_reports,
     ];

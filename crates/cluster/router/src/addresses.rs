@@ -18,7 +18,7 @@ use mailstore::forwarding::ForwardingCommand;
 use mailstore::ids::ModSeq;
 use mailstore::links::Link;
 use mailstore::login::LoginRules;
-use mailstore::ports::{AccountSelector, Administration};
+use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, Reply, StoreError};
 
@@ -236,7 +236,7 @@ impl Router {
                 .await?;
             self.propose_account(account, AccountCommand::SetLimits(limits))
                 .await?;
-            let info = self.account_show(&AccountSelector::Id(account)).await?;
+            let info = self.stored_account(&AccountSelector::Id(account)).await?;
             known_rules = info.login_rules;
         }
         if login_rules != known_rules {

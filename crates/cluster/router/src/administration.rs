@@ -78,6 +78,16 @@ impl Router {
         lists.flatten().boxed()
     }
 
+    /// Returns an account without looking up its targets.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAccount`], or a storage error.
+    pub async fn stored_account(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError> {
+        let account = self.select(account).await?;
+        self.at_leader(account, |node| async move { node.account(account).await })
+            .await
+    }
+
     pub(crate) async fn select(&self, selector: &AccountSelector) -> Result<AccountId, StoreError> {
         match selector {
             AccountSelector::Id(account) => Ok(*account),
@@ -111,6 +121,7 @@ impl Administration for Router {
         };
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
         let credentials = self.derive(account, SecretOwner::NewAccount, &secret).await?;
+        self.claim_domain(&address).await?;
         let limits = match limits {
             Some(limits) => limits,
             None => self.default_limits(&address).await?,
@@ -145,16 +156,21 @@ impl Administration for Router {
     }
 
     async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
-        Ok(self
+        let router = self.clone();
+        let listed = move |info| {
+            let router = router.clone();
+            async move { Ok(router.with_current_targets(info).await) }
+        };
+        let accounts = self
             .accounts_and_teams()
-            .try_filter(|info| ready(!info.account.is_team()))
-            .boxed())
+            .try_filter(|info| ready(!info.account.is_team()));
+        Ok(accounts.and_then(listed).boxed())
     }
 
     async fn account_show(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError> {
-        let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.account(account).await })
-            .await
+        Ok(self
+            .with_current_targets(self.stored_account(account).await?)
+            .await)
     }
 
     async fn account_set_secret(
@@ -181,7 +197,7 @@ impl Administration for Router {
         address: Address,
         keeps_links: bool,
     ) -> Result<(), StoreError> {
-        let before = self.account_show(selector).await?;
+        let before = self.stored_account(selector).await?;
         self.check_not_imposed(&before, true).await?;
         if !keeps_links {
             self.check_crossing(&before, &address, &[]).await?;
@@ -246,7 +262,7 @@ impl Administration for Router {
 
     async fn account_restore(&self, account: &AccountSelector) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        let info = self.account_show(&AccountSelector::Id(account)).await?;
+        let info = self.stored_account(&AccountSelector::Id(account)).await?;
         if self.is_past_retention(&info.account) {
             return Err(Rejection::NoSuchAccount.into());
         }
@@ -293,7 +309,7 @@ impl Administration for Router {
         account: &AccountSelector,
         limits: QuotaLimits,
     ) -> Result<(), StoreError> {
-        let info = self.account_show(account).await?;
+        let info = self.stored_account(account).await?;
         if info.account.is_team() {
             return Err(ForwardingError::IsTeam.into());
         }

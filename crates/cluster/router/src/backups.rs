@@ -1,5 +1,6 @@
 //! Router calls used by backup and restore.
 
+use bytes::Bytes;
 use mailstore::account::{Account, Credentials, NewAccount, Restoration};
 use mailstore::address::{Address, AddressState};
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -8,11 +9,13 @@ use mailstore::forwarding::ForwardingCommand;
 use mailstore::links::Link;
 use mailstore::login::LoginRules;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::ports::{StoredBlob, store_content};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 
 use crate::addresses::AccountCreation;
 use crate::router::Router;
+use crate::upload::{SpooledUpload, Target};
 
 impl Router {
     /// Returns the mail groups.
@@ -102,6 +105,20 @@ impl Router {
             }
         }
         Ok(None)
+    }
+
+    /// Stores content for an account that is being restored.
+    ///
+    /// # Errors
+    /// A storage error.
+    pub async fn restore_content(
+        &self,
+        account: AccountId,
+        content: Bytes,
+    ) -> Result<StoredBlob, StoreError> {
+        let target = Target::Group(self.group_at(account), Some(account));
+        let upload = SpooledUpload::begin(self.clone(), target, content.len() as u64).await?;
+        store_content(Box::new(upload), content).await
     }
 
     /// Applies a command to an account that is being restored.

@@ -124,7 +124,7 @@ impl Router {
         }
     }
 
-    /// Fails if a rename would carry domain-wide grants or aliases into another domain, except the aliases in `chosen`.
+    /// Fails if a rename would carry domain-wide grants, aliases or targets into another domain, except the aliases in `chosen`.
     pub(crate) async fn check_crossing(
         &self,
         info: &AccountInfo,
@@ -145,7 +145,13 @@ impl Router {
                     .is_none_or(|to| Grantee::for_wildcard(to).is_some())
         };
         let grants = self.acl_list(&AccountSelector::Id(account.id)).await?;
-        match info.aliases.iter().any(is_foreign) || grants.iter().any(is_wide) {
+        let targets = self
+            .look_up_targets(account, &info.forwarding.forward.targets)
+            .await;
+        let forwards_out = targets
+            .iter()
+            .any(|found| DomainName::of(&found.target.address) != domain);
+        match forwards_out || info.aliases.iter().any(is_foreign) || grants.iter().any(is_wide) {
             true => Err(BorderError::Crosses.into()),
             false => Ok(()),
         }

@@ -284,7 +284,7 @@ fn deliver_all(
         *times_named.entry(recipient.account).or_default() += 1;
     }
     let overlap = match envelope.overlap {
-        Overlap::None if contents.iter().any(|(recipient, _)| recipient.is_team) => Overlap::BesideTeam,
+        Overlap::None if contents.iter().any(|(recipient, _)| recipient.passes_on) => Overlap::BesideTeam,
         overlap => overlap,
     };
     let deliveries: FuturesUnordered<_> = contents

@@ -35,6 +35,10 @@ impl Router {
         added: Vec<Link>,
         dropped: Vec<Link>,
     ) -> Result<(), StoreError> {
+        if added.iter().any(|link| link.kind() == LinkKind::Alias) {
+            // Its first customer must learn of the alias.
+            self.note_domain(Some(name.clone())).await?;
+        }
         let found = self.look_up_domain(name).await?;
         if !found.keeps_borders || found.domain.is_none() {
             return Ok(());

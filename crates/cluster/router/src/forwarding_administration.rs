@@ -5,15 +5,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use mailstore::account::AccountState;
 use mailstore::address::Address;
+use mailstore::border::Agent;
 use mailstore::command::AccountCommand;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{Forward, ForwardingCommand, ForwardingError, TargetChange, Targets, Vacation};
 use mailstore::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
+use mailstore::login::Protocols;
 use mailstore::ports::{AccountPage, AccountSelector, Administration, BoxStream, ForwardingAdministration};
 use mailstore::query::AccountInfo;
+use mailstore::target::{BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 
 use crate::router::Router;
+use crate::targets::{FoundTarget, Reach};
 
 #[async_trait]
 impl ForwardingAdministration for Router {
@@ -23,15 +27,31 @@ impl ForwardingAdministration for Router {
         }
         self.check_targets((None, &address), &targets, TEAM_TARGETS_MAX)
             .await?;
+        self.claim_domain(&address).await?;
+        let targets = Box::pin(self.bind_targets(&address, &targets)).await?;
         self.create_team(address, targets, false).await
     }
 
     async fn team_change(&self, team: &AccountSelector, change: TargetChange) -> Result<(), StoreError> {
-        let team = self.team(team).await?.account;
+        let info = self.team(team).await?;
+        let team = &info.account;
         self.check_targets((Some(team.id), &team.address), &change.added, TEAM_TARGETS_MAX)
             .await?;
-        self.change_forwarding(team.id, ForwardingCommand::ChangeTargets(change))
-            .await
+        let added = Box::pin(self.bind_targets(&team.address, &change.added)).await?;
+        let removed = match change.replaces {
+            true => BoundTargets::new(),
+            false => Box::pin(self.removed_by(&info, &change)).await?,
+        };
+        let replaces = change.replaces;
+        self.change_forwarding(
+            team.id,
+            ForwardingCommand::ChangeTargets(TargetChange {
+                replaces,
+                added,
+                removed,
+            }),
+        )
+        .await
     }
 
     async fn team_remove(&self, team: &AccountSelector) -> Result<(), StoreError> {
@@ -53,18 +73,22 @@ impl ForwardingAdministration for Router {
     }
 
     async fn forward_set(&self, account: &AccountSelector, forward: Forward) -> Result<(), StoreError> {
-        let own = self.account_show(account).await?.account;
-        if !forward.targets.is_empty() {
+        let info = self.stored_account(account).await?;
+        let (own, Forward { targets, keeps_copy }) = (&info.account, forward);
+        if !targets.is_empty() {
             self.check_password_is_own(account).await?;
+            if self.agent == Agent::Owner && !info.login_rules.protocols.contains(Protocols::SUBMISSION) {
+                return Err(ForwardingError::SendingOff.into());
+            }
         }
-        self.check_targets(
-            (Some(own.id), &own.address),
-            &forward.targets,
-            FORWARD_TARGETS_MAX,
+        self.check_targets((Some(own.id), &own.address), &targets, FORWARD_TARGETS_MAX)
+            .await?;
+        let targets = Box::pin(self.bind_targets(&own.address, &targets)).await?;
+        self.change_forwarding(
+            own.id,
+            ForwardingCommand::SetForward(Forward { targets, keeps_copy }),
         )
-        .await?;
-        self.change_forwarding(own.id, ForwardingCommand::SetForward(forward))
-            .await
+        .await
     }
 
     async fn vacation_set(
@@ -81,8 +105,39 @@ impl ForwardingAdministration for Router {
 }
 
 impl Router {
+    /// Returns the stored targets that a change removes: those that are listed under the removed addresses or are their accounts, and
+    /// the former holders of the added ones.
+    async fn removed_by(
+        &self,
+        team: &AccountInfo,
+        change: &TargetChange,
+    ) -> Result<BoundTargets, StoreError> {
+        if !self.has_identities(&team.account.address).await? {
+            return Ok(change.removed.iter().cloned().map(Target::from).collect());
+        }
+        let found = self
+            .look_up_targets(&team.account, &team.forwarding.forward.targets)
+            .await;
+        let is_removed = |found: &FoundTarget| {
+            let address = &found.target.address;
+            change.removed.contains(address)
+                || (found.reach == Reach::Nobody && change.added.contains(address))
+        };
+        let mut removed: BoundTargets = found
+            .into_iter()
+            .filter(is_removed)
+            .map(|found| found.target)
+            .collect();
+        for address in &change.removed {
+            if !removed.iter().any(|target| target.address == *address) {
+                removed.insert(self.identity_of(address).await?);
+            }
+        }
+        Ok(removed)
+    }
+
     async fn team(&self, team: &AccountSelector) -> Result<AccountInfo, StoreError> {
-        let info = self.account_show(team).await?;
+        let info = self.stored_account(team).await?;
         Ok(Some(info)
             .filter(|info| info.account.is_team())
             .ok_or(ForwardingError::NotTeam)?)

@@ -5,7 +5,7 @@ use mailstore::command::AccountCommand;
 use mailstore::login::{
     AppPasswordError, AppPasswordName, LoginChange, LoginRules, NewAppPassword, Protocols, app_password,
 };
-use mailstore::ports::{AccountSelector, Administration, SecretChange, SecretOwner};
+use mailstore::ports::{AccountSelector, SecretChange, SecretOwner};
 use mailstore::{AccountId, Rejection, StoreError};
 use zeroize::Zeroizing;
 
@@ -58,7 +58,7 @@ impl Router {
         account: &AccountSelector,
         name: &AppPasswordName,
     ) -> Result<(), StoreError> {
-        let info = self.account_show(account).await?;
+        let info = self.stored_account(account).await?;
         let known = info.app_passwords.iter().find(|password| password.name == *name);
         let number = known.ok_or(Rejection::from(AppPasswordError::Missing))?.number;
         self.change_login(info.account.id, LoginChange::RemoveAppPassword(number))

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use mailstore::address::Address;
-use mailstore::domain::DomainName;
+use mailstore::domain::{DomainName, Hosting};
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use mailstore::{Rejection, StoreError};
@@ -17,7 +17,7 @@ impl MtaDirectory for Router {
             return Ok(true);
         }
         match self.indexed_domain(name).await.map_err(temporary)? {
-            Some(_) => Ok(true),
+            Some(domain) => Ok(domain.settings.hosting == Hosting::On),
             None if self.awaits_initial_node() => Err(temporary(AWAITS_INITIAL_NODE)),
             None => Ok(false),
         }

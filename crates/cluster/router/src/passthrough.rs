@@ -66,7 +66,7 @@ impl Router {
         self.propose_account(account, AccountCommand::ChangeBackend(change))
             .await?;
         if is_freeze {
-            let info = self.account_show(&AccountSelector::Id(account)).await?;
+            let info = self.stored_account(&AccountSelector::Id(account)).await?;
             // The user may have logged in before the account existed. Nodes that do not respond are already logged.
             let before = AccountSelector::Id(passthrough_account_id(info.account.address.as_str()));
             let _ = self.session_kick(&before, None).await;

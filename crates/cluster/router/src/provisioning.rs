@@ -2,8 +2,9 @@
 
 use mailstore::account::{Credentials, NewAccount, QuotaLimits};
 use mailstore::address::{Address, AddressRecord, AddressState};
+use mailstore::domain::DomainName;
 use mailstore::login::LoginRules;
-use mailstore::ports::{AccountSelector, Administration};
+use mailstore::ports::AccountSelector;
 use mailstore::{Rejection, StoreError};
 
 use crate::addresses::passthrough_command;
@@ -54,7 +55,7 @@ impl Router {
             match self.address_record(&reading).await? {
                 Some(record) if record.state == AddressState::Active => return Ok(Some(record)),
                 Some(record) if record.state == AddressState::Alias => {
-                    let info = self.account_show(&AccountSelector::Id(record.account)).await?;
+                    let info = self.stored_account(&AccountSelector::Id(record.account)).await?;
                     return Ok(Some(AddressRecord {
                         address: info.account.address,
                         state: AddressState::Active,
@@ -69,6 +70,7 @@ impl Router {
 
     async fn provision(&self, user: &AccountToProvision) -> Result<AddressRecord, StoreError> {
         let addition = self.prepare_creation(&user.address).await?;
+        self.note_domain(DomainName::of(&user.address)).await?;
         let defaults = self.default_limits(&user.address).await?;
         let storage_bytes = match user.quota_bytes {
             None => defaults.storage_bytes,

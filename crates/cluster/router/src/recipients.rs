@@ -107,7 +107,7 @@ impl Router {
     pub(crate) async fn would_reach(
         &self,
         sent: &EnvelopeAddress,
-        address: &Address,
+        address: Option<&Address>,
     ) -> Result<Reached, RecipientRefusal> {
         let target = self.in_target_domain(sent).await?;
         let readings = sent
@@ -117,7 +117,7 @@ impl Router {
         let mut readings: Vec<_> = readings.flat_map(<[Reading<'_>; 2]>::from).collect();
         readings.dedup();
         for reading in readings {
-            if reading.spellings().contains(address) {
+            if address.is_some_and(|address| reading.spellings().contains(address)) {
                 return Ok(Reached::Address);
             }
             if let Some(record) = self.local_record(reading).await? {
@@ -234,7 +234,7 @@ impl Router {
                     address,
                     detail: None,
                     backend: Some(backend.clone()),
-                    is_team: false,
+                    passes_on: false,
                 }));
             }
         }
@@ -310,7 +310,7 @@ impl Router {
             Purpose::Sending | Purpose::Routing => Ok((None, false)),
         };
         let checked = self.log_refusal(Some(account), checked).inspect_err(log_outage);
-        let (backend, is_team) = checked.map_err(|error| refusal(&error))?;
+        let (backend, passes_on) = checked.map_err(|error| refusal(&error))?;
         // A backend does not know the alias domains of this cluster.
         let reading = if backend.is_some() { by.target } else { by.sent };
         Ok(Recipient {
@@ -318,12 +318,12 @@ impl Router {
             account,
             detail: reading.detail().map(str::to_owned),
             backend,
-            is_team,
+            passes_on,
         })
     }
 
     /// Returns the account's backend if it has one; otherwise checks that the account accepts a message of this size. Also returns
-    /// whether it is a team address.
+    /// whether it passes mail on.
     async fn check_recipient(
         &self,
         account: AccountId,

@@ -3,7 +3,7 @@
 use mailstore::address::{Address, AddressState};
 use mailstore::border::{AccountMarks, BorderError};
 use mailstore::domain::DomainName;
-use mailstore::ports::{AccountSelector, Administration};
+use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::source_key::SourceKey;
 use mailstore::{AccountId, Rejection, StoreError};
@@ -59,7 +59,7 @@ impl Router {
     ) -> Result<Address, StoreError> {
         let selector = AccountSelector::Id(account);
         let renamed = async {
-            let before = self.account_show(&selector).await?;
+            let before = self.stored_account(&selector).await?;
             if before.account.marks.has(AccountMarks::FORMER) {
                 return Err(BorderError::Former.into());
             }
@@ -67,6 +67,7 @@ impl Router {
                 return Err(BorderError::ImposedBySite.into());
             }
             self.check_crossing(&before, new, aliases).await?;
+            self.note_domain(DomainName::of(new)).await?;
             self.rename(&selector, before, new.clone()).await
         };
         match Box::pin(renamed).await {

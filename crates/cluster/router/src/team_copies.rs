@@ -1,5 +1,7 @@
-//! Finds the targets of a team address that this cluster serves.
+//! Finds the recipients of the queued copies of team addresses and forwards.
 
+use mailstore::AccountId;
+use mailstore::domain::Hosting;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Recipient, RecipientRefusal};
 
@@ -8,49 +10,93 @@ use crate::recipients::{Purpose, temporary};
 use crate::router::Router;
 
 impl Router {
-    /// Resolves a target. Returns `None` if its domain is not hosted or only a backend knows it, so that the copy has to go to the
-    /// smarthost.
+    /// Returns the recipient of a copy, for the account that it is bound to or else for whoever has the address. Returns `None` if the
+    /// copy has to go to the smarthost.
     ///
     /// # Errors
     /// If it is unknown, or cannot be looked up.
-    pub async fn resolve_target(
+    pub async fn resolve_copy(
+        &self,
+        address: &str,
+        bound: Option<AccountId>,
+    ) -> Result<Option<Recipient>, RecipientRefusal> {
+        let address = EnvelopeAddress::parse(address).ok_or(RecipientRefusal::Unknown)?;
+        match (
+            Box::pin(self.resolve_target_for(&address, Purpose::Routing)).await,
+            bound,
+        ) {
+            (Ok(Some(found)), bound) if bound.is_none_or(|account| account == found.account) => {
+                Ok(Some(found))
+            }
+            (Ok(Some(found)), Some(account))
+                if self
+                    .restored_from(account, found.account)
+                    .await
+                    .map_err(temporary)?
+                    .is_some() =>
+            {
+                Ok(Some(found))
+            }
+            // The account has been renamed or removed since the copy was queued.
+            (Ok(_) | Err(RecipientRefusal::Unknown), Some(account)) => {
+                let readings = address.readings(self.delimiters());
+                let detail = readings
+                    .last()
+                    .and_then(|reading| reading.detail())
+                    .map(str::to_owned);
+                Ok(Some(Recipient {
+                    address,
+                    account,
+                    detail,
+                    backend: None,
+                    passes_on: false,
+                }))
+            }
+            (other, _) => other,
+        }
+    }
+
+    /// Resolves a target. Returns `None` if its domain is not hosted or only a backend knows it.
+    pub(crate) async fn resolve_target_for(
         &self,
         target: &EnvelopeAddress,
+        purpose: Purpose,
     ) -> Result<Option<Recipient>, RecipientRefusal> {
         let Some(any) = target.catch_all() else {
             return Err(RecipientRefusal::Unknown);
         };
-        if self.domain_of(&any).await.map_err(temporary)?.is_none() {
-            return Ok(None);
-        }
-        // A storage node cannot ask a backend for its users, who come before the catch-all.
-        let has_backend = self
-            .default_backend(&self.in_target_domain(target).await?)
-            .is_some();
-        let purpose = if has_backend {
-            Purpose::Sending
-        } else {
-            Purpose::Routing
+        let hosting = self
+            .domain_of(&any)
+            .await
+            .map_err(temporary)?
+            .map(|domain| domain.settings.hosting);
+        let has_others = match hosting {
+            None | Some(Hosting::Off) => return Ok(None),
+            Some(Hosting::Unclaimed) => true,
+            // A storage node cannot ask a backend for its users, who come before the catch-all.
+            Some(Hosting::On) => self
+                .default_backend(&self.in_target_domain(target).await?)
+                .is_some(),
         };
+        let purpose = if has_others { Purpose::Sending } else { purpose };
         match Box::pin(self.resolve_recipient(target, purpose)).await {
-            Err(RecipientRefusal::Unknown) if has_backend => Ok(None),
+            Err(RecipientRefusal::Unknown) if has_others => Ok(None),
+            Ok(Recipient { backend: Some(_), .. }) => Ok(None),
             found => found.map(Some),
         }
     }
 
-    /// Checks that the account of a target accepts mail. Returns `None` if a backend serves it.
+    /// Checks that an account accepts mail. Returns whether it passes mail on, or `None` if a backend serves it.
     ///
     /// # Errors
     /// Why it does not.
-    pub async fn check_target(&self, recipient: Recipient) -> Result<Option<Recipient>, RecipientRefusal> {
-        let account = recipient.account;
+    pub async fn check_account(&self, account: AccountId) -> Result<Option<bool>, RecipientRefusal> {
         let checked = self.at_leader(account, |node| async move {
             match node.delivery_backend(account).await? {
                 Some(_) => Ok(None),
                 None => node.check_delivery(account, 0).await.map(Some),
             }
         });
-        let is_team = checked.await.map_err(|error| refusal(&error))?;
-        Ok(is_team.map(|is_team| Recipient { is_team, ..recipient }))
+        checked.await.map_err(|error| refusal(&error))
     }
 }

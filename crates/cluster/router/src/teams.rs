@@ -3,19 +3,22 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use mailstore::account::NewAccount;
+use mailstore::account::{Account, NewAccount};
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::border::AccountMarks;
 use mailstore::command::AccountCommand;
+use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError, Targets};
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountSelector, ForwardingAdministration};
+use mailstore::target::{Binding, BoundTargets, Target};
 use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::addresses::AccountCreation;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::recipients::Reached;
 use crate::router::Router;
+use crate::targets::NO_LOOKUP;
 
 /// Maximum number of addresses that the search for a circle looks up. Beyond it, the targets are refused as too many.
 const FOLLOWED_TARGETS_MAX: usize = 10_000;
@@ -26,7 +29,7 @@ impl Router {
     pub(crate) async fn create_team(
         &self,
         address: Address,
-        targets: Targets,
+        targets: BoundTargets,
         is_from_source: bool,
     ) -> Result<AccountId, StoreError> {
         if !self.keeps_borders(&address).await? {
@@ -83,7 +86,9 @@ impl Router {
                     Err(error) => return Err(error),
                 }
             }
-            match Box::pin(self.create_team(address.clone(), targets.clone(), true)).await {
+            self.note_domain(DomainName::of(address)).await?;
+            let targets = targets.iter().cloned().map(Target::from).collect();
+            match Box::pin(self.create_team(address.clone(), targets, true)).await {
                 Ok(_) => {}
                 Err(StoreError::Rejected(Rejection::AddressTaken)) => attempts.pause(self.jitter()).await?,
                 Err(error) => return Err(error),
@@ -118,7 +123,27 @@ impl Router {
         if targets.len() > targets_max {
             return Err(ForwardingError::TooManyTargets.into());
         }
-        let (mut seen, mut open) = (BTreeSet::new(), targets.clone());
+        let targets = targets.iter().cloned().map(Target::from).collect();
+        self.check_no_circle((own, Some(address)), targets).await
+    }
+
+    /// Returns whether a stored target of an account leads back to it.
+    ///
+    /// # Errors
+    /// If a target cannot be looked up.
+    pub async fn has_circle(&self, owner: &Account, targets: BoundTargets) -> Result<bool, StoreError> {
+        match self.check_no_circle((Some(owner.id), None), targets).await {
+            Err(StoreError::Rejected(Rejection::Forwarding(error))) => Ok(error == ForwardingError::Circular),
+            checked => checked.map(|()| false),
+        }
+    }
+
+    async fn check_no_circle(
+        &self,
+        owner: (Option<AccountId>, Option<&Address>),
+        mut open: BoundTargets,
+    ) -> Result<(), StoreError> {
+        let mut seen = BTreeSet::new();
         while !open.is_empty() {
             seen.extend(open.iter().cloned());
             if seen.len() > FOLLOWED_TARGETS_MAX {
@@ -126,10 +151,10 @@ impl Router {
             }
             let steps: Vec<_> = open
                 .into_iter()
-                .map(|target| self.follow_target(target, (own, address)))
+                .map(|target| self.follow_target(target, owner))
                 .collect();
             let mut steps = stream::iter(steps).buffer_unordered(CONCURRENT_CALLS_MAX);
-            open = Targets::new();
+            open = BoundTargets::new();
             while let Some(next) = steps.try_next().await? {
                 open.extend(next.into_iter().filter(|target| !seen.contains(target)));
             }
@@ -140,11 +165,18 @@ impl Router {
     /// Returns where a target passes its mail on to.
     async fn follow_target(
         &self,
-        target: Address,
-        (own, address): (Option<AccountId>, &Address),
-    ) -> Result<Targets, StoreError> {
-        let found = Box::pin(self.would_reach(&target.into(), address)).await;
-        match found.map_err(|_| StoreError::unavailable("a target cannot be looked up"))? {
+        target: Target,
+        (own, address): (Option<AccountId>, Option<&Address>),
+    ) -> Result<BoundTargets, StoreError> {
+        let reached = match target.binding {
+            Binding::Account { id, .. } => Reached::Account(id),
+            Binding::Orphaned => Reached::Nobody,
+            Binding::Unbound | Binding::Elsewhere | Binding::Pending => {
+                let found = Box::pin(self.would_reach(&target.address.into(), address)).await;
+                found.map_err(|_| NO_LOOKUP)?
+            }
+        };
+        match reached {
             Reached::Address => Err(ForwardingError::Circular.into()),
             Reached::Account(account) if Some(account) == own => Err(ForwardingError::Circular.into()),
             Reached::Account(account) => {
@@ -153,7 +185,7 @@ impl Router {
                     .map(|info| info.forwarding.forward.targets)
                     .unwrap_or_default())
             }
-            Reached::Nobody => Ok(Targets::new()),
+            Reached::Nobody => Ok(BoundTargets::new()),
         }
     }
 }

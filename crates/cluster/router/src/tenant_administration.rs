@@ -3,9 +3,10 @@
 use async_trait::async_trait;
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use mailstore::address::Address;
+use mailstore::border::{AccountMarks, Agent};
 use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::domain::{
-    Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings,
+    Domain, DomainChange, DomainCommand, DomainError, DomainField, DomainName, DomainSettings, Hosting,
 };
 use mailstore::links::{HeldAddress, Link, LinkKind};
 use mailstore::ports::{AccountPage, AccountSelector, AclChange, AclEntry, BoxStream, TenantAdministration};
@@ -23,13 +24,26 @@ const NOT_INDEXED: StoreError =
 #[async_trait]
 impl TenantAdministration for Router {
     async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError> {
-        if self.indexed_domain(name).await?.is_some() {
+        let known = self.indexed_domain(name).await?;
+        if known
+            .as_ref()
+            .is_some_and(|known| known.settings.hosting != Hosting::Unclaimed)
+        {
             return Err(DomainError::Exists.into());
         }
         if let Some(target) = &settings.alias_of {
             self.check_alias_target(target).await?;
         }
-        let change = DomainChange::of_all(name.clone(), settings);
+        let mut change = DomainChange::of_all(name.clone(), settings);
+        if known.is_some() {
+            self.check_no_foreign_aliases(name).await?;
+            change.fields = DomainField::ALL.to_vec();
+            return self
+                .configure(change)
+                .await?
+                .try_for_each(|_| future::ok(()))
+                .await;
+        }
         if self.look_up_domain(name).await?.keeps_borders {
             let attempt = u64::from_le_bytes(self.random());
             return self
@@ -110,9 +124,10 @@ impl TenantAdministration for Router {
         let linked = self
             .list_links(name, LinkKind::Alias, after.map(Link::Alias))
             .await?;
-        let aliases = linked.try_filter_map(|(link, info)| {
+        let agent = self.agent;
+        let aliases = linked.try_filter_map(move |(link, info)| {
             future::ok(match link {
-                Link::Alias(alias) => Some(HeldAddress::new(alias, &info)),
+                Link::Alias(alias) => Some(held_address(alias, &info, agent)),
                 Link::Removed(_) => None,
             })
         });
@@ -122,7 +137,7 @@ impl TenantAdministration for Router {
     async fn address_show(&self, address: &Address) -> Result<HeldAddress, StoreError> {
         for spelling in Address::candidates(address.as_str()) {
             if let Some(info) = self.holder_of(&spelling).await? {
-                return Ok(HeldAddress::new(spelling, &info));
+                return Ok(held_address(spelling, &info, self.agent));
             }
         }
         Err(Rejection::NoSuchAddress.into())
@@ -187,7 +202,10 @@ impl Router {
             let (router, name) = (router.clone(), name.clone());
             async move {
                 let found = router.account_in(&name, member.account).await?;
-                Ok(found.and_then(|(info, actual)| (actual.is_team == lists_teams).then_some(info)))
+                Ok(match found.filter(|(_, actual)| actual.is_team == lists_teams) {
+                    Some((info, _)) => Some(router.with_current_targets(info).await),
+                    None => None,
+                })
             }
         });
         Ok(one_page(
@@ -265,10 +283,17 @@ impl Router {
     /// A rejection or a storage error.
     pub async fn restore_domain(&self, saved: Domain) -> Result<(), StoreError> {
         let known = self.look_up_domain(&saved.name).await?.domain;
-        if known.is_some_and(|known| known.configured.is_some()) {
-            return Ok(());
+        let mut change = DomainChange::of_all(saved.name, saved.settings);
+        match known {
+            Some(known) if known.settings.hosting == Hosting::Unclaimed => {
+                change.fields = DomainField::ALL.to_vec()
+            }
+            Some(known) if known.configured.is_some() => return Ok(()),
+            // It has an administrator's accounts here.
+            Some(_) if change.settings.hosting == Hosting::Unclaimed => change.settings.hosting = Hosting::On,
+            Some(_) | None => {}
         }
-        self.configure(DomainChange::of_all(saved.name, saved.settings))
+        self.configure(change)
             .await?
             .try_for_each(|_| future::ok(()))
             .await
@@ -311,6 +336,15 @@ impl Router {
         }
         Ok(())
     }
+}
+
+/// Only the site sees a former account. Its last address may be in a domain that has another customer now.
+fn held_address(address: Address, info: &AccountInfo, agent: Agent) -> HeldAddress {
+    let mut held = HeldAddress::new(address, info);
+    if agent != Agent::Site && info.account.marks.has(AccountMarks::FORMER) {
+        held.holder = None;
+    }
+    held
 }
 
 /// Ends a list at its limit, or with its first error: a page with a gap would make the next one skip items.

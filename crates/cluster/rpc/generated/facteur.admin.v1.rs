@@ -23,6 +23,12 @@ pub struct Forward {
     pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "2")]
     pub keeps_copy: bool,
+    /// Only in replies: those of `targets` that do not exist yet.
+    #[prost(string, repeated, tag = "3")]
+    pub pending: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only in replies: targets that are skipped, because they are removed or stand for nobody. They are not in `targets`.
+    #[prost(string, repeated, tag = "4")]
+    pub inactive: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Vacation {
@@ -931,6 +937,9 @@ pub struct DomainSettings {
     /// The domain whose accounts receive this one's mail.
     #[prost(string, optional, tag = "6")]
     pub alias_of: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: MTAs deliver its mail here. `off`: the site has switched that off. `unclaimed`: no administrator has added the domain.
+    #[prost(string, optional, tag = "7")]
+    pub hosting: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Domain {

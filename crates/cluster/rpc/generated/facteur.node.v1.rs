@@ -504,6 +504,9 @@ pub struct DomainResponse {
     pub keeps_borders: bool,
     #[prost(bool, tag = "5")]
     pub links_complete: bool,
+    /// Whether every node supports feature level 12.
+    #[prost(bool, tag = "6")]
+    pub has_identities: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountsNamingRequest {
@@ -1421,6 +1424,9 @@ pub struct ProcessReport {
     /// The resources for which its clients have recently waited too long.
     #[prost(message, repeated, tag = "19")]
     pub waits: ::prost::alloc::vec::Vec<WaitReport>,
+    /// The first team addresses and forwards of its groups with targets that stand for nobody, as `OWNER: TARGET`.
+    #[prost(string, repeated, tag = "20")]
+    pub orphaned_targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -42,6 +42,8 @@ pub struct ProcessReport {
     pub last_backup: Option<LastBackup>,
     /// Domains that do not exist, but that a token or an account of its groups still names.
     pub leftover_domains: Vec<String>,
+    /// The first team addresses and forwards of its groups with targets that stand for nobody, as `OWNER: TARGET`.
+    pub orphaned_targets: Vec<String>,
     /// The external services that it is configured to use.
     pub services: Vec<ServiceReport>,
     /// `None` unless it is a storage node with a bucket for old mail.
@@ -198,7 +200,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers, waits,
+        foreign_callers, waits, orphaned_targets,
     };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

@@ -248,6 +248,7 @@ fn run_with_policy(
 ) -> Result<Reply, Abort> {
     work.has_policy = policy.is_some();
     work.has_wide_limits = policy.is_some_and(|policy| policy.has_wide_limits);
+    work.records_release = policy.is_some_and(|policy| policy.records_release);
     work.origin = policy.and_then(|policy| policy.origin);
     work.journal = Journal::begin(
         work,

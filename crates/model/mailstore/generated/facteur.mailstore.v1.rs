@@ -325,6 +325,9 @@ pub struct DomainSettings {
     pub sharing: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
     pub alias_of: ::core::option::Option<::prost::alloc::string::String>,
+    /// From feature level 12 on: `off` or `unclaimed`.
+    #[prost(string, optional, tag = "7")]
+    pub hosting: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Domain {
@@ -528,19 +531,52 @@ pub struct LinkChange {
     #[prost(uint64, tag = "3")]
     pub unchanged_since: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Forwarding {
     #[prost(message, optional, tag = "1")]
     pub forward: ::core::option::Option<Forward>,
     #[prost(message, optional, tag = "2")]
     pub vacation: ::core::option::Option<Vacation>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Forward {
     #[prost(string, repeated, tag = "1")]
     pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "2")]
     pub keeps_copy: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub bound: ::prost::alloc::vec::Vec<Target>,
+}
+/// A target with its binding, from feature level 12 on. Lists have the unbound ones as plain addresses.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Target {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(oneof = "target::Binding", tags = "2, 3, 4, 5, 6")]
+    pub binding: ::core::option::Option<target::Binding>,
+}
+/// Nested message and enum types in `Target`.
+pub mod target {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Binding {
+        #[prost(message, tag = "2")]
+        Unbound(super::Unit),
+        #[prost(message, tag = "3")]
+        Elsewhere(super::Unit),
+        #[prost(message, tag = "4")]
+        Pending(super::Unit),
+        #[prost(message, tag = "5")]
+        Orphaned(super::Unit),
+        #[prost(message, tag = "6")]
+        Account(super::TargetAccount),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TargetAccount {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    #[prost(string, optional, tag = "2")]
+    pub detail: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Vacation {
@@ -553,14 +589,14 @@ pub struct Vacation {
     #[prost(uint64, optional, tag = "4")]
     pub end: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ForwardingCommand {
-    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<forwarding_command::Kind>,
 }
 /// Nested message and enum types in `ForwardingCommand`.
 pub mod forwarding_command {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
         SetForward(super::Forward),
@@ -572,9 +608,14 @@ pub mod forwarding_command {
         MakeTeam(super::Team),
         #[prost(message, tag = "5")]
         ChangeTargets(super::TargetChange),
+        /// From feature level 12 on.
+        #[prost(message, tag = "6")]
+        Rebind(super::Rebindings),
+        #[prost(message, tag = "7")]
+        MarkAsTarget(super::Unit),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Team {
     #[prost(string, repeated, tag = "1")]
     pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -582,8 +623,10 @@ pub struct Team {
     pub from_source: bool,
     #[prost(string, optional, tag = "3")]
     pub creates: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    pub bound: ::prost::alloc::vec::Vec<Target>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TargetChange {
     #[prost(bool, tag = "1")]
     pub replaces: bool,
@@ -591,6 +634,22 @@ pub struct TargetChange {
     pub added: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "3")]
     pub removed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    pub added_bound: ::prost::alloc::vec::Vec<Target>,
+    #[prost(message, repeated, tag = "5")]
+    pub removed_bound: ::prost::alloc::vec::Vec<Target>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Rebindings {
+    #[prost(message, repeated, tag = "1")]
+    pub pairs: ::prost::alloc::vec::Vec<Rebinding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rebinding {
+    #[prost(message, optional, tag = "1")]
+    pub from: ::core::option::Option<Target>,
+    #[prost(message, optional, tag = "2")]
+    pub to: ::core::option::Option<Target>,
 }
 /// A pack ID has 16 bytes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -950,6 +1009,7 @@ pub enum Rejection {
     DomainSuspended = 265,
     TooManyAccounts = 266,
     TooMuchAssigned = 267,
+    DomainHasForeignAliases = 268,
     ImposedBySite = 280,
     CrossesBorder = 281,
     FormerAccount = 282,
@@ -963,6 +1023,7 @@ pub enum Rejection {
     NotTeam = 294,
     NoSmarthost = 295,
     RedirectsOff = 296,
+    SendingOff = 297,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1031,6 +1092,7 @@ impl Rejection {
             Self::DomainSuspended => "REJECTION_DOMAIN_SUSPENDED",
             Self::TooManyAccounts => "REJECTION_TOO_MANY_ACCOUNTS",
             Self::TooMuchAssigned => "REJECTION_TOO_MUCH_ASSIGNED",
+            Self::DomainHasForeignAliases => "REJECTION_DOMAIN_HAS_FOREIGN_ALIASES",
             Self::ImposedBySite => "REJECTION_IMPOSED_BY_SITE",
             Self::CrossesBorder => "REJECTION_CROSSES_BORDER",
             Self::FormerAccount => "REJECTION_FORMER_ACCOUNT",
@@ -1044,6 +1106,7 @@ impl Rejection {
             Self::NotTeam => "REJECTION_NOT_TEAM",
             Self::NoSmarthost => "REJECTION_NO_SMARTHOST",
             Self::RedirectsOff => "REJECTION_REDIRECTS_OFF",
+            Self::SendingOff => "REJECTION_SENDING_OFF",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1109,6 +1172,7 @@ impl Rejection {
             "REJECTION_DOMAIN_SUSPENDED" => Some(Self::DomainSuspended),
             "REJECTION_TOO_MANY_ACCOUNTS" => Some(Self::TooManyAccounts),
             "REJECTION_TOO_MUCH_ASSIGNED" => Some(Self::TooMuchAssigned),
+            "REJECTION_DOMAIN_HAS_FOREIGN_ALIASES" => Some(Self::DomainHasForeignAliases),
             "REJECTION_IMPOSED_BY_SITE" => Some(Self::ImposedBySite),
             "REJECTION_CROSSES_BORDER" => Some(Self::CrossesBorder),
             "REJECTION_FORMER_ACCOUNT" => Some(Self::FormerAccount),
@@ -1122,6 +1186,7 @@ impl Rejection {
             "REJECTION_NOT_TEAM" => Some(Self::NotTeam),
             "REJECTION_NO_SMARTHOST" => Some(Self::NoSmarthost),
             "REJECTION_REDIRECTS_OFF" => Some(Self::RedirectsOff),
+            "REJECTION_SENDING_OFF" => Some(Self::SendingOff),
             _ => None,
         }
     }
@@ -1694,7 +1759,7 @@ pub struct OutgoingRecipient {
     pub reports: ::core::option::Option<u32>,
     #[prost(string, optional, tag = "3")]
     pub original: ::core::option::Option<::prost::alloc::string::String>,
-    /// For a deferred copy of a team address, the account that had the address at the first attempt.
+    /// For a local target, its account.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub account: ::core::option::Option<::prost::bytes::Bytes>,
 }
@@ -1760,6 +1825,9 @@ pub struct TeamCopy {
     /// The key of the message until the recipients are sorted; absent for those that the smarthost serves.
     #[prost(bytes = "bytes", optional, tag = "1")]
     pub local_key: ::core::option::Option<::prost::bytes::Bytes>,
+    /// From feature level 12 on: the copy is that of a forward.
+    #[prost(bool, tag = "2")]
+    pub of_forward: bool,
 }
 /// How much of a message a DSN returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -2686,6 +2754,9 @@ pub struct EntryPolicy {
     /// The kinds of webhook events to queue, one bit each.
     #[prost(uint32, tag = "4")]
     pub events: u32,
+    /// Set from feature level 12 on. The end of a hold on the outgoing queue is recorded.
+    #[prost(bool, tag = "5")]
+    pub records_release: bool,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3827,6 +3898,9 @@ pub struct CountersRow {
     /// Length of the outgoing queue.
     #[prost(uint32, tag = "62")]
     pub outgoing: u32,
+    /// When a hold on it last ended. From feature level 12 on.
+    #[prost(uint64, optional, tag = "92")]
+    pub outgoing_released: ::core::option::Option<u64>,
     /// The quota usage up to which the owner has been warned, in percent.
     #[prost(uint32, tag = "80")]
     pub quota_warned: u32,

@@ -43,6 +43,8 @@ impl AccountMarks {
     pub const TEAM: Self = Self(16);
     /// It is a team address whose targets an identity source determines.
     pub const TEAM_FROM_SOURCE: Self = Self(32);
+    /// It is or was the target of a team address or a forward, so a message can reach it by several ways.
+    pub const TARGET: Self = Self(64);
 
     /// Returns the marks which say that a customer has switched these protocols off, and may switch them on.
     #[must_use]
@@ -139,8 +141,8 @@ pub enum BorderError {
     ImposedBySite,
     /// A rename would take more than the account into another domain.
     #[error(
-        "the account has aliases outside the new domain, or grants to `anyone` or to a domain; remove them, or keep them \
-         with `--keep-aliases` (`keep_aliases`)"
+        "the account has aliases or forwards mail outside the new domain, or has grants to `anyone` or to a domain; remove \
+         them, or keep them with `--keep-aliases` (`keep_aliases`)"
     )]
     Crosses,
     /// The account is [former](AccountMarks::FORMER).

@@ -98,6 +98,45 @@ pub struct DomainSettings {
     pub sharing: Option<SharingPolicy>,
     /// The domain whose accounts receive this one's mail.
     pub alias_of: Option<DomainName>,
+    /// Whether this site receives its mail.
+    pub hosting: Hosting,
+}
+
+/// Whether MTAs deliver a domain's mail here. All but [`On`](Self::On) need feature level 12.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Hosting {
+    /// They do.
+    #[default]
+    On,
+    /// The site has switched that off.
+    Off,
+    /// No administrator has added the domain: it exists because of a login or an alias.
+    Unclaimed,
+}
+
+impl Hosting {
+    /// Returns its name in the admin API and in the log; `None` for the default.
+    #[must_use]
+    pub fn name(self) -> Option<&'static str> {
+        match self {
+            Self::On => None,
+            Self::Off => Some("off"),
+            Self::Unclaimed => Some("unclaimed"),
+        }
+    }
+
+    /// Returns the value with this [name](Self::name).
+    #[must_use]
+    pub fn named(name: Option<&str>) -> Option<Self> {
+        let all = [Self::On, Self::Off, Self::Unclaimed];
+        all.into_iter().find(|hosting| hosting.name() == name)
+    }
+
+    /// Returns the value that the site chooses.
+    #[must_use]
+    pub fn switched(is_on: bool) -> Self {
+        if is_on { Self::On } else { Self::Off }
+    }
 }
 
 /// One of the [`DomainSettings`].
@@ -119,11 +158,13 @@ pub enum DomainField {
     Sharing,
     /// [`DomainSettings::alias_of`].
     AliasOf,
+    /// [`DomainSettings::hosting`].
+    Hosting,
 }
 
 impl DomainField {
     /// Every field.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::DefaultStorage,
         Self::DefaultMessages,
         Self::DefaultMailboxes,
@@ -132,6 +173,7 @@ impl DomainField {
         Self::Suspended,
         Self::Sharing,
         Self::AliasOf,
+        Self::Hosting,
     ];
 
     /// Returns the field's path in the admin API. It is also stored in the log.
@@ -146,6 +188,7 @@ impl DomainField {
             Self::Suspended => "suspended",
             Self::Sharing => "sharing",
             Self::AliasOf => "alias_of",
+            Self::Hosting => "hosting",
         }
     }
 
@@ -168,10 +211,12 @@ pub struct DomainChange {
 }
 
 impl DomainChange {
-    /// Returns the change that sets every field.
+    /// Returns the change that gives a new domain these settings. It names the hosting only if it has to, since that needs feature
+    /// level 12.
     #[must_use]
     pub fn of_all(name: DomainName, settings: DomainSettings) -> Self {
-        let fields = DomainField::ALL.to_vec();
+        let mut fields = DomainField::ALL.to_vec();
+        fields.retain(|field| *field != DomainField::Hosting || settings.hosting != Hosting::On);
         Self {
             name,
             settings,
@@ -192,6 +237,7 @@ impl DomainChange {
                 DomainField::Suspended => settings.is_suspended = new.is_suspended,
                 DomainField::Sharing => settings.sharing = new.sharing,
                 DomainField::AliasOf => settings.alias_of.clone_from(&new.alias_of),
+                DomainField::Hosting => settings.hosting = new.hosting,
             }
         }
     }
@@ -204,7 +250,7 @@ pub struct Domain {
     pub name: DomainName,
     /// The settings.
     pub settings: DomainSettings,
-    /// When an administrator last changed them; `None` if the domain only exists because it had accounts.
+    /// When they were last set; `None` if the domain only exists because it had accounts.
     pub configured: Option<Timestamp>,
     /// The number of accounts.
     pub accounts: u64,
@@ -382,6 +428,8 @@ pub struct DomainLookup {
     pub is_complete: bool,
     /// Whether every node supports the [borders](crate::border).
     pub keeps_borders: bool,
+    /// Whether every node supports feature level 12: [bound targets](crate::target) and [`Hosting`].
+    pub has_identities: bool,
     /// Whether the [links](crate::links) from before that have been indexed.
     pub has_links: bool,
     /// The domain, if it exists.
@@ -412,6 +460,9 @@ pub enum DomainError {
     /// [`DomainSettings::assigned_bytes_max`] would be exceeded.
     #[error("the storage quota exceeds what the domain has left to assign")]
     TooMuchAssigned,
+    /// Its first customer would not get that mail.
+    #[error("accounts of other domains have aliases or a catch-all in the domain")]
+    ForeignAliases,
 }
 
 #[cfg(test)]

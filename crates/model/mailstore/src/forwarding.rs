@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::address::{Address, to_ascii_address};
 use crate::error::StoreError;
 use crate::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
+use crate::target::{Binding, BoundTargets, Target};
 use crate::time::Timestamp;
 
 /// Maximum length of a target, in bytes (RFC 5321 §4.5.3.1.3).
@@ -24,16 +25,16 @@ pub type Targets = BTreeSet<Address>;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Forwarding {
     /// The forward, or the targets of a team address.
-    pub forward: Forward,
+    pub forward: Forward<Target>,
     /// The vacation reply.
     pub vacation: Option<Vacation>,
 }
 
-/// Where mail is passed on to.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Forward {
+/// Where mail is passed on to: addresses in a request, and [`Target`]s once it is stored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Forward<T = Address> {
     /// Empty if nothing is forwarded.
-    pub targets: Targets,
+    pub targets: BTreeSet<T>,
     /// Whether the account also gets the message.
     pub keeps_copy: bool,
 }
@@ -52,21 +53,21 @@ pub struct Vacation {
 }
 
 /// A change of some targets of a team address. The others stay, also under concurrent changes.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct TargetChange {
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TargetChange<T = Address> {
     /// Whether all present targets are removed first.
     pub replaces: bool,
     /// The targets to add.
-    pub added: Targets,
+    pub added: BTreeSet<T>,
     /// The targets to remove.
-    pub removed: Targets,
+    pub removed: BTreeSet<T>,
 }
 
 /// Commands on [`Forwarding`]. All are idempotent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ForwardingCommand {
     /// Replaces the forward of an account.
-    SetForward(Forward),
+    SetForward(Forward<Target>),
     /// Replaces or removes the vacation reply of an account.
     SetVacation(Option<Vacation>),
     /// Creates a team address, turns an account that is being restored into one, or replaces the targets of one.
@@ -74,12 +75,16 @@ pub enum ForwardingCommand {
         /// The address, if the account is to be created. One entry does both, so that no interruption leaves a mailbox.
         creates: Option<Address>,
         /// The targets.
-        targets: Targets,
+        targets: BoundTargets,
         /// Whether an identity source determines them.
         is_from_source: bool,
     },
     /// Changes the targets of a team address, unless an identity source determines them.
-    ChangeTargets(TargetChange),
+    ChangeTargets(TargetChange<Target>),
+    /// Replaces the first target of each pair with the second, unless it has been changed in the meantime.
+    Rebind(Vec<(Target, Target)>),
+    /// Sets the mark [`TARGET`](crate::border::AccountMarks::TARGET).
+    MarkAsTarget,
 }
 
 /// Why such a command is refused.
@@ -110,6 +115,9 @@ pub enum ForwardingError {
     /// The site forbids it.
     #[error("the site allows no forwards (`sieve.redirects_max` is 0)")]
     SwitchedOff,
+    /// A forward would be a way around that.
+    #[error("the account may not send mail, so it cannot set a forward")]
+    SendingOff,
 }
 
 impl From<ForwardingError> for StoreError {
@@ -129,11 +137,48 @@ pub fn parse_target(text: &str) -> Option<Address> {
     (is_dot_atom && address.as_str().len() <= TARGET_BYTES_MAX).then_some(address)
 }
 
-impl TargetChange {
-    /// Applies the change.
-    pub fn apply_to(&self, targets: &mut Targets) {
-        targets.retain(|target| !self.replaces && !self.removed.contains(target));
+impl<T> Default for Forward<T> {
+    fn default() -> Self {
+        Self {
+            targets: BTreeSet::new(),
+            keeps_copy: false,
+        }
+    }
+}
+
+impl<T> Default for TargetChange<T> {
+    fn default() -> Self {
+        Self {
+            replaces: false,
+            added: BTreeSet::new(),
+            removed: BTreeSet::new(),
+        }
+    }
+}
+
+impl TargetChange<Target> {
+    /// Applies the change. An added target replaces one with its address that has no account.
+    pub fn apply_to(&self, targets: &mut BoundTargets) {
+        let added = BTreeSet::from_iter(self.added.iter().map(|target| &target.address));
+        targets.retain(|target| {
+            let is_displaced = target.account().is_none() && added.contains(&target.address);
+            !(self.replaces || is_displaced || self.removed.iter().any(|removed| removed.is_same(target)))
+        });
         targets.extend(self.added.iter().cloned());
+    }
+}
+
+impl ForwardingCommand {
+    /// Returns whether it has a target with a binding.
+    #[must_use]
+    pub fn has_bindings(&self) -> bool {
+        let any = |targets: &BoundTargets| targets.iter().any(|target| target.binding != Binding::Unbound);
+        match self {
+            Self::SetForward(Forward { targets, .. }) | Self::MakeTeam { targets, .. } => any(targets),
+            Self::ChangeTargets(change) => any(&change.added) || any(&change.removed),
+            Self::Rebind(_) => true,
+            Self::SetVacation(_) | Self::MarkAsTarget => false,
+        }
     }
 }
 

@@ -51,6 +51,7 @@ pub mod sharing;
 pub mod slots;
 pub mod source_key;
 pub mod subaddress;
+pub mod target;
 pub mod time;
 pub mod transfer;
 pub mod uid_set;

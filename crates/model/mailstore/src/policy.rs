@@ -23,6 +23,8 @@ pub struct EntryPolicy {
     pub has_wide_limits: bool,
     /// The events that the entry queues for the webhook; none below feature level 11.
     pub events: EventKinds,
+    /// Whether the end of a hold on the outgoing queue is recorded, as from feature level 12 on.
+    pub records_release: bool,
 }
 
 /// Who caused an entry.
@@ -59,6 +61,7 @@ impl EntryPolicy {
             origin,
             has_wide_limits: self.has_wide_limits,
             events: self.events,
+            records_release: self.records_release,
         }
     }
 }

@@ -60,8 +60,10 @@ impl FeatureLevel {
     pub const REST_API: Self = Self(10);
     /// Adds the borders between customers: marks on accounts, exclusive creations, and the end of all that names a removed domain.
     pub const BORDERS: Self = Self(11);
+    /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted.
+    pub const IDENTITIES: Self = Self(12);
     /// The highest level that this version supports.
-    pub const NEWEST: Self = Self::BORDERS;
+    pub const NEWEST: Self = Self::IDENTITIES;
 }
 
 /// The nodes, groups and slots of a cluster.

@@ -255,7 +255,15 @@ async fn update_quota(
     responses((status = 204, description = "The account has the alias.")))]
 async fn add_alias(Admin(ports): Admin, Path(path): Path<AliasPath>) -> Result<StatusCode, Problem> {
     let alias = input::new_alias(&path.alias)?;
-    let account = changeable(&ports, input::account(&path.account)?).await?;
+    let mut account = input::account(&path.account)?;
+    // A team address can have aliases too.
+    if !ports
+        .account_show(&account)
+        .await
+        .is_ok_and(|info| info.account.is_team())
+    {
+        account = changeable(&ports, account).await?;
+    }
     ports.alias_add(&account, alias).await?;
     Ok(StatusCode::NO_CONTENT)
 }

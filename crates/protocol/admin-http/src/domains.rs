@@ -7,7 +7,7 @@ use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, future};
 use mailstore::account::QuotaLimits;
-use mailstore::domain::{self, DomainChange, DomainError, DomainField, DomainName, DomainSettings};
+use mailstore::domain::{self, DomainChange, DomainError, DomainField, DomainName, DomainSettings, Hosting};
 use mailstore::ports::TenantAdministration;
 use mailstore::sharing::SharingPolicy;
 use mailstore::{Rejection, StoreError};
@@ -43,6 +43,8 @@ pub(crate) struct Domain {
     sharing: Option<Sharing>,
     /// The domain whose accounts receive its mail.
     alias_of: Option<String>,
+    /// Whether MTAs deliver its mail here.
+    hosted: bool,
     accounts: u64,
     /// The number of team addresses, which `accounts_max` limits separately.
     teams: u64,
@@ -69,6 +71,10 @@ pub(crate) struct NewDomain {
     assigned_bytes_max: Option<u64>,
     sharing: Option<Sharing>,
     alias_of: Option<String>,
+    /// `false` for a domain whose MX has not moved yet.
+    #[serde(default, deserialize_with = "present")]
+    #[schema(nullable = false)]
+    hosted: Option<bool>,
 }
 
 /// The settings to change. `null` removes a setting.
@@ -92,6 +98,9 @@ pub(crate) struct DomainUpdate {
     #[serde(deserialize_with = "present")]
     #[schema(value_type = Option<String>)]
     alias_of: Option<Option<String>>,
+    #[serde(deserialize_with = "present")]
+    #[schema(nullable = false)]
+    hosted: Option<bool>,
 }
 
 impl TryFrom<String> for Sharing {
@@ -136,6 +145,7 @@ impl From<domain::Domain> for Domain {
             suspended: settings.is_suspended,
             sharing: settings.sharing.map(Sharing::from),
             alias_of: settings.alias_of.map(|name| name.to_string()),
+            hosted: settings.hosting == Hosting::On,
             accounts: domain.accounts,
             teams: domain.teams,
             assigned_bytes: u64::try_from(domain.assigned_bytes).unwrap_or(u64::MAX),
@@ -155,6 +165,7 @@ impl DomainUpdate {
             (DomainField::Suspended, self.suspended.is_some()),
             (DomainField::Sharing, self.sharing.is_some()),
             (DomainField::AliasOf, self.alias_of.is_some()),
+            (DomainField::Hosting, self.hosted.is_some()),
         ];
         let alias_of = self
             .alias_of
@@ -167,6 +178,7 @@ impl DomainUpdate {
             is_suspended: self.suspended.unwrap_or_default(),
             sharing: self.sharing.flatten().map(SharingPolicy::from),
             alias_of: alias_of.transpose()?,
+            hosting: Hosting::switched(self.hosted.unwrap_or(true)),
         };
         let fields = given
             .into_iter()
@@ -225,6 +237,7 @@ async fn create_domain(
         is_suspended: false,
         sharing: new.sharing.map(SharingPolicy::from),
         alias_of: alias_of.transpose()?,
+        hosting: Hosting::switched(new.hosted.unwrap_or(true)),
     };
     let exists = Rejection::Domain(DomainError::Exists);
     let status = match ports.domain_add(&name, settings.clone()).await {

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use mailstore::forwarding;
 use mailstore::limits::FORWARD_TARGETS_MAX;
 use mailstore::ports::{AccountSelector, ForwardingAdministration};
+use mailstore::target::TargetList;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
@@ -25,6 +26,12 @@ pub(crate) struct Forward {
     targets: Vec<String>,
     /// Whether the account also gets the message. If not, its Sieve script does not run.
     keep_copy: bool,
+    /// Those of `targets` that do not exist yet; omitted if there are none, and ignored in a request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pending: Vec<String>,
+    /// Targets that are skipped, because they are removed or stand for nobody; omitted if there are none, and ignored in a request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    inactive: Vec<String>,
 }
 
 #[derive(Deserialize, Serialize, ToSchema)]
@@ -45,8 +52,15 @@ pub(crate) struct Vacation {
 
 async fn forward_of(ports: &Guard, account: &AccountSelector) -> Result<Json<Forward>, Problem> {
     let forward = existing(ports, account).await?.forwarding.forward;
+    let TargetList {
+        targets,
+        pending,
+        inactive,
+    } = TargetList::from(&forward.targets);
     Ok(Json(Forward {
-        targets: forward.targets.iter().map(ToString::to_string).collect(),
+        targets,
+        pending,
+        inactive,
         keep_copy: forward.keeps_copy,
     }))
 }

@@ -118,11 +118,14 @@ impl From<Rejection> for Problem {
             | Rejection::Domain(DomainError::TooManyAccounts | DomainError::TooMuchAssigned) => {
                 (conflict, "limit_reached")
             }
-            Rejection::Border(BorderError::ImposedBySite) => (StatusCode::FORBIDDEN, "forbidden"),
+            Rejection::Border(BorderError::ImposedBySite)
+            | Rejection::Forwarding(ForwardingError::SendingOff) => (StatusCode::FORBIDDEN, "forbidden"),
             Rejection::Border(BorderError::TemporaryPassword) => {
                 (StatusCode::FORBIDDEN, "temporary_password")
             }
-            Rejection::Border(BorderError::Crosses) => (conflict, "crosses_border"),
+            Rejection::Border(BorderError::Crosses) | Rejection::Domain(DomainError::ForeignAliases) => {
+                (conflict, "crosses_border")
+            }
             Rejection::Border(BorderError::SetBySource) => (conflict, "set_by_source"),
             Rejection::Forwarding(ForwardingError::IsTeam) => (missing, "no_such_account"),
             Rejection::Forwarding(ForwardingError::NotTeam) => (missing, "no_such_team"),

@@ -12,6 +12,7 @@ use mailstore::forwarding::TargetChange;
 use mailstore::limits::TEAM_TARGETS_MAX;
 use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration};
 use mailstore::query::AccountInfo;
+use mailstore::target::TargetList;
 use mailstore::{Rejection, StoreError};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -28,7 +29,12 @@ use crate::views::{Page, Time};
 pub(crate) struct Team {
     id: String,
     address: String,
+    /// The targets under their current addresses, without the inactive ones.
     targets: Vec<String>,
+    /// Those of `targets` that do not exist yet.
+    pending: Vec<String>,
+    /// Targets that are skipped, because they are removed or stand for nobody.
+    inactive: Vec<String>,
     /// Whether an identity source determines the targets.
     from_source: bool,
     /// Whether its external copies are held.
@@ -70,16 +76,17 @@ pub(crate) struct TeamPath {
 
 impl From<AccountInfo> for Team {
     fn from(info: AccountInfo) -> Self {
+        let TargetList {
+            targets,
+            pending,
+            inactive,
+        } = TargetList::from(&info.forwarding.forward.targets);
         Self {
             id: info.account.id.to_string(),
             address: info.account.address.to_string(),
-            targets: info
-                .forwarding
-                .forward
-                .targets
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            targets,
+            pending,
+            inactive,
             from_source: info.is_from_source,
             suspended: info.account.state == AccountState::Suspended,
             kept_messages: info.account.usage.messages,

@@ -165,7 +165,7 @@ impl BackendMailRelay {
             content: DeliveryContent::Inline(Bytes::new()),
             notify_owner: false,
             fallback: None,
-            team_copy: None,
+            expansion: None,
         };
         let message = Message {
             mail: &envelope,

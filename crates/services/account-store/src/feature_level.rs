@@ -7,7 +7,7 @@ use mailstore::account::{NewAccount, QuotaUsage};
 use mailstore::backend::BackendChange;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, AddressCommand, Command, MailboxCommand, MessageCommand};
-use mailstore::domain::DomainCommand;
+use mailstore::domain::{DomainCommand, DomainField};
 use mailstore::flags::FlagOperation;
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::imapsieve_event::ImapSieveCommand;
@@ -16,7 +16,7 @@ use mailstore::import::tracked::ImportStep;
 use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
 use mailstore::offload::PackCommand;
-use mailstore::outgoing::OutgoingCommand;
+use mailstore::outgoing::{Expansion, OutgoingCommand, OutgoingMail};
 use mailstore::rights::Grantee;
 use mailstore::script::ScriptCommand;
 use mailstore::slots::{RowsCommand, SlotStep};
@@ -71,6 +71,11 @@ fn required_level(command: &Command) -> FeatureLevel {
             | AddressCommand::Release { .. } => FeatureLevel::default(),
         },
         Command::Domain(command) => match command {
+            DomainCommand::Create(change, _) | DomainCommand::Configure(change)
+                if change.fields.contains(&DomainField::Hosting) =>
+            {
+                FeatureLevel::IDENTITIES
+            }
             DomainCommand::Create(..) | DomainCommand::ChangeLinks(_) => FeatureLevel::BORDERS,
             DomainCommand::Configure(_)
             | DomainCommand::Remove
@@ -85,6 +90,9 @@ fn required_level(command: &Command) -> FeatureLevel {
             ImapSieveCommand::ScriptDecision(_) | ImapSieveCommand::Settle { .. } => FeatureLevel::SCRIPTS,
         },
         Command::Import(command) => needed_for_imports(command),
+        Command::Outgoing(OutgoingCommand::Settle {
+            report: Some(mail), ..
+        }) if is_local_forward(mail) => FeatureLevel::IDENTITIES,
         Command::Script(
             ScriptCommand::Put { .. }
             | ScriptCommand::Delete { .. }
@@ -117,6 +125,7 @@ fn required_level(command: &Command) -> FeatureLevel {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
+        AccountCommand::Forwarding(command) => needed_for_forwarding(command),
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)
             | BorderCommand::Remove { .. }
@@ -131,12 +140,6 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         )
         | AccountCommand::Pack(
             PackCommand::Begin(_) | PackCommand::Commit(_) | PackCommand::Abandon(_) | PackCommand::Forget(_),
-        )
-        | AccountCommand::Forwarding(
-            ForwardingCommand::SetForward(_)
-            | ForwardingCommand::SetVacation(_)
-            | ForwardingCommand::MakeTeam { .. }
-            | ForwardingCommand::ChangeTargets(_),
         )
         | AccountCommand::Webhook(WebhookCommand::Acknowledge(_) | WebhookCommand::Expire(_))
         | AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)) => FeatureLevel::BORDERS,
@@ -182,6 +185,18 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         | AccountCommand::Restore
         | AccountCommand::Purge
         | AccountCommand::RenewUidValidity => FeatureLevel::default(),
+    }
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+fn needed_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
+    match command {
+        _ if command.has_bindings() => FeatureLevel::IDENTITIES,
+        ForwardingCommand::Rebind(_) | ForwardingCommand::MarkAsTarget => FeatureLevel::IDENTITIES,
+        ForwardingCommand::SetForward(_)
+        | ForwardingCommand::SetVacation(_)
+        | ForwardingCommand::MakeTeam { .. }
+        | ForwardingCommand::ChangeTargets(_) => FeatureLevel::BORDERS,
     }
 }
 
@@ -233,6 +248,9 @@ fn needed_for_messages(command: &MessageCommand) -> FeatureLevel {
             FlagOperation::ReplaceWithin(_) => FeatureLevel::SHARING,
             FlagOperation::Replace | FlagOperation::Add | FlagOperation::Remove => FeatureLevel::default(),
         },
+        MessageCommand::Deliver(delivery) if delivery.outgoing.iter().any(is_local_forward) => {
+            FeatureLevel::IDENTITIES
+        }
         MessageCommand::Deliver(delivery) if delivery.has_fallbacks() => FeatureLevel::SAFEGUARDS,
         MessageCommand::Deliver(delivery) if delivery.has_side_effects() => FeatureLevel::SCRIPTS,
         MessageCommand::PinUidls { .. } => FeatureLevel::POLICIES,
@@ -266,6 +284,10 @@ fn needed_for_mailboxes(command: &MailboxCommand) -> FeatureLevel {
         | MailboxCommand::Rename { .. }
         | MailboxCommand::Subscribe { .. } => FeatureLevel::default(),
     }
+}
+
+fn is_local_forward(mail: &OutgoingMail) -> bool {
+    matches!(mail.expansion, Some(Expansion::Forward(_)))
 }
 
 /// Returns the mailbox names in a command, and the error to return if one of them is invalid at the current level.
@@ -521,7 +543,7 @@ mod tests {
                 content: mailstore::ports::DeliveryContent::Inline(bytes::Bytes::new()),
                 notify_owner: true,
                 fallback: Some(Box::default()),
-                team_copy: None,
+                expansion: None,
             }],
             ..NewDelivery::default()
         };

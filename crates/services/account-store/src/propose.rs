@@ -148,6 +148,7 @@ impl AccountStore {
             let has_wide_limits = level >= FeatureLevel::BORDERS;
             EntryPolicy {
                 has_wide_limits,
+                records_release: level >= FeatureLevel::IDENTITIES,
                 events: if has_wide_limits {
                     policy.events
                 } else {

@@ -29,6 +29,7 @@ pub(crate) fn describe_domain(fields: &[DomainField], settings: &DomainSettings)
         DomainField::Suspended => pair("suspended", Some(settings.is_suspended)),
         DomainField::Sharing => pair("sharing", settings.sharing.map(|policy| policy.as_str())),
         DomainField::AliasOf => pair("alias_of", settings.alias_of.as_ref()),
+        DomainField::Hosting => pair("hosting", Some(settings.hosting.name().unwrap_or("on"))),
     });
     pairs.collect::<Vec<_>>().join(", ")
 }

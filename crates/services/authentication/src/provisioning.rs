@@ -113,7 +113,7 @@ impl Provisioner {
         let holder = self
             .store
             .router()?
-            .account_show(&AccountSelector::Id(record.account))
+            .stored_account(&AccountSelector::Id(record.account))
             .await?;
         let has_other_id = SourceKey::conflict(profile.key.as_ref(), holder.source_key.as_ref());
         if has_address(&holder.account, &profile.address) {

@@ -5,6 +5,7 @@ use mailstore::address::{Address, AddressRecord};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingCommand, Targets, parse_target};
+use mailstore::target::{BoundTargets, Target};
 use mailstore::{ReachedLimit, Rejection, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, UserProfile};
@@ -37,7 +38,7 @@ impl Provisioner {
 
     /// Gives a team address the targets that its source has now. Fails if there are none.
     pub(crate) async fn follow_members(&self, team: &Account) -> Result<(), StoreError> {
-        let targets = match self.members(&team.address).await? {
+        let targets: Targets = match self.members(&team.address).await? {
             Some(members) => members,
             None => {
                 let user = self
@@ -52,6 +53,7 @@ impl Provisioner {
                 parse_target(user.address.as_str()).into_iter().collect()
             }
         };
+        let targets: BoundTargets = targets.into_iter().map(Target::from).collect();
         let known = self
             .store
             .read_account(team.id, |rows| Ok(read::team_targets(rows)?));

@@ -13,6 +13,7 @@ mod messages;
 mod origins;
 mod parts;
 mod present;
+mod queue;
 mod removed;
 mod successor;
 mod target;

@@ -31,6 +31,8 @@ pub struct Decision {
     /// Outgoing mail to queue. Requires [`FeatureLevel::SCRIPTS`](topology::FeatureLevel::SCRIPTS). Without a
     /// smarthost nothing is sent, and a message that no mailbox gets goes to INBOX.
     pub outgoing: Vec<OutgoingMail>,
+    /// Set if the message goes to the targets of the team address or the forward: its redirect, without recipients.
+    pub passed_on: Option<OutgoingMail>,
     /// Copies of outgoing mail and their mailboxes, stored only if that mail is queued.
     pub copies: Vec<(Keep, Bytes)>,
     /// Tracking records stored only if the outgoing mail is queued, such as that the sender got a reply.

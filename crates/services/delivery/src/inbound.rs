@@ -3,8 +3,10 @@
 //! The request id is derived from the transaction and the recipient, so a retried delivery gets the recorded response.
 //! The filter must not run again: it would find its own tracking records and decide differently.
 
+mod expansion;
+mod message_key;
 mod siblings;
-mod team;
+mod target_rules;
 
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use account_store::{AccountStore, tables};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::backend::BackendServer;
+use mailstore::border::AccountMarks;
 use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery, Subject};
 use mailstore::fallback::FallbackCopy;
 use mailstore::ids::RequestId;
@@ -34,7 +37,10 @@ use crate::incoming::{Incoming, detail_names};
 use crate::mail_log::{DecisionLog, describe_delivery, log_committed};
 use crate::outgoing::Outbox;
 use crate::script_failures::ScriptFailures;
+use message_key::message_key;
 use siblings::{COPY, once_key};
+
+pub(crate) use expansion::{LOOP, Passing};
 
 /// The error for a delivery to an account on a backend, if the caller did not check or the account has moved there
 /// since.
@@ -54,7 +60,7 @@ pub struct Inbound {
 
 impl Inbound {
     /// Checks that the account accepts a message of this size now, allowing for the quota grace. A message too large for
-    /// any account is rejected as such when it arrives. Returns whether the account is a team address.
+    /// any account is rejected as such when it arrives. Returns whether the account passes mail on.
     pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError> {
         let size = size.min(self.message_bytes_max);
         let size = size.saturating_sub(self.grace_bytes);
@@ -62,15 +68,29 @@ impl Inbound {
             .check_capacity(self.store.group_of(account), size)
             .await?;
         let now = self.store.steady_now();
-        self.store
+        let read = self
+            .store
             .read_account(account, move |rows| match tables::backend(rows, now)? {
                 None => {
-                    tables::check_append(rows, &MailboxName::inbox(), size)?;
-                    Ok(read::team_targets(rows)?.is_some())
+                    let accepted = tables::check_append(rows, &MailboxName::inbox(), size);
+                    Ok((accepted, tables::account(rows)?, read::forwarding(rows)?.forward))
                 }
                 Some(_) => Err(ON_BACKEND),
-            })
-            .await
+            });
+        let (accepted, owner, forward) = read.await?;
+        let passes_on = self.passes_on(&owner, &forward);
+        match accepted {
+            Err(StoreError::Rejected(Rejection::OverQuota)) if passes_on && !forward.keeps_copy => {}
+            accepted => accepted?,
+        }
+        if owner.is_team()
+            && let Ok(router) = self.store.router()
+            && !router.has_live_target(&owner, &forward.targets).await
+        {
+            tracing::info!(%account, "refusing mail for a team address that has no live target");
+            return Err(Rejection::NoSuchAddress.into());
+        }
+        Ok(passes_on)
     }
 
     /// Returns the backend that serves the account during a migration, if there is one.
@@ -115,11 +135,17 @@ impl Inbound {
                 None => {
                     let now = self.store.steady_now();
                     let kind = self.store.read_account(account, move |rows| {
-                        Ok((tables::backend(rows, now)?, read::team_targets(rows)?))
+                        Ok((
+                            tables::backend(rows, now)?,
+                            tables::account(rows)?,
+                            read::forwarding(rows)?.forward,
+                        ))
                     });
-                    let (None, targets) = kind.await? else {
+                    let (None, owner, forward) = kind.await? else {
                         return Ok(DeliveryOutcome::Deferred(ON_BACKEND));
                     };
+                    let is_target = owner.marks.has(AccountMarks::TARGET);
+                    let passing = self.passing(owner, &forward).await?;
                     let (content, bytes, inline_blobs) = match content {
                         DeliveryContent::Stored(stored) => (stored, None, Vec::new()),
                         DeliveryContent::Inline(bytes) => {
@@ -140,17 +166,14 @@ impl Inbound {
                         detail_names: detail_names(detail, self.detail_filing.as_ref()),
                         content,
                         identity: envelope.transaction,
+                        may_overlap: envelope.overlap != Overlap::None || is_target || passing.is_some(),
+                        passing: passing.as_ref(),
                         envelope,
                     };
-                    if envelope.overlap != Overlap::None || targets.is_some() {
-                        incoming.identity = team::message_key(&incoming).await?.0;
+                    if incoming.may_overlap {
+                        incoming.identity = message_key(&incoming).await?.0;
                     }
-                    match targets {
-                        Some(targets) => {
-                            Box::pin(self.queue_copies(&incoming, &targets, name, inline_blobs)).await
-                        }
-                        None => self.decide(&incoming, name, &inline_blobs).await,
-                    }
+                    self.decide(&incoming, name, &inline_blobs).await
                 }
             };
             match delivered {
@@ -203,6 +226,7 @@ impl Inbound {
         let base = describe_delivery(incoming).await;
         for _ in 0..DECISIONS_MAX {
             let mut decision = self.filter.decide(incoming).await?;
+            Box::pin(self.expand(incoming, &mut decision, inline_blobs)).await?;
             // Nothing is committed, so a retry is decided again.
             if let Some(reason) = decision.refusal.take() {
                 DecisionLog::new(&decision).dropped(&base).log(incoming.account);
@@ -216,8 +240,8 @@ impl Inbound {
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
             let made = store_generated_content(incoming, &decision).await?;
             let envelope = incoming.envelope;
-            let has_siblings = name.is_some()
-                && (!envelope.is_sole_recipient_of_account || envelope.overlap != Overlap::None);
+            let has_siblings =
+                name.is_some() && (!envelope.is_sole_recipient_of_account || incoming.may_overlap);
             let log = DecisionLog::new(&decision);
             let delivery = self
                 .delivery_for_recipient(incoming, decision, has_siblings)

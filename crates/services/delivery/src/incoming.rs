@@ -16,6 +16,7 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
 use crate::decision::{Decision, Keep};
+use crate::inbound::{LOOP, Passing};
 use crate::srs::SenderRewriting;
 
 /// A message being delivered to an account, as the delivery filter sees it.
@@ -35,8 +36,12 @@ pub struct Incoming<'a> {
     pub(crate) detail_names: Vec<MailboxName>,
     /// The blob id and size of the content.
     pub content: StoredBlob,
-    /// What its copies in one account have in common: its transaction, or its key if a team address is involved.
+    /// What its copies in one account have in common: its transaction, or its key if it may overlap.
     pub(crate) identity: [u8; 16],
+    /// Whether a team address or a forward may bring it to the account in another transaction too.
+    pub(crate) may_overlap: bool,
+    /// Set if the account passes it on.
+    pub(crate) passing: Option<&'a Passing>,
     /// Its envelope.
     pub envelope: &'a DeliveryEnvelope,
 }
@@ -78,8 +83,14 @@ impl<'a> Incoming<'a> {
             detail_names: Vec::new(),
             content,
             identity: envelope.transaction,
+            may_overlap: false,
+            passing: None,
             envelope,
         }
+    }
+
+    pub(crate) fn is_for_team(&self) -> bool {
+        self.passing.is_some_and(|passing| passing.owner.is_team())
     }
 
     /// Returns the owner of the message.
@@ -185,8 +196,16 @@ impl Incoming<'_> {
         Ok(bytes.slice(begin..end))
     }
 
-    /// Returns the decision without scripts: INBOX, or the mailbox that the address detail names.
+    /// Returns the decision without scripts: INBOX, or the mailbox that the address detail names. A team address passes the message on.
     pub(crate) async fn implicit_keep(&self) -> Result<Decision, StoreError> {
+        if self.is_for_team() {
+            let passed_on = self.passed_on().await?;
+            return Ok(Decision {
+                refusal: passed_on.is_none().then(|| LOOP.to_owned()),
+                passed_on,
+                ..Decision::default()
+            });
+        }
         let mailbox = match self.detail_names.as_slice() {
             [] => MailboxName::inbox(),
             names => mailbox_of(names, &self.mailboxes().await?),

@@ -40,6 +40,7 @@ impl DecisionLog {
             fcc: fcc.map(|bytes| BlobId::of(bytes)).collect(),
             is_dropped: !decision.keeps_it()
                 && decision.shared.iter().all(|shared| shared.is_fcc)
+                && decision.passed_on.is_none()
                 && !decision.outgoing.iter().any(passes_on),
         }
     }
@@ -157,5 +158,5 @@ fn find_copy(
 
 /// Returns whether outgoing mail carries the message itself, and not a reply to it.
 fn passes_on(mail: &OutgoingMail) -> bool {
-    mail.notify_owner || mail.team_copy.is_some()
+    mail.notify_owner || mail.expansion.is_some()
 }

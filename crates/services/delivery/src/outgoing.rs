@@ -16,14 +16,14 @@ mod send;
 mod status;
 mod team_copies;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use account_store::AccountStore;
 use futures::future::BoxFuture;
 use mailstore::command::Subject;
-use mailstore::outgoing::OutgoingQueue;
-use mailstore::outgoing::Route;
+use mailstore::outgoing::{OutgoingNumber, OutgoingQueue, Route};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -84,6 +84,8 @@ pub struct Outbox {
     schedule: Schedule,
     /// The queues with copies for targets that may be local.
     local_schedule: Schedule,
+    /// The entries that this node is sending to the smarthost.
+    sending: Mutex<BTreeSet<(AccountId, OutgoingNumber)>>,
     recipients: OnceLock<Counter<u64>>,
     returned: OnceLock<Counter<u64>>,
     /// The last connection error, for administrators.
@@ -115,6 +117,7 @@ impl Outbox {
             notifier,
             schedule: Schedule::default(),
             local_schedule: Schedule::default(),
+            sending: Mutex::default(),
             recipients: OnceLock::new(),
             returned: OnceLock::new(),
             send_error: Mutex::default(),
@@ -197,10 +200,11 @@ impl Outbox {
         self.smarthost.is_some()
     }
 
-    /// Returns the number of queued messages and the age of the oldest.
+    /// Returns the number of queued messages and the age of the oldest in a queue with mail for the smarthost. A full mailbox is no outage.
     fn outgoing_waiting(&self) -> (u64, Duration) {
         let leads = |group| self.store.replication().leads(group);
         let (waiting, oldest) = self.schedule.waiting(leads);
+        let waiting = waiting + self.local_schedule.waiting_outside(&self.schedule, leads);
         let now = self.store.steady_now();
         let age = oldest.map_or(0, |oldest| now.0.saturating_sub(oldest.0));
         (waiting, Duration::from_millis(age))

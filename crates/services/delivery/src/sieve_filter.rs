@@ -26,7 +26,7 @@ use account_store::{AccountStore, ScriptWork, tables};
 use bytes::Bytes;
 use consensus::CallCost;
 use jiff::tz::TimeZone;
-use mailstore::address::Address;
+use mailstore::address::{Address, to_ascii_address};
 use mailstore::fallback::ScriptLine;
 use mailstore::forwarding::Forwarding;
 use mailstore::name_style::NameStyle;
@@ -199,6 +199,9 @@ impl SieveFilter {
             if let Some((name, error)) = own.zip(outcome.error.as_ref()) {
                 record_for_owner(incoming.owner(), failed, (name, error.line, &error.message));
             }
+            if incoming.is_for_team() {
+                return incoming.implicit_keep().await;
+            }
         }
         DecisionBuilder::new(self, incoming, (&scripts, &context), usual)
             .decide(outcome)
@@ -217,6 +220,9 @@ impl SieveFilter {
         }
         let site = self.site.current();
         let has_others = site.has_any();
+        if incoming.is_for_team() && !has_others {
+            return Ok(None);
+        }
         let asked = incoming.query(move |rows| {
             let own = read::active_script(rows)?;
             if own.is_none() && !has_others && read::forwarding(rows)? == Forwarding::default() {
@@ -227,7 +233,7 @@ impl SieveFilter {
         let Some((own, mut info)) = asked.await? else {
             return Ok(None);
         };
-        if !self.allows_redirects() {
+        if incoming.passing.is_none() {
             info.forwarding.forward.targets.clear();
         }
         let generated = generated::script(&info.forwarding, incoming.store.environment().now())?;
@@ -499,7 +505,13 @@ fn record_for_owner(
 fn addresses(info: &AccountInfo) -> Vec<String> {
     let all = std::iter::once(&info.account.address).chain(&info.aliases);
     let spelled = all.flat_map(|address| std::iter::once(address.clone()).chain(address.other_spellings()));
-    spelled.map(|address| address.to_string()).collect()
+    let mut spelled: Vec<_> = spelled.map(|address| address.to_string()).collect();
+    // Replies come from the first, and not every server takes a domain in Unicode.
+    let ascii = to_ascii_address(info.account.address.as_str());
+    if let Some(at) = spelled.iter().position(|address| Some(address) == ascii.as_ref()) {
+        spelled.swap(0, at);
+    }
+    spelled
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ fn mail(recipients: &[&str]) -> OutgoingMail {
         content: DeliveryContent::Inline(Bytes::new()),
         notify_owner: false,
         fallback: None,
-        team_copy: None,
+        expansion: None,
     }
 }
 

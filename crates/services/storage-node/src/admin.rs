@@ -13,6 +13,7 @@ use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::login::LoginChange;
+use mailstore::outgoing::OutgoingCommand;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
@@ -47,6 +48,11 @@ impl NodeAdmin for Node {
         if let Command::Account(AccountCommand::Forwarding(change)) = &command {
             self.delivery.inbound.check_forwarding(change).await?;
         }
+        if let (Subject::Account(account), Command::Outgoing(OutgoingCommand::Retry(number))) =
+            (&subject, &command)
+        {
+            self.delivery.outbox.end_lost_attempt(*account, *number).await?;
+        }
         let mut command = self.store.authorise_arrival(&subject, command).await?;
         if let Subject::Account(account) = subject {
             // The command itself names the sender of the messages.
@@ -73,9 +79,16 @@ impl NodeAdmin for Node {
             ) => Some(*account),
             _ => None,
         };
+        let retargeted = match (&subject, &command) {
+            (Subject::Account(account), Command::Account(AccountCommand::Forwarding(_))) => Some(*account),
+            _ => restored,
+        };
         let reply = self.propose_logged(subject, request, command).await?;
         if let Some(account) = restored {
             self.queues_due.restores.account(account);
+        }
+        if let Some(account) = retargeted {
+            self.queues_due.targets.account(account);
         }
         if let Some(account) = closed {
             let passwords = self.store.read_account(account, tables::app_passwords).await?;

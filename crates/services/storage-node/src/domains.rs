@@ -35,6 +35,7 @@ impl NodeTenants for Node {
             is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
             is_complete,
             has_links,
+            has_identities: self.store.feature_level() >= FeatureLevel::IDENTITIES,
             keeps_borders: self.store.feature_level() >= FeatureLevel::BORDERS,
         })
     }

@@ -1,5 +1,7 @@
 //! The `NodeDelivery` port.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord};
@@ -10,6 +12,7 @@ use mailstore::ports::{
     BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
+use router::{FoundTarget, Reach};
 
 use crate::node::Node;
 
@@ -53,15 +56,22 @@ impl NodeDelivery for Node {
         match info.account.state {
             AccountState::Removed { .. } => Err(Rejection::NoSuchAccount.into()),
             _ if info.account.is_team() => {
-                let members = info
-                    .forwarding
-                    .forward
-                    .targets
-                    .into_iter()
-                    .filter(|target| DomainName::of(target) == domain);
-                Ok(members
-                    .flat_map(|member| Address::candidates(member.as_str()))
-                    .collect())
+                let router = self.store.router()?;
+                let found = router
+                    .look_up_targets(&info.account, &info.forwarding.forward.targets)
+                    .await;
+                let is_unchecked = |found: &FoundTarget| found.reach == Reach::Unknown;
+                if found.iter().any(is_unchecked) {
+                    return Err(StoreError::unavailable("a target cannot be looked up"));
+                }
+                let logins = found.into_iter().flat_map(|found| match found.reach {
+                    Reach::Member(_, login) => Address::candidates(login.as_str()),
+                    // A user of a passthrough backend has no account.
+                    Reach::Elsewhere => Address::candidates(found.target.address.as_str()),
+                    Reach::Account(_) | Reach::Unknown | Reach::Nobody => Vec::new(),
+                });
+                let logins: BTreeSet<_> = logins.filter(|login| DomainName::of(login) == domain).collect();
+                Ok(logins.into_iter().collect())
             }
             AccountState::Active | AccountState::Suspended => Ok(vec![info.account.address]),
         }

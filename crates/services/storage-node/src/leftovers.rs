@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use account_store::tables;
 use mailstore::command::Subject;
-use mailstore::domain::DomainName;
+use mailstore::domain::{DomainName, Hosting};
 use mailstore::ports::TenantAdministration;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::{AccountPredicate, is_not_here};
 use router::Router;
+use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -58,7 +60,17 @@ impl Node {
     pub(crate) async fn report_leftovers(&self, router: &Router) {
         let mut findings = BTreeMap::new();
         for check in 0_u64.. {
-            tokio::time::sleep(CHECK_PAUSE).await;
+            // The aliases are linked as soon as the upgrade is finalized.
+            let is_upgraded = self.store.feature_level() >= FeatureLevel::IDENTITIES;
+            let upgrade = async {
+                match is_upgraded {
+                    true => std::future::pending().await,
+                    false => self.until_identities().await,
+                }
+            };
+            if tokio::time::timeout(CHECK_PAUSE, upgrade).await.is_ok() {
+                findings.clear();
+            }
             let is_rescan = check % RESCAN_CHECKS == 0;
             findings.retain(|group, names: &mut BTreeSet<_>| {
                 self.store.replication().leads(*group) && (names.is_empty() || !is_rescan)
@@ -71,6 +83,27 @@ impl Node {
         }
     }
 
+    /// Records the aliases from before feature level 12 whose domain does not exist, so that its first customer cannot inherit them.
+    async fn link_leftovers(
+        &self,
+        router: &Router,
+        named: &BTreeMap<DomainName, Vec<AccountId>>,
+    ) -> Result<(), StoreError> {
+        if named.is_empty() || self.store.feature_level() < FeatureLevel::IDENTITIES {
+            return Ok(());
+        }
+        let domains = router.domain_list().await?.into_iter();
+        let claimed = domains.filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
+        let existing = BTreeSet::from_iter(claimed.map(|domain| domain.name));
+        let missing = named.iter().filter(|(name, _)| !existing.contains(name));
+        for account in Vec::from_iter(missing.flat_map(|(_, accounts)| accounts.clone())) {
+            router
+                .reconcile_links_of(&self.store.read_account(account, tables::account_info).await?)
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn find_leftovers(
         &self,
         router: &Router,
@@ -79,7 +112,9 @@ impl Node {
         let replication = self.store.replication();
         for group in replication.groups() {
             if replication.leads(group) && !findings.contains_key(&group) {
-                findings.insert(group, self.named_domains(group).await?.into_keys().collect());
+                let named = self.named_domains(group).await?;
+                self.link_leftovers(router, &named).await?;
+                findings.insert(group, named.into_keys().collect());
             }
         }
         let mut named: BTreeSet<_> = findings.values().flatten().cloned().collect();

@@ -32,6 +32,7 @@ mod script_admin;
 mod scripts;
 mod steady_clock;
 mod sweep;
+mod targets;
 mod unfinished_restores;
 
 pub use account_store::{

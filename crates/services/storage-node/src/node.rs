@@ -1,6 +1,6 @@
 //! The storage node: a store and the services that stand on it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,6 +74,8 @@ pub struct Node {
     pub(crate) options: Arc<NodeOptions>,
     pub(crate) started: Timestamp,
     pub(crate) leftovers: Arc<Mutex<BTreeSet<DomainName>>>,
+    /// The targets that stand for nobody, by their owner.
+    pub(crate) orphans: Arc<Mutex<BTreeMap<AccountId, Vec<String>>>>,
 }
 
 impl Node {
@@ -120,6 +122,7 @@ impl Node {
             store,
             queues_due: parts.events.queues_due,
             leftovers: Arc::default(),
+            orphans: Arc::default(),
             counters: Arc::default(),
             options: Arc::new(options),
             started,

@@ -241,7 +241,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "facteur_outgoing_waiting",
         &[],
-        "Messages from Sieve scripts queued for the smarthost, in groups that this node leads.",
+        "Queued messages of scripts, forwards and team addresses, in groups that this node leads.",
     ),
     in_seconds(gauge(
         "facteur_outgoing_age",

@@ -33,7 +33,7 @@ impl Delivery for FakeRecipients {
                 account: account(address),
                 detail,
                 backend: None,
-                is_team: false,
+                passes_on: false,
             }),
         }
     }

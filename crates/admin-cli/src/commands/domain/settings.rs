@@ -1,7 +1,8 @@
 //! The options that change a domain's settings.
 
 use clap::Args;
-use mailstore::domain::{DomainChange, DomainField, DomainName, DomainSettings};
+use clap::builder::BoolishValueParser;
+use mailstore::domain::{DomainChange, DomainField, DomainName, DomainSettings, Hosting};
 use mailstore::sharing::SharingPolicy;
 
 use crate::arguments::addresses::parse_domain;
@@ -38,9 +39,16 @@ pub struct SettingArguments {
     /// Deliver its mail to the same users in this other domain, or `none`
     #[arg(long, value_name = "DOMAIN", value_parser = parse_alias_target)]
     alias_of: Option<Setting<DomainName>>,
+    /// Whether MTAs deliver its mail here; `no` for a domain whose MX has not moved yet
+    #[arg(long, value_name = "yes|no", value_parser = BoolishValueParser::new())]
+    hosted: Option<bool>,
 }
 
 impl SettingArguments {
+    pub(crate) fn sets_hosting(&self) -> bool {
+        self.hosted.is_some()
+    }
+
     /// Converts the given options to a change.
     pub(crate) fn change_of(&self, name: &DomainName) -> DomainChange {
         let limit = |given: Option<Limit>| given.and_then(|limit| limit.0);
@@ -49,6 +57,7 @@ impl SettingArguments {
             assigned_bytes_max: limit(self.max_storage),
             sharing: self.sharing.clone().and_then(|setting| setting.0),
             alias_of: self.alias_of.clone().and_then(|setting| setting.0),
+            hosting: Hosting::switched(self.hosted.unwrap_or(true)),
             ..DomainSettings::default()
         };
         settings.default_limits.storage_bytes = limit(self.default_storage);
@@ -62,6 +71,7 @@ impl SettingArguments {
             self.max_storage.map(|_| DomainField::AssignedMax),
             self.sharing.as_ref().map(|_| DomainField::Sharing),
             self.alias_of.as_ref().map(|_| DomainField::AliasOf),
+            self.hosted.map(|_| DomainField::Hosting),
         ];
         DomainChange {
             name: name.clone(),

@@ -1,4 +1,4 @@
-//! Leftovers of removed domains.
+//! Leftovers of removed domains and accounts.
 
 use std::collections::BTreeSet;
 
@@ -28,5 +28,28 @@ pub(super) fn leftovers(cluster: &Diagnosis) -> Vec<Problem> {
     let advice = "Add each domain. If it is no longer in use, then end its leftovers with `facteur domain remove`, after \
                   `facteur cluster finalize-upgrade`. The report follows within a minute.";
     let fix = Fix::new(advice, format!("facteur domain add {first}"));
+    vec![Problem::new(Check::Nodes, text, fix).in_detail(&format!("{text}: {shown}{more}"))]
+}
+
+pub(super) fn orphaned_targets(cluster: &Diagnosis) -> Vec<Problem> {
+    let reported = cluster
+        .processes
+        .iter()
+        .flat_map(|process| &process.orphaned_targets);
+    let names = Vec::from_iter(BTreeSet::from_iter(reported.map(String::as_str)));
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let text =
+        "team addresses or forwards have targets that did not exist at the upgrade, and that get no mail";
+    let more = if names.len() > NAMED_MAX {
+        " and others"
+    } else {
+        ""
+    };
+    let shown = names.get(..NAMED_MAX).unwrap_or(&names).join(", ");
+    let advice = "Remove each target with `facteur team exclude`, `team set` or `forward set`. If its address belongs to the right person \
+                  now, set it again instead.";
+    let fix = Fix::new(advice, "facteur team exclude TEAM TARGET".to_owned());
     vec![Problem::new(Check::Nodes, text, fix).in_detail(&format!("{text}: {shown}{more}"))]
 }

@@ -21,7 +21,7 @@ fn recipient(number: u8) -> Recipient {
         account: AccountId([number; 16]),
         detail: None,
         backend: None,
-        is_team: false,
+        passes_on: false,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use mailstore::error::DecodeError;
 use mailstore::forwarding::parse_target;
+use mailstore::target::{Binding, Target, TargetList};
 
 use super::accounts::NewAddress;
 use crate::call::{Items, admin_service};
@@ -20,9 +21,65 @@ mailstore::forwarding_calls!(admin_service {
 });
 
 messages! {
-    Forward => Forward { targets, keeps_copy };
     TargetChange => TargetChange { replaces, added, removed };
     Vacation => Vacation { subject, text, start, end };
+}
+
+impl Wire<proto::Forward> for Forward {
+    fn into_wire(self) -> proto::Forward {
+        proto::Forward {
+            targets: self.targets.into_wire(),
+            keeps_copy: self.keeps_copy,
+            ..proto::Forward::default()
+        }
+    }
+
+    fn from_wire(wire: proto::Forward) -> Result<Self, DecodeError> {
+        Ok(Self {
+            targets: Targets::from_wire(wire.targets)?,
+            keeps_copy: wire.keeps_copy,
+        })
+    }
+}
+
+/// The accounts of the targets are not sent.
+impl Wire<proto::Forward> for Forward<Target> {
+    fn into_wire(self) -> proto::Forward {
+        let TargetList {
+            targets,
+            pending,
+            inactive,
+        } = TargetList::from(&self.targets);
+        let keeps_copy = self.keeps_copy;
+        proto::Forward {
+            targets,
+            keeps_copy,
+            pending,
+            inactive,
+        }
+    }
+
+    fn from_wire(wire: proto::Forward) -> Result<Self, DecodeError> {
+        let pending = Targets::from_wire(wire.pending)?;
+        let listed = Targets::from_wire(wire.targets)?.into_iter().map(|address| {
+            let binding = if pending.contains(&address) {
+                Binding::Pending
+            } else {
+                Binding::Unbound
+            };
+            Target { address, binding }
+        });
+        let inactive = Targets::from_wire(wire.inactive)?
+            .into_iter()
+            .map(|address| Target {
+                address,
+                binding: Binding::Orphaned,
+            });
+        Ok(Self {
+            targets: listed.chain(inactive).collect(),
+            keeps_copy: wire.keeps_copy,
+        })
+    }
 }
 
 impl Wire<Vec<String>> for Targets {

@@ -1,6 +1,7 @@
 //! The calls for domains and mailbox rights.
 
 use mailstore::DecodeError;
+use mailstore::domain::Hosting;
 use mailstore::links::Holder;
 
 use crate::call::{Collected, Items, admin_service};
@@ -25,7 +26,7 @@ mailstore::tenant_calls!(admin_service {
 
 messages! {
     DomainSettings => DomainSettings {
-        default_limits as OrDefault, accounts_max, assigned_bytes_max, is_suspended => suspended, sharing, alias_of,
+        default_limits as OrDefault, accounts_max, assigned_bytes_max, is_suspended => suspended, sharing, alias_of, hosting,
     };
     Domain => Domain {
         name, settings as OrDefault, configured, accounts, teams, unlimited_accounts, assigned_bytes as Saturating, policy_version,
@@ -42,6 +43,16 @@ messages! {
 
 wrappers! {
     DomainSetProgress { accounts: u64 };
+}
+
+impl Wire<Option<String>> for Hosting {
+    fn into_wire(self) -> Option<String> {
+        self.name().map(str::to_owned)
+    }
+
+    fn from_wire(wire: Option<String>) -> Result<Self, DecodeError> {
+        Self::named(wire.as_deref()).ok_or(DecodeError::Unknown("hosting"))
+    }
 }
 
 /// The name of a domain that is to be created.

@@ -80,6 +80,7 @@ fn empty_counters(time: Timestamp) -> Counters {
         tracking_next_expiry: None,
         quota_warned: 0,
         outgoing: 0,
+        outgoing_released: None,
         has_imapsieve_script: false,
         imapsieve_events: 0,
     }
@@ -134,6 +135,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
             forwarding::run(work, command)?;
         }
         AccountCommand::Webhook(command) => webhook::run(work, *command)?,
+    }
+    let is_released = before.holds_outgoing() && !work.profile.holds_outgoing();
+    if is_released && work.records_release && work.counters.outgoing > 0 {
+        work.counters.outgoing_released = Some(work.counters.log_time);
     }
     let ends_sessions = work.profile.credentials != before.credentials
         || work.profile.state != before.state

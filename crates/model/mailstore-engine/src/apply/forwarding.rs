@@ -54,6 +54,12 @@ fn change(
             return Err(BorderError::SetBySource.into());
         }
         ForwardingCommand::ChangeTargets(change) => change.apply_to(&mut forward.targets),
+        ForwardingCommand::Rebind(pairs) => {
+            let present = pairs.iter().filter(|(from, _)| forward.targets.remove(from));
+            let new: Vec<_> = present.map(|(_, to)| to.clone()).collect();
+            forward.targets.extend(new);
+        }
+        ForwardingCommand::MarkAsTarget => marks.set(AccountMarks::TARGET, true),
     }
     match (marks.has(AccountMarks::TEAM), forward.targets.len()) {
         (true, 0) => Err(ForwardingError::NoTargets.into()),

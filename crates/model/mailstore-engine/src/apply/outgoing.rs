@@ -62,6 +62,7 @@ fn enqueue(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), Abort> {
         number,
         mail: mail.clone(),
         created: now,
+        lifetime_start: now,
         attempts: 0,
         due: now,
         last_result: None,

@@ -53,6 +53,8 @@ pub(super) struct Workspace<'a> {
     pub(super) has_policy: bool,
     /// Whether its policy selects the limits of feature level 11.
     pub(super) has_wide_limits: bool,
+    /// Whether the end of a hold on the outgoing queue is recorded.
+    pub(super) records_release: bool,
     /// Who caused the entry, if its policy says so.
     pub(super) origin: Option<Origin>,
     /// Whether a keyword that does not fit is dropped instead of failing the command.
@@ -149,6 +151,7 @@ impl<'a> Workspace<'a> {
             trigger: None,
             has_policy: false,
             has_wide_limits: false,
+            records_release: false,
             origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),

@@ -25,6 +25,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Outgoing, DecodeError> {
         number: OutgoingNumber(row.number),
         mail: required(row.mail, "mail")?,
         created: Timestamp(row.created),
+        lifetime_start: Timestamp(row.created),
         attempts: row.attempts,
         due: Timestamp(row.due),
         last_result: row.answer,

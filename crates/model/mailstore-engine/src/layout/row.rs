@@ -75,6 +75,8 @@ pub(crate) struct Counters {
     pub(crate) tracking_next_expiry: Option<Timestamp>,
     /// The length of the outgoing queue.
     pub(crate) outgoing: u32,
+    /// When a hold on the outgoing queue last ended.
+    pub(crate) outgoing_released: Option<Timestamp>,
     /// The quota usage up to which the owner has been warned, in percent.
     pub(crate) quota_warned: u8,
     /// Whether any annotation names an IMAPSIEVE script.
@@ -111,6 +113,7 @@ impl Counters {
             memories: self.tracking_records,
             memory_next: self.tracking_next_expiry.map(|time| time.0),
             outgoing: self.outgoing,
+            outgoing_released: self.outgoing_released.map(|time| time.0),
             quota_warned: u32::from(self.quota_warned),
             has_occasion_script: self.has_imapsieve_script,
             occasions: self.imapsieve_events,
@@ -147,6 +150,7 @@ impl Counters {
             tracking_records: row.memories,
             tracking_next_expiry: row.memory_next.map(Timestamp),
             outgoing: row.outgoing,
+            outgoing_released: row.outgoing_released.map(Timestamp),
             quota_warned: codec::field::percent(row.quota_warned)?,
             has_imapsieve_script: row.has_occasion_script,
             imapsieve_events: row.occasions,
@@ -174,6 +178,17 @@ pub(crate) struct Profile {
 }
 
 impl Profile {
+    /// Returns whether the mail for the smarthost is held. A removed team address still passes on what it has accepted.
+    pub(crate) fn holds_outgoing(&self) -> bool {
+        match self.state {
+            AccountState::Active => false,
+            AccountState::Removed { .. } if self.marks.has(AccountMarks::TEAM) => {
+                self.suspended || self.domain_policy.is_suspended
+            }
+            AccountState::Suspended | AccountState::Removed { .. } => true,
+        }
+    }
+
     /// Returns whether an administrator has suspended this very account.
     pub(crate) fn is_suspended_itself(&self) -> bool {
         match self.state {

@@ -4,7 +4,8 @@ use super::{ReadError, account};
 use crate::layout::{key, row};
 use crate::rows::ReadRows;
 use mailstore::codec::proto;
-use mailstore::forwarding::{Forwarding, Targets};
+use mailstore::forwarding::Forwarding;
+use mailstore::target::BoundTargets;
 
 /// Returns what an account does with its mail beside its script.
 ///
@@ -21,7 +22,7 @@ pub fn forwarding(rows: &dyn ReadRows) -> Result<Forwarding, ReadError> {
 ///
 /// # Errors
 /// If the tables cannot be read.
-pub fn team_targets(rows: &dyn ReadRows) -> Result<Option<Targets>, ReadError> {
+pub fn team_targets(rows: &dyn ReadRows) -> Result<Option<BoundTargets>, ReadError> {
     let targets = forwarding(rows)?.forward.targets;
     let is_team = !targets.is_empty() && account(rows)?.is_some_and(|account| account.is_team());
     Ok(is_team.then_some(targets))

@@ -1,12 +1,12 @@
 //! The outgoing queue.
 
+use bytes::Bytes;
+
 use super::ReadError;
 use super::account::{counters, profile_and_counters};
 use super::changes::scan;
 use crate::layout::{key, outgoing as rows_of_mail};
 use crate::rows::ReadRows;
-use mailstore::account::AccountState;
-use mailstore::border::AccountMarks;
 use mailstore::error::DecodeError;
 use mailstore::outgoing::{Outgoing, OutgoingNumber, OutgoingQueue, Route};
 
@@ -26,21 +26,22 @@ pub fn outgoing_count(rows: &dyn ReadRows) -> Result<u32, ReadError> {
     Ok(counters(rows)?.map_or(0, |counters| counters.outgoing))
 }
 
-/// Returns whether the mail for the smarthost is held, because the account is suspended or removed. A removed team address still
-/// passes on what it has accepted.
+/// Returns whether the mail for the smarthost is held, because the account is suspended or removed.
 ///
 /// # Errors
 /// If the tables cannot be read.
 pub fn is_outgoing_held(rows: &dyn ReadRows) -> Result<bool, ReadError> {
-    Ok(
-        profile_and_counters(rows)?.is_none_or(|(profile, _)| match profile.state {
-            AccountState::Active => false,
-            AccountState::Removed { .. } if profile.marks.has(AccountMarks::TEAM) => {
-                profile.suspended || profile.domain_policy.is_suspended
-            }
-            AccountState::Suspended | AccountState::Removed { .. } => true,
-        }),
-    )
+    Ok(profile_and_counters(rows)?.is_none_or(|(profile, _)| profile.holds_outgoing()))
+}
+
+/// Decodes an entry. Time on hold does not count towards its lifetime, which begins again at the release.
+fn entry(rows: &dyn ReadRows, row: &Bytes) -> Result<Outgoing, ReadError> {
+    let mut outgoing = rows_of_mail::decode(row)?;
+    let released = counters(rows)?.and_then(|counters| counters.outgoing_released);
+    if let (Route::Smarthost, Some(released)) = (outgoing.mail.route(), released) {
+        outgoing.lifetime_start = outgoing.created.max(released);
+    }
+    Ok(outgoing)
 }
 
 /// Returns the entry of a route whose next attempt is due first; `None` if there is none.
@@ -58,7 +59,7 @@ pub fn next_outgoing(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoin
     };
     let row = rows.get(&key::outgoing(number))?;
     let row = row.ok_or(DecodeError::Missing("outgoing queue entry"))?;
-    Ok(Some(rows_of_mail::decode(&row)?))
+    entry(rows, &row).map(Some)
 }
 
 /// Returns a summary of the queue, with the next entry of a route; `None` if it has none.
@@ -97,8 +98,8 @@ pub fn outgoing_after(
     }
     let mut found = Vec::new();
     scan(rows, &range, &mut |_, value| {
-        found.push(rows_of_mail::decode(value)?);
+        found.push(value.clone());
         Ok(found.len() < count)
     })?;
-    Ok(found)
+    found.iter().map(|row| entry(rows, row)).collect()
 }

@@ -102,7 +102,7 @@ fn script_commands() -> [Command; 3] {
         content: DeliveryContent::Inline(Bytes::from_static(b"text")),
         notify_owner: false,
         fallback: None,
-        team_copy: None,
+        expansion: None,
     };
     let tracking = TrackingRecord {
         key: TRACKING_KEY,

@@ -5,7 +5,7 @@ use super::proto;
 use crate::command::AccountCommand;
 use crate::domain::{
     Domain, DomainChange, DomainCommand, DomainField, DomainId, DomainName, DomainPolicy, DomainSettings,
-    Member, MemberChange, MemberCheck,
+    Hosting, Member, MemberChange, MemberCheck,
 };
 use crate::error::DecodeError;
 use crate::links::{Link, LinkChange};
@@ -37,6 +37,7 @@ impl From<&DomainSettings> for proto::DomainSettings {
             suspended: settings.is_suspended,
             sharing: settings.sharing.map(|policy| policy.as_str().to_owned()),
             alias_of: settings.alias_of.as_ref().map(ToString::to_string),
+            hosting: settings.hosting.name().map(str::to_owned),
         }
     }
 }
@@ -52,6 +53,7 @@ impl TryFrom<proto::DomainSettings> for DomainSettings {
             is_suspended: settings.suspended,
             sharing: sharing(settings.sharing)?,
             alias_of: settings.alias_of.as_deref().map(domain_name).transpose()?,
+            hosting: Hosting::named(settings.hosting.as_deref()).ok_or(DecodeError::Unknown("hosting"))?,
         })
     }
 }

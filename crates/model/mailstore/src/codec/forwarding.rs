@@ -1,10 +1,12 @@
 //! Team addresses, forwards and vacation replies.
 
-use super::field::{address, addresses, optional, required, texts};
+use super::field::{account_id, address, bytes_of, optional, required};
 use super::proto;
 use super::proto::forwarding_command::Kind;
+use super::proto::target::Binding as WireBinding;
 use crate::error::DecodeError;
 use crate::forwarding::{Forward, Forwarding, ForwardingCommand, TargetChange, Vacation};
+use crate::target::{Binding, BoundTargets, Target};
 use crate::time::Timestamp;
 
 impl From<&Forwarding> for proto::Forwarding {
@@ -27,24 +29,83 @@ impl TryFrom<proto::Forwarding> for Forwarding {
     }
 }
 
-impl From<&Forward> for proto::Forward {
-    fn from(forward: &Forward) -> Self {
+impl From<&Forward<Target>> for proto::Forward {
+    fn from(forward: &Forward<Target>) -> Self {
         Self {
-            targets: texts(&forward.targets),
+            targets: unbound(&forward.targets),
+            bound: bound(&forward.targets),
             keeps_copy: forward.keeps_copy,
         }
     }
 }
 
-impl TryFrom<proto::Forward> for Forward {
+impl TryFrom<proto::Forward> for Forward<Target> {
     type Error = DecodeError;
 
     fn try_from(forward: proto::Forward) -> Result<Self, DecodeError> {
         Ok(Self {
-            targets: addresses(&forward.targets)?,
+            targets: targets(&forward.targets, forward.bound)?,
             keeps_copy: forward.keeps_copy,
         })
     }
+}
+
+impl From<&Target> for proto::Target {
+    fn from(target: &Target) -> Self {
+        let binding = match &target.binding {
+            Binding::Unbound => WireBinding::Unbound(proto::Unit {}),
+            Binding::Elsewhere => WireBinding::Elsewhere(proto::Unit {}),
+            Binding::Pending => WireBinding::Pending(proto::Unit {}),
+            Binding::Orphaned => WireBinding::Orphaned(proto::Unit {}),
+            Binding::Account { id, detail } => WireBinding::Account(proto::TargetAccount {
+                id: bytes_of(&id.0),
+                detail: detail.clone(),
+            }),
+        };
+        Self {
+            address: target.address.to_string(),
+            binding: Some(binding),
+        }
+    }
+}
+
+impl TryFrom<proto::Target> for Target {
+    type Error = DecodeError;
+
+    fn try_from(target: proto::Target) -> Result<Self, DecodeError> {
+        Ok(Self {
+            address: address(&target.address)?,
+            binding: match target
+                .binding
+                .ok_or(DecodeError::Unknown("binding of a target"))?
+            {
+                WireBinding::Unbound(_) => Binding::Unbound,
+                WireBinding::Elsewhere(_) => Binding::Elsewhere,
+                WireBinding::Pending(_) => Binding::Pending,
+                WireBinding::Orphaned(_) => Binding::Orphaned,
+                WireBinding::Account(account) => Binding::Account {
+                    id: account_id(&account.id)?,
+                    detail: account.detail,
+                },
+            },
+        })
+    }
+}
+
+/// Returns the targets that are written as plain addresses, which every version reads.
+fn unbound(targets: &BoundTargets) -> Vec<String> {
+    let unbound = targets.iter().filter(|target| target.binding == Binding::Unbound);
+    unbound.map(|target| target.address.to_string()).collect()
+}
+
+fn bound(targets: &BoundTargets) -> Vec<proto::Target> {
+    let bound = targets.iter().filter(|target| target.binding != Binding::Unbound);
+    bound.map(Into::into).collect()
+}
+
+fn targets(unbound: &[String], bound: Vec<proto::Target>) -> Result<BoundTargets, DecodeError> {
+    let unbound = unbound.iter().map(|text| address(text).map(Target::from));
+    unbound.chain(bound.into_iter().map(Target::try_from)).collect()
 }
 
 impl From<&Vacation> for proto::Vacation {
@@ -83,14 +144,27 @@ impl From<&ForwardingCommand> for proto::ForwardingCommand {
                 is_from_source,
             } => Kind::MakeTeam(proto::Team {
                 creates: creates.as_ref().map(ToString::to_string),
-                targets: texts(targets),
+                targets: unbound(targets),
+                bound: bound(targets),
                 from_source: *is_from_source,
             }),
             ForwardingCommand::ChangeTargets(change) => Kind::ChangeTargets(proto::TargetChange {
                 replaces: change.replaces,
-                added: texts(&change.added),
-                removed: texts(&change.removed),
+                added: unbound(&change.added),
+                removed: unbound(&change.removed),
+                added_bound: bound(&change.added),
+                removed_bound: bound(&change.removed),
             }),
+            ForwardingCommand::Rebind(pairs) => {
+                let pairs = pairs.iter().map(|(from, to)| proto::Rebinding {
+                    from: Some(from.into()),
+                    to: Some(to.into()),
+                });
+                Kind::Rebind(proto::Rebindings {
+                    pairs: pairs.collect(),
+                })
+            }
+            ForwardingCommand::MarkAsTarget => Kind::MarkAsTarget(proto::Unit {}),
         };
         Self { kind: Some(kind) }
     }
@@ -107,14 +181,25 @@ impl TryFrom<proto::ForwardingCommand> for ForwardingCommand {
                 Kind::EndVacation(_) => Self::SetVacation(None),
                 Kind::MakeTeam(team) => Self::MakeTeam {
                     creates: team.creates.as_deref().map(address).transpose()?,
-                    targets: addresses(&team.targets)?,
+                    targets: targets(&team.targets, team.bound)?,
                     is_from_source: team.from_source,
                 },
                 Kind::ChangeTargets(change) => Self::ChangeTargets(TargetChange {
                     replaces: change.replaces,
-                    added: addresses(&change.added)?,
-                    removed: addresses(&change.removed)?,
+                    added: targets(&change.added, change.added_bound)?,
+                    removed: targets(&change.removed, change.removed_bound)?,
                 }),
+                Kind::Rebind(all) => {
+                    let pair =
+                        |pair: proto::Rebinding| Ok((required(pair.from, "from")?, required(pair.to, "to")?));
+                    Self::Rebind(
+                        all.pairs
+                            .into_iter()
+                            .map(pair)
+                            .collect::<Result<_, DecodeError>>()?,
+                    )
+                }
+                Kind::MarkAsTarget(_) => Self::MarkAsTarget,
             },
         )
     }

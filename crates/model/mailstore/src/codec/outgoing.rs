@@ -4,8 +4,8 @@ use super::field::{account_id, address, all, bytes_of, each, fixed, optional};
 use super::proto;
 use crate::error::DecodeError;
 use crate::outgoing::{
-    DeliverBy, DsnNotify, DsnReturn, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient,
-    QueuedMail, TeamCopy,
+    DeliverBy, DsnNotify, DsnReturn, Expansion, OutgoingCommand, OutgoingMail, OutgoingNumber,
+    OutgoingRecipient, QueuedMail,
 };
 use crate::ports::{DeliveryContent, MessageKey};
 use crate::time::Timestamp;
@@ -81,11 +81,9 @@ impl From<&OutgoingMail> for proto::OutgoingMail {
             }),
             owner_hears: mail.notify_owner,
             fallback: mail.fallback.as_deref().map(Into::into),
-            team_copy: mail.team_copy.map(|copy| proto::TeamCopy {
-                local_key: match copy {
-                    TeamCopy::Local(key) => Some(bytes_of(&key.0)),
-                    TeamCopy::Relayed => None,
-                },
+            team_copy: mail.expansion.map(|expansion| proto::TeamCopy {
+                local_key: mail.local_key().map(|key| bytes_of(&key.0)),
+                of_forward: matches!(expansion, Expansion::Forward(_)),
             }),
         }
     }
@@ -114,7 +112,7 @@ impl TryFrom<proto::OutgoingMail> for OutgoingMail {
             },
             notify_owner: mail.owner_hears,
             fallback: optional(mail.fallback)?.map(Box::new),
-            team_copy: optional(mail.team_copy)?,
+            expansion: optional(mail.team_copy)?,
         })
     }
 }
@@ -201,13 +199,17 @@ impl From<proto::DeliverBy> for DeliverBy {
     }
 }
 
-impl TryFrom<proto::TeamCopy> for TeamCopy {
+impl TryFrom<proto::TeamCopy> for Expansion {
     type Error = DecodeError;
 
     fn try_from(copy: proto::TeamCopy) -> Result<Self, DecodeError> {
-        Ok(match copy.local_key {
-            Some(key) => Self::Local(MessageKey(fixed(&key, "message key")?)),
-            None => Self::Relayed,
+        let key = copy
+            .local_key
+            .map(|key| fixed(&key, "message key").map(MessageKey));
+        Ok(match key.transpose()? {
+            Some(key) if copy.of_forward => Self::Forward(key),
+            Some(key) => Self::Team(key),
+            None => Self::TeamRelayed,
         })
     }
 }

@@ -16,6 +16,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             special_names: names.collect(),
             is_from_user: policy.origin.map(|origin| origin == Origin::User),
             has_wide_limits: policy.has_wide_limits,
+            records_release: policy.records_release,
             events: policy.events.0,
         }
     }
@@ -34,6 +35,7 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
                 false => Origin::System,
             }),
             has_wide_limits: policy.has_wide_limits,
+            records_release: policy.records_release,
             events: EventKinds(policy.events),
         })
     }

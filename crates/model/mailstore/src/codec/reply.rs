@@ -223,6 +223,8 @@ one_to_one! {
     Rejection::Forwarding(ForwardingError::NotTeam) => NotTeam Rejection::Forwarding(ForwardingError::NotTeam),
     Rejection::Forwarding(ForwardingError::NoSmarthost) => NoSmarthost Rejection::Forwarding(ForwardingError::NoSmarthost),
     Rejection::Forwarding(ForwardingError::SwitchedOff) => RedirectsOff Rejection::Forwarding(ForwardingError::SwitchedOff),
+    Rejection::Forwarding(ForwardingError::SendingOff) => SendingOff Rejection::Forwarding(ForwardingError::SendingOff),
+    Rejection::Domain(DomainError::ForeignAliases) => DomainHasForeignAliases Rejection::Domain(DomainError::ForeignAliases),
     Rejection::Domain(DomainError::Missing) => NoSuchDomain Rejection::Domain(DomainError::Missing),
     Rejection::Domain(DomainError::Exists) => DomainExists Rejection::Domain(DomainError::Exists),
     Rejection::Domain(DomainError::InUse) => DomainInUse Rejection::Domain(DomainError::InUse),

@@ -24,8 +24,8 @@ pub struct Recipient {
     pub detail: Option<String>,
     /// The backend that serves the account and receives the mail, if any.
     pub backend: Option<BackendServer>,
-    /// Whether the account is a team address.
-    pub is_team: bool,
+    /// Whether the account is a team address or has a forward.
+    pub passes_on: bool,
 }
 
 /// Why a recipient was refused at RCPT TO.
@@ -64,12 +64,12 @@ pub struct MessageKey(pub [u8; 16]);
 /// Whether copies of a message may reach an account in several transactions. It stores one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Overlap {
-    /// No team address is involved.
+    /// No team address or forward is involved.
     #[default]
     None,
-    /// The transaction has a team address among its recipients. Set by the router.
+    /// The transaction has a team address or a forward among its recipients. Set by the router.
     BesideTeam,
-    /// A team address passes the message on.
+    /// A team address or a forward passes the message on.
     FromTeam(MessageKey),
 }
 
@@ -129,7 +129,7 @@ pub trait Delivery: Send + Sync {
 /// What an MTA asks besides whether a recipient exists. Only a process with the `lmtp` role may call it.
 #[async_trait]
 pub trait MtaDirectory: Send + Sync {
-    /// Returns whether mail for a domain is delivered here: it exists, or the settings name a backend for it.
+    /// Returns whether mail for a domain is delivered here: it is [hosted](crate::domain::Hosting), or the settings name a backend for it.
     ///
     /// # Errors
     /// If that is unknown at present.

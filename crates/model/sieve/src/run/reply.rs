@@ -173,7 +173,8 @@ impl Run<'_, '_> {
         if is_own(sender) {
             return Some("the sender is the recipient");
         }
-        if AUTOMATIC.contains(&local.as_str()) || local.starts_with("owner-") || local.ends_with("-request") {
+        let local = before_rewriting(&local);
+        if AUTOMATIC.contains(&local) || local.starts_with("owner-") || local.ends_with("-request") {
             return Some("the sender is an automated address");
         }
         if let Some(reason) = self.automated_reason() {
@@ -295,4 +296,19 @@ impl Run<'_, '_> {
         });
         copy.transpose()
     }
+}
+
+/// Returns the local part that a forwarder has wrapped by the Sender Rewriting Scheme, or else the given one. It is in lower case.
+fn before_rewriting(local: &str) -> &str {
+    // `SRS0=hash=time=domain=local`, which a second forwarder turns into `SRS1=hash=first==hash=time=domain=local`.
+    let wrapped = match local.split_at_checked(4) {
+        Some(("srs0", rest)) => rest.get(1..),
+        Some(("srs1", rest)) => rest
+            .get(1..)
+            .and_then(|rest| rest.splitn(3, '=').nth(2)?.get(1..)),
+        _ => None,
+    };
+    wrapped
+        .and_then(|wrapped| wrapped.splitn(4, '=').nth(3))
+        .unwrap_or(local)
 }

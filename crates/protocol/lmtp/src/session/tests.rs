@@ -25,7 +25,7 @@ fn recipient(address: &EnvelopeAddress) -> Recipient {
         account: AccountId(id),
         detail: None,
         backend: None,
-        is_team: false,
+        passes_on: false,
     }
 }
 
@@ -261,7 +261,7 @@ fn duplicate_recipients_share_one_delivery() {
             address,
             detail,
             backend: None,
-            is_team: false,
+            passes_on: false,
         }));
     }
     let (distinct, indexes) = session.transaction().expect("a transaction").distinct();

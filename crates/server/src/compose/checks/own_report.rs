@@ -106,6 +106,7 @@ impl OwnReport {
             },
             last_backup: self.backup_stats().map(|stats| last_backup(&stats)),
             leftover_domains: self.node.as_ref().map(Node::leftover_domains).unwrap_or_default(),
+            orphaned_targets: self.node.as_ref().map(Node::orphaned_targets).unwrap_or_default(),
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             foreign_callers: self.members.foreign_callers(),
             waits: self.waits.report(),

@@ -59,6 +59,9 @@ impl Restorer {
         } else if !self.request.is_dry_run {
             self.add_annotations_of_others(target, saved).await?;
         }
+        if !is_copy {
+            self.add_queue(target, saved).await?;
+        }
         list_omissions(target, rows, is_copy)
     }
 
@@ -133,6 +136,9 @@ impl Restorer {
                     "{what}: had been removed by the time of this state, and is kept"
                 ));
             }
+        }
+        if target.is_outdated && !is_copy {
+            self.add_queue(target, saved).await?;
         }
         match target.is_outdated {
             true => list_omissions(target, &saved.state.rows, is_copy),
@@ -283,12 +289,6 @@ fn is_copy(target: &Target, saved: Saved<'_>) -> bool {
 
 /// Lists the mail that a saved account holds outside its mailboxes.
 fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Result<(), StoreError> {
-    let waiting = read::outgoing_count(rows)?;
-    if waiting > 0 && !is_copy {
-        target.fail(format!(
-            "{waiting} queued outgoing messages not restored: they may have been sent already"
-        ));
-    }
     if let Some(transfer) = read::next_transfer(rows)?.filter(|_| !is_copy) {
         let to = transfer.to;
         target.fail(format!(

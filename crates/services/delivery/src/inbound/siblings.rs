@@ -1,5 +1,5 @@
 //! Deduplicates actions when several recipients of a transaction resolve to one account, by aliases or subaddresses.
-//! Copies that come through team addresses count as such recipients.
+//! Copies that come through team addresses and forwards count as such recipients.
 //!
 //! Scripts run for each recipient, and their decisions are merged: each mailbox and each redirect address gets the
 //! message once. The first delivery records its actions, and the others skip them.
@@ -52,6 +52,11 @@ impl Inbound {
                 (kind, format!("{}\0{}", shared.owner, shared.keep.mailbox))
             })
             .await?;
+        // The expansion has its own record.
+        let mut copies: Vec<_> = decision
+            .outgoing
+            .extract_if(.., |mail| mail.expansion.is_some())
+            .collect();
         first
             .retain(&mut decision.outgoing, |mail| {
                 let recipients: Vec<&str> = mail.recipients.iter().map(|to| to.address.as_str()).collect();
@@ -59,7 +64,9 @@ impl Inbound {
                 // Addresses compare as they do within one run of a script.
                 (kind, recipients.join("\0").to_ascii_lowercase())
             })
-            .await
+            .await?;
+        decision.outgoing.append(&mut copies);
+        Ok(())
     }
 }
 

@@ -21,13 +21,7 @@ const DELIVERED_MAX: usize = 2;
 impl Incoming<'_> {
     /// Builds the mail by which a team address passes the message on, without recipients. Returns `None` on a mail loop.
     pub(crate) async fn passed_on(&self) -> Result<Option<OutgoingMail>, StoreError> {
-        let mail = self.forwarded(Vec::new(), None).await?;
-        // Only the copies that leave the cluster get another sender.
-        Ok(mail.map(|mail| OutgoingMail {
-            sender: self.envelope.sender.clone(),
-            notify_owner: false,
-            ..mail
-        }))
+        self.forwarded(Vec::new(), None).await
     }
 
     /// Builds the redirect of the message, or of a script's modified version, leaving its bytes unchanged. Returns
@@ -71,7 +65,7 @@ impl Incoming<'_> {
             content,
             notify_owner: true,
             fallback: None,
-            team_copy: None,
+            expansion: None,
         }))
     }
 }

@@ -7,8 +7,8 @@ use futures::future::BoxFuture;
 use futures::stream::try_unfold;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::command::{Command, Subject};
+use mailstore::outgoing::Route;
 use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
-use mailstore::outgoing::{Route, TeamCopy};
 use mailstore::ports::{BoxStream, QueueScope};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -95,32 +95,29 @@ impl Outbox {
                 after: Some(last.number),
             });
             let matching = found.into_iter().filter(|outgoing| filter.matches(outgoing));
-            let page = matching.map(|outgoing| QueuedMail {
-                account,
-                address: address.clone(),
-                number: outgoing.number,
-                sender: outgoing.mail.sender,
-                recipients: outgoing
-                    .mail
-                    .recipients
-                    .into_iter()
-                    .map(|to| to.address)
-                    .collect(),
-                created: outgoing.created,
-                attempts: outgoing.attempts,
-                due: outgoing.due,
-                // Mail that is due is only waiting for a connection.
-                last_result: hold
-                    .clone()
-                    .or(send_error.clone().filter(|_| outgoing.due <= now))
-                    .filter(|_| {
-                        outgoing
-                            .mail
-                            .team_copy
-                            .is_none_or(|copy| copy == TeamCopy::Relayed)
-                    })
-                    .or(outgoing.last_result),
-            });
+            let page = matching
+                .map(|outgoing| (outgoing.mail.route(), outgoing))
+                .map(|(route, outgoing)| QueuedMail {
+                    account,
+                    address: address.clone(),
+                    number: outgoing.number,
+                    sender: outgoing.mail.sender,
+                    recipients: outgoing
+                        .mail
+                        .recipients
+                        .into_iter()
+                        .map(|to| to.address)
+                        .collect(),
+                    created: outgoing.created,
+                    attempts: outgoing.attempts,
+                    due: outgoing.due,
+                    // Mail that is due is only waiting for a connection.
+                    last_result: hold
+                        .clone()
+                        .or(send_error.clone().filter(|_| outgoing.due <= now))
+                        .filter(|_| route == Route::Smarthost)
+                        .or(outgoing.last_result),
+                });
             Ok::<_, StoreError>((page.collect(), next))
         };
         let page = self
@@ -153,6 +150,44 @@ impl Outbox {
         Ok(())
     }
 
+    /// Ends an attempt that an earlier leader has begun, so that the mail can be retried before its claim expires.
+    ///
+    /// # Errors
+    /// When it cannot be committed.
+    pub async fn end_lost_attempt(
+        &self,
+        account: AccountId,
+        number: OutgoingNumber,
+    ) -> Result<(), StoreError> {
+        let claimed = self.entry(account, number).await?;
+        let claimed = claimed.filter(|outgoing| outgoing.attempts > 0 && outgoing.last_result.is_none());
+        let Some(outgoing) = claimed.filter(|_| !self.sending.lock().contains(&(account, number))) else {
+            return Ok(());
+        };
+        tracing::info!(%account, number = number.0, "retrying mail whose attempt was interrupted; it may arrive twice");
+        let record = OutgoingCommand::RecordAttempt {
+            number,
+            attempts: outgoing.attempts,
+            due: outgoing.due,
+            last_result: Some("the attempt was interrupted".to_owned()),
+        };
+        self.store
+            .propose_for(Subject::Account(account), None, Command::Outgoing(record))
+            .await
+            .map(drop)
+    }
+
+    async fn entry(
+        &self,
+        account: AccountId,
+        number: OutgoingNumber,
+    ) -> Result<Option<Outgoing>, StoreError> {
+        let found = self.store.read_account(account, move |rows| {
+            Ok(read::outgoing_after(rows, Some(before(number)), 1)?)
+        });
+        Ok(found.await?.pop().filter(|outgoing| outgoing.number == number))
+    }
+
     /// Removes mail from the queue as a permanent failure. An attempt that is in progress may still deliver it.
     ///
     /// # Errors
@@ -164,12 +199,7 @@ impl Outbox {
         removal: QueueRemoval,
     ) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
-            let found = self.store.read_account(account, move |rows| {
-                let mut found =
-                    read::outgoing_after(rows, Some(before(number)), 1).map_err(StoreError::from)?;
-                Ok(found.pop().filter(|outgoing| outgoing.number == number))
-            });
-            let Some(outgoing) = found.await? else {
+            let Some(outgoing) = self.entry(account, number).await? else {
                 return Ok(());
             };
             let stopped = RecipientStatus::Refused(Refusal::local(STOPPED));

@@ -30,14 +30,15 @@ impl Outbox {
         account: AccountId,
         decision: &Decision,
     ) -> Result<Option<&'static str>, StoreError> {
-        if decision.outgoing.is_empty() || self.smarthost.is_none() {
+        let sent = || decision.outgoing.iter().filter(|mail| mail.expansion.is_none());
+        if sent().next().is_none() || self.smarthost.is_none() {
             return Ok(None);
         }
         if self.store.read_account(account, tables::account).await?.state != AccountState::Active {
             tracing::debug!(%account, "the account is not active; its script sends nothing");
             return Ok(Some("The message was not sent: the account is suspended."));
         }
-        let recipients = decision.outgoing.iter().map(|mail| mail.recipients.len()).sum();
+        let recipients = sent().map(|mail| mail.recipients.len()).sum();
         let is_admitted = self.store.admit_recipients(account, recipients);
         Ok((!is_admitted).then_some(
             "The message was not sent: the scripts of the account have sent too much mail in the last hour.",
@@ -45,7 +46,8 @@ impl Outbox {
     }
 
     /// Drops the outgoing mail of a decision if there is a `refusal`, no smarthost or no room in the account's queue. Unless a
-    /// mailbox of the account gets the message, it is then kept as `usual` says.
+    /// mailbox of the account gets the message, it is then kept as `usual` says. Local copies need only the room, and a team address has
+    /// its own rules.
     ///
     /// # Errors
     /// When the tables cannot be read.
@@ -56,12 +58,13 @@ impl Outbox {
         usual: Keep,
         refusal: Option<&str>,
     ) -> Result<Decision, StoreError> {
-        if decision.outgoing.is_empty() {
+        if decision.outgoing.iter().all(OutgoingMail::is_of_team) {
             return Ok(decision);
         }
+        let mut is_dropped: fn(&mut OutgoingMail) -> bool = |mail| mail.expansion.is_none();
         let cause = if let Some(refusal) = refusal {
             refusal
-        } else if self.smarthost.is_none() {
+        } else if self.smarthost.is_none() && decision.outgoing.iter_mut().any(is_dropped) {
             self.log_missing_smarthost();
             "The message was not sent: no smarthost is configured."
         } else {
@@ -73,9 +76,10 @@ impl Outbox {
                 return Ok(decision);
             }
             self.log_full_queue(account);
+            is_dropped = |mail| !mail.is_of_team();
             "The message was not sent: the outgoing queue of the account is full."
         };
-        let dropped = std::mem::take(&mut decision.outgoing);
+        let dropped: Vec<_> = decision.outgoing.extract_if(.., is_dropped).collect();
         let source = dropped.into_iter().find_map(|mail| mail.fallback?.source);
         let failed = source.map(|source| failure_of(source, cause, self.store.steady_now()));
         decision.failed_action = decision.failed_action.or(failed);
@@ -101,7 +105,7 @@ impl Outbox {
         let Some((recipient, status)) = statuses.iter().find(|(_, status)| status.is_failure()) else {
             return Ok(());
         };
-        if outgoing.mail.team_copy.is_some() && !outgoing.mail.sender.is_empty() {
+        if outgoing.mail.is_of_team() && !outgoing.mail.sender.is_empty() {
             // A removed team address keeps nothing, so the copy waits until the sender can be told.
             let state = self.store.read_account(account, tables::account).await?.state;
             if matches!(state, AccountState::Removed { .. }) {
@@ -112,7 +116,7 @@ impl Outbox {
         let cause = format!("The message was not sent to {}: {reason}", recipient.address);
         let (fallback, inline_blobs) = match &outgoing.mail.fallback {
             Some(fallback) => (Fallback::clone(fallback), Vec::new()),
-            None if is_redirect(&outgoing.mail) || outgoing.mail.team_copy.is_some() => {
+            None if is_redirect(&outgoing.mail) || outgoing.mail.expansion.is_some() => {
                 self.derive_fallback(account, outgoing).await?
             }
             None => return Ok(()),

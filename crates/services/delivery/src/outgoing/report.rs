@@ -64,7 +64,7 @@ impl Report<'_> {
             content: DeliveryContent::Inline(self.message_bytes().into()),
             notify_owner: true,
             fallback: None,
-            team_copy: None,
+            expansion: None,
         }
     }
 
@@ -259,9 +259,10 @@ mod tests {
                 content: DeliveryContent::Inline(Bytes::new()),
                 notify_owner: true,
                 fallback: None,
-                team_copy: None,
+                expansion: None,
             },
             created: Timestamp(1_767_225_600_000),
+            lifetime_start: Timestamp(1_767_225_600_000),
             attempts: 3,
             due: Timestamp(0),
             last_result: None,

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use mailstore::command::{Command, Subject};
 use mailstore::outgoing::Route;
-use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient};
+use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient};
 use mailstore::ports::DeliveryContent;
 use mailstore::time::Timestamp;
-use mailstore::{ErrorKind, StoreError};
+use mailstore::{AccountId, ErrorKind, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use opentelemetry::KeyValue;
@@ -43,6 +43,22 @@ pub(super) struct Attempt {
     pub(super) until: Timestamp,
     /// Whether the smarthost is unreachable, so that no DSN can be sent either.
     pub(super) is_unreachable: bool,
+}
+
+/// Marks an entry as being sent by this node, until it is dropped.
+struct Sending<'a>(&'a Outbox, (AccountId, OutgoingNumber));
+
+impl<'a> Sending<'a> {
+    fn begin(outbox: &'a Outbox, entry: (AccountId, OutgoingNumber)) -> Self {
+        outbox.sending.lock().insert(entry);
+        Self(outbox, entry)
+    }
+}
+
+impl Drop for Sending<'_> {
+    fn drop(&mut self) {
+        self.0.sending.lock().remove(&self.1);
+    }
 }
 
 impl Outbox {
@@ -107,13 +123,14 @@ impl Outbox {
             is_unreachable: false,
             outgoing,
         };
+        let _sending = Sending::begin(self, (queue.account, attempt.outgoing.number));
         // Claims the message, so that no other leader sends it.
         if let Err(error) = self.commit_attempt(queue, &attempt, (attempt.until, None)).await {
             *kept = Some(connection);
             return Err(SendFailure::Storage(error));
         }
         let mail = &attempt.outgoing.mail;
-        if mail.team_copy.is_some() && attempt.count == 1 {
+        if mail.is_of_team() && attempt.count == 1 {
             self.store.charge_copies(queue.account, mail.recipients.len());
         }
         let sent = tokio::time::timeout(time, self.send(queue, mail, &mut *connection)).await;
@@ -146,8 +163,12 @@ impl Outbox {
                 .query_group(queue.group, Subject::Account(queue.account), query);
             let oldest = found.await.ok().and_then(|mut found| found.pop());
             let now = self.store.steady_now();
-            let is_overdue =
-                |mail: &Outgoing| mail.created.after(options.lifetime).after(options.pause_max) <= now;
+            let is_overdue = |mail: &Outgoing| {
+                mail.lifetime_start
+                    .after(options.lifetime)
+                    .after(options.pause_max)
+                    <= now
+            };
             let Some(outgoing) = oldest.filter(is_overdue) else {
                 return has_given_up;
             };
@@ -231,7 +252,7 @@ impl Outbox {
     ) {
         let options = &self.options;
         let outgoing = &attempt.outgoing;
-        let is_over = self.store.steady_now() >= outgoing.created.after(options.lifetime);
+        let is_over = self.store.steady_now() >= outgoing.lifetime_start.after(options.lifetime);
         let recipients = outgoing.mail.recipients.iter();
         let statuses = recipients.zip(
             results
@@ -248,7 +269,7 @@ impl Outbox {
         let (mut waiting, mut settled): (Vec<_>, Vec<_>) = statuses.into_iter().partition(is_deferred);
         // A team address has nobody who would read a kept message, so the sender is told instead, if that is possible.
         let can_bounce = !outgoing.mail.sender.is_empty() && self.has_smarthost() && !attempt.is_unreachable;
-        let is_reported = outgoing.mail.team_copy.is_some() && can_bounce;
+        let is_reported = outgoing.mail.is_of_team() && can_bounce;
         let failed = if is_reported { &[] } else { settled.as_slice() };
         let handled = match self.keep_if_failed(queue.account, outgoing, failed).await {
             Ok(()) => self.report_status(queue, attempt, &settled).await,
@@ -343,7 +364,7 @@ impl Outbox {
             result,
             reply = reply.map(|reply| reply.code),
             status = refusal.map(|refusal| refusal.status.as_str()),
-            "mail of a {}", if attempt.outgoing.mail.team_copy.is_some() { "team address" } else { "script" }
+            "mail of a {}", if attempt.outgoing.mail.is_of_team() { "team address" } else { "script" }
         );
     }
 }

@@ -1,16 +1,15 @@
-//! Passes on the mail that team addresses have queued.
+//! Passes on the copies that team addresses and forwards have queued for targets in this cluster.
 //!
-//! Every target is first looked up in this cluster. A local one gets its copy by the path of incoming mail, where the message's
-//! key makes a repeated attempt harmless, so no attempt is committed beforehand. The others are queued again for the smarthost.
-//! A deferred copy is queued again too, bound to its account.
+//! A target gets its copy by the path of incoming mail, where the message's key makes a repeated attempt harmless, so no attempt is
+//! committed beforehand. One that turns out to be elsewhere is queued again for the smarthost. A deferred copy that has no account yet
+//! is queued again too, bound to it.
 
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::command::{Command, Subject};
-use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient, Route, TeamCopy};
+use mailstore::outgoing::{Expansion, Outgoing, OutgoingCommand, OutgoingMail, OutgoingRecipient, Route};
 use mailstore::ports::{
     Delivery, DeliveryEnvelope, DeliveryOutcome, MessageKey, Overlap, Recipient, RecipientRefusal,
 };
@@ -24,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::original::Original;
 use super::send::{Attempt, attempt_timeout};
 use super::{Outbox, PAUSE_MIN};
+use crate::inbound::LOOP;
 use crate::owner_notices::date;
 use crate::queues::AccountQueue;
 
@@ -44,7 +44,7 @@ impl Outbox {
             let mut status = self.queue_status(queue, Route::Local).await;
             let now = self.store.steady_now();
             if let (Err(error), Some(status)) = (passed, &mut status) {
-                tracing::info!(account = %queue.account, %error, "failed to pass on mail of a team address; will retry");
+                tracing::info!(account = %queue.account, %error, "failed to pass on mail to local targets; will retry");
                 status.due = status.due.max(now.after(PAUSE_MIN));
             }
             self.local_schedule.release(queue, status, now);
@@ -74,12 +74,12 @@ impl Outbox {
         if !external.is_empty() {
             self.hand_over(queue, &outgoing, external).await?;
         }
-        if let (Some(TeamCopy::Local(key)), false) = (outgoing.mail.team_copy, local.is_empty()) {
+        if let (Some(key), false) = (outgoing.mail.local_key(), local.is_empty()) {
             let (targets, recipients): (Vec<_>, Vec<_>) = local.into_iter().unzip();
             let mut outcomes = vec![deferred(); targets.len()];
             let stored = self.store_copies(router, (queue, &outgoing.mail, key), &recipients, &mut outcomes);
             if let Err(error) = stored.await {
-                tracing::info!(account = %queue.account, %error, "failed to store the copies of a team address; deferring them");
+                tracing::info!(account = %queue.account, %error, "failed to store the copies for local targets; deferring them");
             }
             results.extend(targets.into_iter().zip(outcomes));
         }
@@ -130,7 +130,7 @@ impl Outbox {
                 .sender_rewriting()
                 .map_or_else(|| sender.clone(), |rewriting| rewriting.rewritten(sender, now)),
             recipients: targets,
-            team_copy: Some(TeamCopy::Relayed),
+            expansion: outgoing.mail.is_of_team().then_some(Expansion::TeamRelayed),
             ..outgoing.mail.clone()
         };
         self.requeue(queue, outgoing, mail).await
@@ -174,8 +174,13 @@ impl Outbox {
         } else {
             ""
         };
+        let by = if mail.is_of_team() {
+            "team address"
+        } else {
+            "forward"
+        };
         let trace = format!(
-            "Return-Path: <{}>\r\nReceived: by {host} (team address){with}; {now}\r\n",
+            "Return-Path: <{}>\r\nReceived: by {host} ({by}){with}; {now}\r\n",
             mail.sender
         );
         let mut upload = router
@@ -200,8 +205,8 @@ impl Outbox {
         };
         let mut delivered = upload.deliver(envelope).await?;
         while let Some((index, outcome)) = delivered.next().await {
-            if let Some((result, recipient)) = outcomes.get_mut(index).zip(recipients.get(index)) {
-                *result = result_of(&outcome, recipient);
+            if let Some(result) = outcomes.get_mut(index) {
+                *result = result_of(&outcome);
             }
         }
         Ok(())
@@ -210,7 +215,7 @@ impl Outbox {
     /// Returns when an entry may be sent. External copies also wait for the budget of their team address.
     pub(super) fn due_within_budget(&self, queue: AccountQueue, outgoing: &Outgoing) -> Timestamp {
         let pause = self.store.copies_pause(queue.account);
-        match outgoing.mail.team_copy == Some(TeamCopy::Relayed) && !pause.is_zero() {
+        match outgoing.mail.expansion == Some(Expansion::TeamRelayed) && !pause.is_zero() {
             true => outgoing.due.max(self.store.steady_now().after(pause)),
             false => outgoing.due,
         }
@@ -224,10 +229,10 @@ impl Outbox {
         queue: AccountQueue,
         outgoing: &Outgoing,
     ) -> bool {
-        let is_over = outgoing.created.after(self.options.lifetime) <= self.store.steady_now();
+        let is_over = outgoing.lifetime_start.after(self.options.lifetime) <= self.store.steady_now();
         // While the smarthost is unreachable, nobody can be told.
         let is_throttled = is_over
-            && outgoing.mail.team_copy.is_some()
+            && outgoing.mail.is_of_team()
             && outgoing.attempts == 0
             && self.has_smarthost()
             && self.send_error.lock().is_none();
@@ -246,21 +251,15 @@ async fn resolve(
     router: &Router,
     target: &mut OutgoingRecipient,
 ) -> Result<Option<Recipient>, RecipientRefusal> {
-    let address = EnvelopeAddress::parse(&target.address).ok_or(RecipientRefusal::Unknown)?;
-    let recipient = match (router.resolve_target(&address).await, target.account) {
-        (Ok(Some(found)), bound) if bound.is_none_or(|account| account == found.account) => found,
-        // The account has been renamed or removed since the first attempt.
-        (Ok(_) | Err(RecipientRefusal::Unknown), Some(account)) => Recipient {
-            address,
-            account,
-            detail: None,
-            backend: None,
-            is_team: false,
-        },
-        (other, _) => return other,
+    let Some(recipient) = router.resolve_copy(&target.address, target.account).await? else {
+        return Ok(None);
     };
     target.account = Some(recipient.account);
-    router.check_target(recipient).await
+    let passes_on = router.check_account(recipient.account).await?;
+    Ok(passes_on.map(|passes_on| Recipient {
+        passes_on,
+        ..recipient
+    }))
 }
 
 fn deferred() -> RecipientResult {
@@ -276,10 +275,10 @@ fn refused(refusal: RecipientRefusal) -> RecipientResult {
     }
 }
 
-fn result_of(outcome: &DeliveryOutcome, recipient: &Recipient) -> RecipientResult {
+fn result_of(outcome: &DeliveryOutcome) -> RecipientResult {
     match outcome {
         DeliveryOutcome::Done => RecipientResult::Accepted { reports: false },
-        DeliveryOutcome::RejectedByScript(_) if recipient.is_team => {
+        DeliveryOutcome::RejectedByScript(reason) if reason == LOOP => {
             RecipientResult::Refused(Refusal::local("5.4.6"))
         }
         DeliveryOutcome::RejectedByScript(_) => RecipientResult::Refused(Refusal::local("5.7.1")),

@@ -31,6 +31,8 @@ pub struct AllQueuesDue {
     pub(crate) webhook_events: QueuesDue,
     /// Unfinished restores, which the leader finds in the same way and reports.
     pub restores: QueuesDue,
+    /// Targets that are not bound yet, which the leader also finds in that way.
+    pub targets: QueuesDue,
 }
 
 /// The accounts, slots and groups to check.
@@ -84,6 +86,7 @@ impl AllQueuesDue {
         self.imapsieve_events.slot(slot);
         self.webhook_events.slot(slot);
         self.restores.slot(slot);
+        self.targets.slot(slot);
     }
 
     /// Schedules a scan of the queues of a group that this node has become leader of.
@@ -93,6 +96,7 @@ impl AllQueuesDue {
         self.imapsieve_events.group(group);
         self.webhook_events.group(group);
         self.restores.group(group);
+        self.targets.group(group);
     }
 }
 

@@ -130,6 +130,16 @@ impl Schedule {
             (waiting + u64::from(status.waiting), Some(oldest))
         })
     }
+
+    /// Like [`waiting`](Self::waiting), for the queues that another schedule lacks.
+    pub(crate) fn waiting_outside(&self, other: &Self, leads: impl Fn(GroupId) -> bool) -> u64 {
+        let (queues, other) = (self.queues.lock(), other.queues.lock());
+        let own = queues
+            .known
+            .iter()
+            .filter(|(queue, _)| leads(queue.group) && !other.known.contains_key(queue));
+        own.map(|(_, entry)| u64::from(entry.status.waiting)).sum()
+    }
 }
 
 impl Queues {

@@ -22,7 +22,7 @@ use super::destination::Destination;
 use super::environment::ScriptEnvironment;
 use super::site::NamedScript;
 use super::stored::{SYSTEM_FLAGS, ScriptTrigger};
-use super::{SieveFilter, own_script};
+use super::{SieveFilter, generated, own_script};
 use crate::decision::{Decision, Keep, SharedKeep, failure_of};
 use crate::incoming::Incoming;
 
@@ -244,6 +244,10 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Logs that an action cannot be performed, and records the first such failure for the user's script.
     fn record_failure(&mut self, origin: &Origin, (action, target): (&str, &str), reason: &str) {
+        if self.incoming.is_for_team() {
+            // It has none of the mailboxes that the site's scripts expect.
+            return;
+        }
         let account = self.incoming.account;
         if let Some(logged) = self.filter.failed_actions.record(account, FAILURE_PACE) {
             let top = self.scripts.get(origin.script).map(|script| &script.name);
@@ -267,6 +271,14 @@ impl<'a> DecisionBuilder<'a> {
     /// Redirects the message unless that would loop. Returns whether it is redirected.
     async fn redirect(&mut self, redirect: Redirect) -> Result<bool, StoreError> {
         let changed = redirect.message.and_then(|message| self.render(message));
+        if self
+            .scripts
+            .get(redirect.origin.script)
+            .is_some_and(generated::is_expansion)
+        {
+            self.decision.passed_on = self.incoming.forwarded(Vec::new(), changed).await?;
+            return Ok(self.decision.passed_on.is_some());
+        }
         let to = OutgoingRecipient {
             address: redirect.to.clone(),
             reports: redirect.notify.as_deref().map(DsnNotify::named),
@@ -337,7 +349,7 @@ impl<'a> DecisionBuilder<'a> {
             content,
             notify_owner: false,
             fallback: None,
-            team_copy: None,
+            expansion: None,
         });
         Ok(())
     }

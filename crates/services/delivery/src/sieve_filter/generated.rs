@@ -12,6 +12,8 @@ use super::NamedScript;
 
 /// Its name in logs.
 const NAME: &str = "(forward and vacation)";
+/// The address of the redirect that stands for all targets.
+const TARGETS: &str = "targets@forward.invalid";
 /// Bytes in one encoded word (RFC 2047 §2).
 const WORD_BYTES: usize = 45;
 
@@ -31,11 +33,14 @@ pub(super) fn script(forwarding: &Forwarding, now: Timestamp) -> Result<Option<N
     }))
 }
 
+/// Returns whether a redirect in this script passes the message on to the targets of the team address or the forward.
+pub(super) fn is_expansion(script: &NamedScript) -> bool {
+    !script.is_own && script.name == NAME
+}
+
 /// Leaves the user's script all its redirects, and keeps it from sending a second vacation reply.
 pub(super) fn adapt(options: &mut RunOptions, forwarding: &Forwarding, now: Timestamp) {
-    if options.redirects_max > 0 {
-        options.redirects_max += forwarding.forward.targets.len();
-    }
+    options.redirects_max += usize::from(!forwarding.forward.targets.is_empty());
     options.has_one_vacation = active_vacation(forwarding, now).is_some();
 }
 
@@ -64,13 +69,9 @@ fn source(forwarding: &Forwarding, now: Timestamp) -> Option<String> {
     } else {
         ""
     };
-    commands.extend(
-        forwarding
-            .forward
-            .targets
-            .iter()
-            .map(|target| format!("redirect{copy} {};", quoted(target.as_str()))),
-    );
+    if !forwarding.forward.targets.is_empty() {
+        commands.push(format!("redirect{copy} \"{TARGETS}\";"));
+    }
     // Without `variables` and `encoded-character`, `${..}` is plain text.
     (!commands.is_empty()).then(|| {
         format!(

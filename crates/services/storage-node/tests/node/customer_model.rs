@@ -1,6 +1,7 @@
 //! Random sequences of calls by the site, customers, help desks and users, over a few domains and addresses that are removed, renamed
 //! and reused. The model does not predict results: it records who owns what, and checks that no success crosses a border.
 
+mod mail;
 mod portal;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -379,6 +379,32 @@ async fn one_of_overlapping_creations_wins() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn alias_from_before_the_upgrade_is_not_inherited() {
+    let site = Site::new(1, 1, FeatureLevel::BORDERS).await;
+    site.add(INFO).await;
+    site.router
+        .alias_add(&by_address(INFO), address("*@new.example"))
+        .await
+        .expect("an alias");
+    let upgrade = async {
+        tokio::time::sleep(std::time::Duration::from_secs(70)).await;
+        let raised = site
+            .world
+            .administrator()
+            .submit(&Command::RaiseFeatureLevel(FeatureLevel::IDENTITIES))
+            .await;
+        raised.expect("a response").expect("raised");
+        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    };
+    site.world.with_maintenance(upgrade).await;
+    let added = site
+        .router
+        .domain_add(&domain("new.example"), DomainSettings::default())
+        .await;
+    assert_eq!(added, Err(DomainError::ForeignAliases.into()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn leftovers_of_an_earlier_removal_are_reported() {
     let site = Site::new(1, 1, FeatureLevel::REST_API).await;
     site.add(INFO).await;

@@ -10,7 +10,12 @@ use crate::filtering::{activate, filter_with};
 use crate::support::{PASSWORD, by_address, uids_in};
 use crate::teams::{ANNA, BEN, OUTSIDE, Office, targets};
 
-async fn forward(office: &Office, from: &str, to: &[&str], keeps_copy: bool) -> Result<(), StoreError> {
+pub(crate) async fn forward(
+    office: &Office,
+    from: &str,
+    to: &[&str],
+    keeps_copy: bool,
+) -> Result<(), StoreError> {
     office
         .router
         .forward_set(
@@ -23,7 +28,7 @@ async fn forward(office: &Office, from: &str, to: &[&str], keeps_copy: bool) -> 
         .await
 }
 
-fn vacation(subject: &str, text: &str) -> Vacation {
+pub(crate) fn vacation(subject: &str, text: &str) -> Vacation {
     Vacation {
         subject: Some(subject.to_owned()),
         text: text.to_owned(),
@@ -80,7 +85,7 @@ async fn forward_that_cannot_work_is_refused() {
     );
     let office = Office::with(|machine| machine.smarthost = None).await;
     assert_eq!(
-        forward(&office, ANNA, &[BEN], true).await,
+        office.served(forward(&office, ANNA, &[OUTSIDE], true)).await,
         Err(ForwardingError::NoSmarthost.into())
     );
     assert_eq!(forward(&office, ANNA, &[], true).await, Ok(()));

@@ -109,6 +109,10 @@ impl FakeSmarthost {
         self.0.lock().is_unreachable = is_down;
     }
 
+    pub(crate) fn drop_next(&self) {
+        self.0.lock().behaviour.push_back(Behaviour::Drops);
+    }
+
     pub(crate) fn taken(&self) -> Vec<(String, Vec<u8>)> {
         self.0.lock().taken.clone()
     }
@@ -240,7 +244,7 @@ fn mail(recipients: &[&str], content: DeliveryContent) -> OutgoingMail {
         notify_owner: true,
         // The account has a copy.
         fallback: Some(Box::default()),
-        team_copy: None,
+        expansion: None,
     }
 }
 

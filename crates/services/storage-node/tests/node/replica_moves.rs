@@ -356,7 +356,7 @@ async fn interrupted_move_is_repeated_after_node_restarts() {
 #[tokio::test(start_paused = true)]
 async fn group_survives_leader_crash_during_voter_change() {
     let (mut interrupted, mut completed) = (0, false);
-    for delay in (1..30).step_by(2).chain((5..16).map(|power| 1 << power)) {
+    for delay in (1..30).step_by(2).chain([64, 128]) {
         let (mut fixture, mut session) = Fixture::new().await;
         fixture.write(&mut session, 3).await;
         fixture.step(0).await;

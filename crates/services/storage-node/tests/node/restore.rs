@@ -8,6 +8,7 @@ mod removed;
 mod repeated;
 mod rows;
 mod same_site;
+mod targets;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use futures::TryStreamExt;
 use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
 use mailstore::limits::{OUTGOING_MAX, TEAM_TARGETS_MAX};
-use mailstore::outgoing::{OutgoingCommand, OutgoingMail, OutgoingRecipient, QueueFilter, TeamCopy};
+use mailstore::outgoing::{Expansion, OutgoingCommand, OutgoingMail, OutgoingRecipient, QueueFilter};
 use mailstore::ports::{
     AccountPage, Administration, DeliveryOutcome, ForwardingAdministration, MtaDirectory, RecipientRefusal,
     SecretChange, TenantAdministration,
@@ -28,16 +28,18 @@ use crate::support::{PASSWORD, address, by_address, mailbox_id, messages_at_most
 pub(crate) const ANNA: &str = "anna@example.org";
 pub(crate) const BEN: &str = "ben@example.org";
 pub(crate) const OUTSIDE: &str = "cleo@example.net";
-const INFO: &str = "info@example.org";
-const SALES: &str = "sales@example.org";
-const HOUR: Duration = Duration::from_secs(3600);
+pub(crate) const INFO: &str = "info@example.org";
+pub(crate) const SALES: &str = "sales@example.org";
+pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
 /// One node with Anna and Ben.
 pub(crate) struct Office {
     pub(crate) world: World,
     pub(crate) router: Router,
     pub(crate) smarthost: FakeSmarthost,
-    source: Arc<FakeSource>,
+    pub(crate) source: Arc<FakeSource>,
+    /// The envelope sender of the next messages.
+    pub(crate) sender: &'static str,
     transactions: u8,
 }
 
@@ -51,7 +53,7 @@ impl Office {
     }
 
     /// Returns an office that gives up queued mail after ten minutes.
-    async fn impatient() -> Self {
+    pub(crate) async fn impatient() -> Self {
         Self::with(|machine| {
             let outgoing = &mut machine.options.node.outgoing;
             (outgoing.lifetime, outgoing.pause_max) = (HOUR / 6, HOUR / 12);
@@ -79,11 +81,12 @@ impl Office {
             world,
             smarthost,
             source,
+            sender: "ada@example.com",
             transactions: 0,
         }
     }
 
-    async fn team(&self, team: &str, all: &[&str]) -> Result<(), StoreError> {
+    pub(crate) async fn team(&self, team: &str, all: &[&str]) -> Result<(), StoreError> {
         let added = self.router.team_add(address(team), targets(all));
         self.world.with_maintenance(added).await.map(drop)
     }
@@ -97,14 +100,14 @@ impl Office {
         self.receive(&message, to).await
     }
 
-    async fn receive(&mut self, message: &str, to: &[&str]) -> Vec<DeliveryOutcome> {
+    pub(crate) async fn receive(&mut self, message: &str, to: &[&str]) -> Vec<DeliveryOutcome> {
         self.transactions += 1;
         let trace = format!(
             "Return-Path: <ada@example.com>\r\nReceived: by lmtp\r\n id {}\r\n",
             self.transactions
         );
         let mut envelope = envelope(&self.world, self.transactions);
-        envelope.sender = "ada@example.com".to_owned();
+        envelope.sender = self.sender.to_owned();
         let delivered = self.world.with_maintenance(async {
             let mut recipients = Vec::new();
             for address in to {
@@ -115,6 +118,15 @@ impl Office {
         let outcomes = delivered.await;
         self.wait(Duration::from_secs(5)).await;
         outcomes
+    }
+
+    /// Makes a call once the node's tasks have started.
+    pub(crate) async fn served<T>(&self, call: impl Future<Output = T>) -> T {
+        let started = async {
+            tokio::task::yield_now().await;
+            call.await
+        };
+        self.world.with_maintenance(started).await
     }
 
     pub(crate) async fn wait(&self, time: Duration) {
@@ -217,16 +229,10 @@ async fn full_mailbox_and_dead_smarthost_delay_only_their_own_copies() {
     office.smarthost.set_down(false);
     office.wait(HOUR).await;
     assert_eq!(office.stored(&[ANNA, BEN, INFO]).await, [3, 3, 0]);
-    let mut recipients = office.smarthost.recipients();
-    recipients.sort();
-    assert_eq!(recipients, [["ada@example.com"; 3], [OUTSIDE; 3]].concat());
     assert_eq!(
-        office
-            .sent()
-            .iter()
-            .filter(|mail| mail.contains("Status: 5.1.1"))
-            .count(),
-        3
+        office.smarthost.recipients(),
+        [OUTSIDE; 3],
+        "the pending target causes no bounce"
     );
 }
 
@@ -264,7 +270,7 @@ async fn external_copies_wait_for_the_budget_and_stop_with_the_domain() {
     office.send("A", &[INFO]).await;
     assert_eq!(
         office.smarthost.recipients().len(),
-        199,
+        200,
         "the budget, and one entry beyond it"
     );
     configure(&office.router, "example.org", |settings| {
@@ -276,7 +282,7 @@ async fn external_copies_wait_for_the_budget_and_stop_with_the_domain() {
     office.wait(24 * HOUR).await;
     assert_eq!(
         (office.smarthost.recipients().len(), office.stored(&[ANNA]).await),
-        (199, vec![2])
+        (200, vec![2])
     );
     configure(&office.router, "example.org", |settings| {
         settings.is_suspended = false
@@ -439,7 +445,7 @@ async fn team_address_is_no_account() {
         );
     }
     assert_eq!(
-        router.sender_logins(&address(INFO).into()).await,
+        office.served(router.sender_logins(&address(INFO).into())).await,
         Ok(vec![address(ANNA)])
     );
 }
@@ -489,7 +495,11 @@ async fn alias_of_several_users_follows_the_identity_source() {
     assert_eq!(office.stored(&USERS).await, [1, 3, 3]);
 
     share(&USERS[..2], false);
-    let senders = async || office.router.sender_logins(&address(INFO).into()).await;
+    let senders = async || {
+        office
+            .served(office.router.sender_logins(&address(INFO).into()))
+            .await
+    };
     assert_eq!(senders().await, Ok(vec![address(USERS[0]), address(USERS[1])]));
     source.users.lock().remove(INFO);
     assert_eq!(senders().await, Err(RecipientRefusal::Unknown));
@@ -630,7 +640,7 @@ fn external_copy() -> OutgoingMail {
         content: DeliveryContent::Inline("Subject: Old\r\n\r\n".into()),
         notify_owner: false,
         fallback: None,
-        team_copy: Some(TeamCopy::Relayed),
+        expansion: Some(Expansion::TeamRelayed),
     }
 }
 

@@ -6,12 +6,29 @@ use mailstore::account::AccountState;
 use mailstore::border::AccountMarks;
 use mailstore::forwarding::ForwardingError;
 use mailstore::ports::forwarding::*;
+use mailstore::target::{Binding, Target};
 use mailstore::time::Timestamp;
 
 use super::recorder::{Recorder, account, address, demo};
 use super::{DEMO, Fixture};
 
-pub(super) fn forward() -> Forward {
+pub(super) fn listed_forward() -> Forward<Target> {
+    let bindings = [
+        ("anna", Binding::Unbound),
+        ("ben", Binding::Pending),
+        ("cleo", Binding::Orphaned),
+    ];
+    let targets = bindings.map(|(name, binding)| Target {
+        address: address(&format!("{name}@example.net")),
+        binding,
+    });
+    Forward {
+        targets: targets.into(),
+        keeps_copy: true,
+    }
+}
+
+fn forward() -> Forward {
     Forward {
         targets: [address("anna@example.net")].into(),
         keeps_copy: true,

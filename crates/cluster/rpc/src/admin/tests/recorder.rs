@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::forwarding::{forward, vacation};
+use super::forwarding::{listed_forward, vacation};
 use async_trait::async_trait;
 use futures::StreamExt;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
@@ -95,7 +95,7 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
         domain_policy: Default::default(),
         is_suspended_by_domain: state == AccountState::Suspended,
         forwarding: Forwarding {
-            forward: forward(),
+            forward: listed_forward(),
             vacation: Some(vacation()),
         },
         is_from_source: true,

@@ -29,6 +29,7 @@ fn domain() -> Domain {
             is_suspended: true,
             sharing: Some(SharingPolicy::Off),
             alias_of: DomainName::parse("example.org"),
+            hosting: mailstore::domain::Hosting::Off,
         },
         configured: Some(Timestamp(3)),
         accounts: 4,

@@ -32,7 +32,7 @@ fn forwarded(recipients: &[&str]) -> OutgoingMail {
         }),
         notify_owner: true,
         fallback: None,
-        team_copy: None,
+        expansion: None,
     }
 }
 

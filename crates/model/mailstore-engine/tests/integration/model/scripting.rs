@@ -207,7 +207,7 @@ fn mail(recipients: &[String]) -> OutgoingMail {
         content: DeliveryContent::Inline(Bytes::from_static(b"text")),
         notify_owner: false,
         fallback: None,
-        team_copy: None,
+        expansion: None,
     }
 }
 

@@ -9,13 +9,14 @@ use super::values::{account_id, address, limits, time};
 use crate::border::BorderCommand;
 use crate::command::{AccountCommand, Command};
 use crate::domain::{
-    DomainChange, DomainCommand, DomainField, DomainName, DomainPolicy, DomainSettings, Member, MemberChange,
-    MemberCheck,
+    DomainChange, DomainCommand, DomainField, DomainName, DomainPolicy, DomainSettings, Hosting, Member,
+    MemberChange, MemberCheck,
 };
 use crate::forwarding::{Forward, ForwardingCommand, TargetChange, Vacation};
 use crate::links::{Link, LinkChange};
 use crate::login::{ProtocolSwitch, Protocols};
 use crate::sharing::SharingPolicy;
+use crate::target::{Binding, Target};
 use crate::webhook::{EventNumber, WebhookCommand};
 
 /// The domain of any stored address, which need not be a host name.
@@ -35,9 +36,10 @@ fn settings() -> impl Strategy<Value = DomainSettings> {
         any::<bool>(),
         option::of(sharing),
         option::of(domain_name()),
+        select(&[Hosting::On, Hosting::Off, Hosting::Unclaimed][..]),
     );
     parts.prop_map(
-        |(default_limits, [accounts_max, assigned_bytes_max], is_suspended, sharing, alias_of)| {
+        |(default_limits, [accounts_max, assigned_bytes_max], is_suspended, sharing, alias_of, hosting)| {
             DomainSettings {
                 default_limits,
                 accounts_max,
@@ -45,6 +47,7 @@ fn settings() -> impl Strategy<Value = DomainSettings> {
                 is_suspended,
                 sharing,
                 alias_of,
+                hosting,
             }
         },
     )
@@ -149,7 +152,7 @@ fn border_command() -> impl Strategy<Value = BorderCommand> {
 }
 
 fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
-    let targets = || proptest::collection::btree_set(address(), 0..3);
+    let targets = || proptest::collection::btree_set(target(), 0..4);
     let vacation = (
         any::<Option<String>>(),
         any::<String>(),
@@ -166,6 +169,8 @@ fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
         (targets(), any::<bool>())
             .prop_map(|(targets, keeps_copy)| ForwardingCommand::SetForward(Forward { targets, keeps_copy })),
         proptest::option::of(vacation).prop_map(ForwardingCommand::SetVacation),
+        proptest::collection::vec((target(), target()), 0..3).prop_map(ForwardingCommand::Rebind),
+        Just(ForwardingCommand::MarkAsTarget),
         (proptest::option::of(address()), targets(), any::<bool>()).prop_map(
             |(creates, targets, is_from_source)| ForwardingCommand::MakeTeam {
                 creates,
@@ -181,4 +186,17 @@ fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
             })
         }),
     ]
+}
+
+fn target() -> impl Strategy<Value = Target> {
+    let binding = prop_oneof![
+        select(vec![
+            Binding::Unbound,
+            Binding::Elsewhere,
+            Binding::Pending,
+            Binding::Orphaned
+        ]),
+        (account_id(), any::<Option<String>>()).prop_map(|(id, detail)| Binding::Account { id, detail }),
+    ];
+    (address(), binding).prop_map(|(address, binding)| Target { address, binding })
 }

@@ -91,7 +91,7 @@ pub fn outgoing_mail() -> impl Strategy<Value = OutgoingMail> {
                 content,
                 notify_owner,
                 fallback,
-                team_copy: None,
+                expansion: None,
             }
         },
     )

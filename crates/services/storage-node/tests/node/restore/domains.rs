@@ -5,6 +5,7 @@ use mailstore::domain::{DomainChange, DomainSettings};
 use mailstore::forwarding::TargetChange;
 use mailstore::ports::{AclChange, Administration, ForwardingAdministration, TenantAdministration};
 use mailstore::rights::Rights;
+use mailstore::target::TargetList;
 use mailstore::undelete::PointInTime;
 use topology::{Epoch, Topology};
 
@@ -164,6 +165,9 @@ async fn team_addresses_return_with_their_targets() {
         .account_show(&by_address(info))
         .await
         .expect("a team");
-    assert_eq!(team.forwarding.forward.targets, targets(&[DEMO, OUTSIDE]));
+    assert_eq!(
+        TargetList::from(&team.forwarding.forward.targets).targets,
+        [OUTSIDE, DEMO]
+    );
     assert!(new.world.session(info, PASSWORD).await.is_err());
 }

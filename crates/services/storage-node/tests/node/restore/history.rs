@@ -250,7 +250,7 @@ impl History {
             })),
             8 => Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetForward(
                 Forward {
-                    targets: [address(&format!("{label}@example.net"))].into(),
+                    targets: [address(&format!("{label}@example.net")).into()].into(),
                     keeps_copy: true,
                 },
             ))),

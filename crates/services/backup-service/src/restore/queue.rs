@@ -1,0 +1,114 @@
+//! Restores the messages that an account had accepted and still had to pass on. Its queue may have their only copy.
+
+use std::time::Duration;
+
+use mailstore::command::{Command, MessageCommand, NewDelivery};
+use mailstore::outgoing::{Outgoing, OutgoingMail};
+use mailstore::plural::counted;
+use mailstore::ports::DeliveryContent;
+use mailstore::script::{TrackingKey, TrackingRecord};
+use mailstore::{Rejection, StoreError};
+use mailstore_engine::read;
+use replicas::decrypt_body;
+
+use super::target::Target;
+use super::{Restorer, Saved};
+use crate::error::store_error;
+
+/// Entries that are read at once.
+const PAGE_ENTRIES: usize = 64;
+/// How long an interrupted restore can be repeated without queueing an entry twice.
+const REPEAT_TIME_MAX: Duration = Duration::from_hours(7 * 24);
+
+impl Restorer {
+    /// Queues the saved copies of team addresses, forwards and redirects again, and lists the other entries.
+    pub(super) async fn add_queue(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
+        let (mut after, mut restored, mut omitted) = (None, 0, 0);
+        loop {
+            let page = read::outgoing_after(&saved.state.rows, after, PAGE_ENTRIES)?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.number);
+            for outgoing in page {
+                let mail = &outgoing.mail;
+                let passes_on = mail.expansion.is_some() || (mail.notify_owner && mail.fallback.is_some());
+                // What was queued at an earlier time has been sent since, or is in the newest state.
+                match passes_on && self.at.is_none() {
+                    true => restored += u32::from(self.add_entry(target, saved, outgoing).await?),
+                    false => omitted += 1,
+                }
+            }
+        }
+        if restored > 0 {
+            target.note(&format!(
+                "queued {} again; an external recipient may get one twice",
+                counted(u64::from(restored), "waiting message")
+            ));
+        }
+        if omitted > 0 {
+            target.fail(format!(
+                "{omitted} queued outgoing messages not restored: they may have been sent already"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the entry is queued. Otherwise the report has the reason.
+    async fn add_entry(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        outgoing: Outgoing,
+    ) -> Result<bool, StoreError> {
+        let (number, mut content) = (outgoing.number.0, outgoing.mail.content.clone());
+        if let DeliveryContent::Stored(stored) = content {
+            let keys = read::body_keys(&saved.state.rows)?;
+            let body = saved
+                .group
+                .bodies(&[stored.blob])
+                .await
+                .map_err(store_error)?
+                .pop()
+                .flatten();
+            let Some(body) = body.and_then(|body| decrypt_body(body, &keys)) else {
+                target.fail(format!(
+                    "queued message {number}: damaged or missing in the backup"
+                ));
+                return Ok(false);
+            };
+            if !self.request.is_dry_run {
+                content =
+                    DeliveryContent::Stored(self.service.router.restore_content(target.id, body).await?);
+            }
+        }
+        let delivery = NewDelivery {
+            // If it fails, the account is searched for the message, and keeps it unless it is there.
+            outgoing: vec![OutgoingMail {
+                content,
+                fallback: None,
+                ..outgoing.mail
+            }],
+            tracking_records: vec![TrackingRecord {
+                key: TrackingKey::of(&[
+                    b"restored mail",
+                    &saved.id.0,
+                    &number.to_be_bytes(),
+                    &outgoing.created.0.to_be_bytes(),
+                ]),
+                until: self.began.after(REPEAT_TIME_MAX),
+                was_known: false,
+            }],
+            ..NewDelivery::default()
+        };
+        match self
+            .change(target, Command::Message(MessageCommand::Deliver(delivery)))
+            .await
+        {
+            Ok(()) | Err(StoreError::Rejected(Rejection::DecisionConflict)) => Ok(true),
+            Err(StoreError::Rejected(rejection)) => {
+                target.fail(format!("queued message {number}: {rejection}"));
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

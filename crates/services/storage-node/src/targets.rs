@@ -1,0 +1,128 @@
+//! Binds the targets of team addresses and forwards that no mail or listing has bound: those from before feature level 12, and
+//! pending ones. It reports those that stand for nobody.
+//!
+//! The leader learns of them as it does of queued work: from its own proposals, and from one scan when it becomes leader or receives
+//! slots.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use account_store::tables;
+use delivery::{AccountQueue, find_queues};
+use mailstore::StoreError;
+use mailstore::account::{Account, AccountState};
+use mailstore::border::AccountMarks;
+use mailstore::command::Subject;
+use mailstore::target::{Binding, BoundTargets};
+use mailstore_engine::read;
+use replicas::{AccountPredicate, is_not_here};
+use router::Router;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use topology::FeatureLevel;
+
+use crate::node::Node;
+
+/// Pause between the checks of all accounts whose targets are not settled.
+const CHECK_PAUSE: Duration = Duration::from_mins(5);
+/// Pause between the checks whether the upgrade is finalized.
+const LEVEL_PAUSE: Duration = Duration::from_secs(1);
+/// Number of accounts that are taken at once.
+const BATCH_MAX: usize = 1_024;
+/// Number of targets that the report names.
+const NAMED_MAX: usize = 21;
+
+impl Node {
+    /// Returns the first targets that stand for nobody in the groups led here, as `OWNER: TARGET`.
+    #[must_use]
+    pub fn orphaned_targets(&self) -> Vec<String> {
+        self.orphans
+            .lock()
+            .values()
+            .flatten()
+            .take(NAMED_MAX)
+            .cloned()
+            .collect()
+    }
+
+    /// Waits until the cluster has feature level 12.
+    pub(crate) async fn until_identities(&self) {
+        while self.store.feature_level() < FeatureLevel::IDENTITIES {
+            tokio::time::sleep(LEVEL_PAUSE).await;
+        }
+    }
+
+    /// Never returns.
+    pub(crate) async fn bind_targets(&self, router: &Router) {
+        self.until_identities().await;
+        let is_candidate: AccountPredicate = |rows| {
+            let targets = read::forwarding(rows)?.forward.targets;
+            Ok(!targets.is_empty()
+                && read::account(rows)?.is_some_and(|owner| is_unsettled(&owner, &targets)))
+        };
+        let (sender, found) = mpsc::channel(BATCH_MAX);
+        let search = find_queues(&self.store, &self.queues_due.targets, is_candidate, sender);
+        futures::future::join(search, self.check_candidates(router, found)).await;
+    }
+
+    async fn check_candidates(&self, router: &Router, mut found: mpsc::Receiver<AccountQueue>) {
+        let (mut unsettled, mut batch, mut due) = (BTreeSet::new(), Vec::new(), Instant::now() + CHECK_PAUSE);
+        loop {
+            // Both branches are cancel-safe.
+            tokio::select! {
+                biased;
+                () = tokio::time::sleep_until(due) => {
+                    batch.extend(std::mem::take(&mut unsettled));
+                    due = Instant::now() + CHECK_PAUSE;
+                }
+                _ = found.recv_many(&mut batch, BATCH_MAX) => {}
+            }
+            for queue in std::mem::take(&mut batch) {
+                match self.check_targets(router, queue).await {
+                    Ok(false) => drop(unsettled.remove(&queue)),
+                    Ok(true) => drop(unsettled.insert(queue)),
+                    Err(error) => {
+                        tracing::debug!(account = %queue.account, %error, "failed to check the targets of an account; will retry");
+                        unsettled.insert(queue);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Binds the targets of an account. Returns whether they have to be checked again.
+    async fn check_targets(
+        &self,
+        router: &Router,
+        AccountQueue { group, account }: AccountQueue,
+    ) -> Result<bool, StoreError> {
+        let read = self.store.query_group(group, Subject::Account(account), |rows| {
+            Ok((tables::account(rows)?, read::forwarding(rows)?.forward.targets))
+        });
+        let stored = match read.await {
+            Err(error) if is_not_here(&error) || !self.store.replication().leads(group) => None,
+            stored => Some(stored?),
+        };
+        let Some((owner, targets)) = stored.filter(|(owner, targets)| is_unsettled(owner, targets)) else {
+            self.orphans.lock().remove(&account);
+            return Ok(false);
+        };
+        let found = router.look_up_targets(&owner, &targets).await;
+        let orphaned = found
+            .iter()
+            .filter(|found| found.target.binding == Binding::Orphaned);
+        let names = orphaned.map(|found| format!("{}: {}", owner.address, found.target.address));
+        self.orphans
+            .lock()
+            .insert(account, names.take(NAMED_MAX).collect());
+        Ok(true)
+    }
+}
+
+fn is_unsettled(owner: &Account, targets: &BoundTargets) -> bool {
+    let is_open =
+        |binding: &Binding| matches!(binding, Binding::Unbound | Binding::Pending | Binding::Orphaned);
+    !owner.marks.has(AccountMarks::TEAM_FROM_SOURCE)
+        && !matches!(owner.state, AccountState::Removed { .. })
+        && targets.iter().any(|target| is_open(&target.binding))
+}
