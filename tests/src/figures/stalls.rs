@@ -1,6 +1,7 @@
 //! The latency of mail checks beside stalled and slow downloads, and the speed of a fast client's downloads.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use super::checks::client::{Client, TIMED_OUT, TIMEOUT};
@@ -23,8 +24,10 @@ const ORDINARY_MESSAGES: usize = 500;
 const FAST_RUNS: usize = 21;
 /// Number of stalled downloads that are resumed at the end.
 const RESUMED: usize = 10;
-/// Time in which the slow downloads fill their buffers, before the checks start.
-const SETTLE: Duration = Duration::from_secs(5);
+/// Time between the starts of two slow downloads.
+const STAGGER: Duration = Duration::from_millis(170);
+/// Time in which the slow downloads start and fill their buffers, before the checks start.
+const SETTLE: Duration = Duration::from_secs(22);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
@@ -218,8 +221,9 @@ fn beside_downloads(
     });
     let duration = SETTLE + Duration::from_secs(options.seconds);
     let end = Instant::now() + duration;
+    let started = AtomicU32::new(0);
     let (checks, doctor, slow_outcomes) = std::thread::scope(|scope| {
-        let slow = scope.spawn(|| each(&mut slow, |client| download_slowly(client, end)));
+        let slow = scope.spawn(|| each(&mut slow, |client| download_slowly(client, end, &started)));
         let doctor = scope.spawn(|| {
             // Its own CPU time must not delay the checks.
             checks::pass_until(end);
@@ -234,7 +238,8 @@ fn beside_downloads(
         )
     });
     let bytes: usize = slow.iter().map(|client| client.literal_bytes).sum();
-    let rate = bytes as f64 / options.slow.max(1) as f64 / duration.as_secs_f64();
+    let rate =
+        bytes as f64 / options.slow.max(1) as f64 / duration.saturating_sub(STAGGER * 50).as_secs_f64();
     report.figure(
         "mean speed of the slow downloads",
         format!("{:.0} kB/s", rate / 1e3),
@@ -252,7 +257,9 @@ fn beside_downloads(
     Ok(checks)
 }
 
-fn download_slowly(client: &mut Client, end: Instant) -> Result<(), String> {
+fn download_slowly(client: &mut Client, end: Instant, started: &AtomicU32) -> Result<(), String> {
+    // Clients that start together at one speed would all need their next piece at the same moment.
+    wait::pass(STAGGER * (started.fetch_add(1, Ordering::Relaxed) % 100));
     client.bytes_per_second = Some(SLOW_BYTES_PER_SECOND);
     client.deadline = end;
     let expected = (end - Instant::now()).as_secs_f64() * SLOW_BYTES_PER_SECOND;
