@@ -289,6 +289,7 @@ const SERVICES: &[(&str, &str, &str, &str, &str, &str)] = &[
     ("retry", "unix", "-", "-", "-", "error"),
     ("discard", "unix", "-", "-", "-", "discard"),
     ("lmtp", "unix", "-", "-", "-", "lmtp"),
+    ("smtp", "unix", "-", "-", "-", "smtp"),
     ("anvil", "unix", "-", "-", "1", "anvil"),
     ("scache", "unix", "-", "-", "1", "scache"),
     ("postlog", "unix-dgram", "n", "-", "1", "postlogd"),

@@ -20,10 +20,19 @@ pub struct Smarthost {
     state: Arc<Mutex<State>>,
 }
 
+/// A message that the smarthost has accepted.
+#[derive(Clone, Debug)]
+pub struct AcceptedMail {
+    /// The envelope recipients that it did not refuse.
+    pub recipients: Vec<String>,
+    /// The message, with CRLF line endings.
+    pub content: String,
+}
+
 #[derive(Debug, Default)]
 struct State {
     is_down: bool,
-    accepted: Vec<String>,
+    accepted: Vec<AcceptedMail>,
     refusals: usize,
 }
 
@@ -49,6 +58,12 @@ impl Smarthost {
         smarthost
     }
 
+    /// Returns its SMTP address.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
     /// Makes a storage node send through it, with the shortest retry intervals that the settings allow.
     #[must_use]
     pub fn configure(&self, options: ServerOptions) -> ServerOptions {
@@ -68,6 +83,13 @@ impl Smarthost {
     /// Returns the Message-ID of every message that it has accepted.
     #[must_use]
     pub fn accepted(&self) -> Vec<String> {
+        let id = |accepted: &AcceptedMail| mail::header(accepted.content.as_bytes(), "Message-ID");
+        self.state().accepted.iter().filter_map(id).collect()
+    }
+
+    /// Returns every message that it has accepted.
+    #[must_use]
+    pub fn messages(&self) -> Vec<AcceptedMail> {
         self.state().accepted.clone()
     }
 
@@ -84,6 +106,7 @@ impl Smarthost {
     fn serve(&self, mut stream: &TcpStream) -> io::Result<()> {
         let mut lines = BufReader::new(stream).lines();
         let (mut reply, mut refuses_content) = ("220 smarthost.example.com", false);
+        let mut recipients = Vec::new();
         while !self.state().is_down {
             self.state().refusals += usize::from(reply.starts_with('5'));
             stream.write_all(format!("{reply}\r\n").as_bytes())?;
@@ -99,16 +122,22 @@ impl Smarthost {
                     match refuses_content || state.is_down {
                         true => "554 5.7.1 Refused",
                         false => {
-                            state
-                                .accepted
-                                .extend(mail::header(content.as_bytes(), "Message-ID"));
+                            let recipients = std::mem::take(&mut recipients);
+                            state.accepted.push(AcceptedMail { recipients, content });
                             "250 2.0.0 Accepted"
                         }
                     }
                 }
                 _ if names(UNKNOWN) => "550 5.1.1 No such user",
                 _ if names(BUSY) => "451 4.3.0 Try again later",
-                _ => "250 OK",
+                _ if command.starts_with("RCPT") => {
+                    recipients.extend(command.split(['<', '>']).nth(1).map(str::to_owned));
+                    "250 OK"
+                }
+                _ => {
+                    recipients.clear();
+                    "250 OK"
+                }
             };
         }
         Ok(())
@@ -122,7 +151,7 @@ fn read_content(lines: &mut impl Iterator<Item = io::Result<String>>) -> io::Res
         if line == "." {
             return Ok(content);
         }
-        content.push_str(&line);
-        content.push('\n');
+        content.push_str(line.strip_prefix('.').unwrap_or(&line));
+        content.push_str("\r\n");
     }
 }

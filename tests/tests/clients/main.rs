@@ -8,6 +8,7 @@ mod demo;
 mod exim;
 mod fail2ban;
 mod fetchmail;
+mod forwarding;
 mod getmail;
 mod haproxy;
 mod identity;

@@ -46,7 +46,7 @@ async fn send(connection: &mut dyn Connection, recipients: &[&str], message: &[u
         content: DeliveryContent::Inline(Bytes::new()),
         notify_owner: false,
         fallback: None,
-        team_copy: None,
+        expansion: None,
     };
     let message = Message {
         mail: &mail,
