@@ -355,12 +355,16 @@ async fn interrupted_move_is_repeated_after_node_restarts() {
 
 #[tokio::test(start_paused = true)]
 async fn group_survives_leader_crash_during_voter_change() {
-    let (mut interrupted, mut completed) = (0, false);
-    for delay in (1..30).step_by(2).chain([64, 128]) {
+    let mut interrupted = 0;
+    for delay in (1..30).step_by(2) {
         let (mut fixture, mut session) = Fixture::new().await;
         fixture.write(&mut session, 3).await;
         fixture.step(0).await;
         fixture.step(1).await;
+        // The change first waits until the voters have applied the last commit, and all delays would fall into that wait.
+        for node in 2..=4 {
+            fixture.complete(node).await;
+        }
         let leader = fixture.leader().await.placement().this.0;
         let change = fixture.step(2);
         // The delay determines at which step the change is interrupted.
@@ -377,13 +381,9 @@ async fn group_survives_leader_crash_during_voter_change() {
         }
         fixture.assert_nothing_lost().await;
         fixture.assert_content(4);
-        completed = changed.is_ok();
-        if completed {
-            break;
-        }
     }
     assert!(
-        completed && interrupted >= 3,
+        (3..15).contains(&interrupted),
         "{interrupted} changes were interrupted"
     );
 }
