@@ -164,7 +164,8 @@ def check_extras(server: Server, extras: dict[str, Any]) -> None:
 def check_forwarding(server: Server, expected: dict[str, Any]) -> None:
     """Checks the forward, the vacation reply and the team address, if the release had them."""
     for kind, shown in expected.get("forwarding", {}).items():
-        assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown
+        added = {} if kind == "vacation" else {"pending": [], "inactive": []}
+        assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown | added
 
 
 @pytest.fixture(params=["ed42646", "f63cc04", "1a5e192b", "302eee72"])
@@ -200,7 +201,8 @@ def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dic
             report = server.run("cluster", "finalize-upgrade")
             assert ("Raised the feature level from 6" in report) == (release == "ed42646")
         for kind, listed in expected.get("tenants", {}).items():
-            assert json.loads(server.run(kind, "list", "-o", "json")) == listed
+            added = {"hosted": True} if kind == "domain" else {}
+            assert json.loads(server.run(kind, "list", "-o", "json")) == [item | added for item in listed]
         check_forwarding(server, expected)
         check_mail(server.port, expected["mail"])
         check_extras(server, expected["extras"])
