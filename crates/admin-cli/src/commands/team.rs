@@ -228,16 +228,18 @@ async fn check_are_targets(
     Ok(())
 }
 
-/// Names the targets of an account that do not exist, since they may be typing errors.
+/// Names the targets of an account that get no mail, since they may be mistakes.
 pub(super) async fn pending_note(account: &AccountSelector, service: &dyn Administration) -> String {
-    let info = service.account_show(account).await;
-    match info.map(|info| TargetList::from(&info.forwarding.forward.targets).pending) {
-        Ok(pending) if !pending.is_empty() => format!(
-            " Pending, because nobody has the address: {}.",
-            pending.join(", ")
-        ),
-        Ok(_) | Err(_) => String::new(),
-    }
+    let Ok(info) = service.account_show(account).await else {
+        return String::new();
+    };
+    let list = TargetList::from(&info.forwarding.forward.targets);
+    let note = |cause, targets: Vec<String>| match targets.is_empty() {
+        true => String::new(),
+        false => format!(" {cause}: {}.", targets.join(", ")),
+    };
+    note("Pending, because nobody has the address", list.pending)
+        + &note("Inactive, and skipped", list.inactive)
 }
 
 /// Returns the targets for a table, each with its state.

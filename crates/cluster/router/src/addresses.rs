@@ -363,7 +363,7 @@ pub(crate) fn key_mark(address: &Address, key: &str) -> [u8; KEYED_ID_BYTES] {
     hash.as_bytes().first_chunk().copied().unwrap_or_default()
 }
 
-fn is_removed(account: &Account) -> bool {
+pub(crate) fn is_removed(account: &Account) -> bool {
     matches!(account.state, AccountState::Removed { .. })
 }
 

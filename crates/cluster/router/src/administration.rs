@@ -200,7 +200,10 @@ impl Administration for Router {
         let before = self.stored_account(selector).await?;
         self.check_not_imposed(&before, true).await?;
         if !keeps_links {
-            self.check_crossing(&before, &address, &[]).await?;
+            let targets = self.check_crossing(&before, &address, &[]).await?;
+            if !targets.is_empty() {
+                return Err(BorderError::Crosses.into());
+            }
         }
         let source = self.values_from_source(&before).await?;
         // Without a stable ID, the site renames an account before it changes the source. A customer cannot do the latter.

@@ -11,11 +11,14 @@ use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, AclEntry, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::rights::{Grantee, Rights};
+use mailstore::target::Binding;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
+use crate::addresses::is_removed;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::router::Router;
+use crate::targets::FoundTarget;
 use crate::topology_access::TopologyAccess;
 
 const SLOTS_MOVE: StoreError =
@@ -124,17 +127,18 @@ impl Router {
         }
     }
 
-    /// Fails if a rename would carry domain-wide grants, aliases or targets into another domain, except the aliases in `chosen`.
+    /// Fails if a rename would carry domain-wide grants or aliases into another domain, except the aliases in `chosen`. Returns the
+    /// targets that it would carry there from outside.
     pub(crate) async fn check_crossing(
         &self,
         info: &AccountInfo,
         to: &Address,
         chosen: &[Address],
-    ) -> Result<(), StoreError> {
+    ) -> Result<Vec<FoundTarget>, StoreError> {
         let (account, domain) = (&info.account, DomainName::of(to));
         let stays = DomainName::of(&account.address) == domain && !account.marks.has(AccountMarks::FORMER);
         if stays || !self.keeps_borders(to).await? {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let is_foreign = |alias: &Address| DomainName::of(alias) != domain && !chosen.contains(alias);
         let is_wide = |entry: &AclEntry| {
@@ -145,16 +149,16 @@ impl Router {
                     .is_none_or(|to| Grantee::for_wildcard(to).is_some())
         };
         let grants = self.acl_list(&AccountSelector::Id(account.id)).await?;
-        let targets = self
+        if info.aliases.iter().any(is_foreign) || grants.iter().any(is_wide) {
+            return Err(BorderError::Crosses.into());
+        }
+        let mut targets = self
             .look_up_targets(account, &info.forwarding.forward.targets)
             .await;
-        let forwards_out = targets
-            .iter()
-            .any(|found| DomainName::of(&found.target.address) != domain);
-        match forwards_out || info.aliases.iter().any(is_foreign) || grants.iter().any(is_wide) {
-            true => Err(BorderError::Crosses.into()),
-            false => Ok(()),
-        }
+        targets.retain(|FoundTarget { target, .. }| {
+            target.binding != Binding::Orphaned && DomainName::of(&target.address) != domain
+        });
+        Ok(targets)
     }
 
     /// Returns whether the domain of an address may have had another customer at some time, or `None` if it does not exist. The
@@ -233,7 +237,7 @@ impl Router {
         if let Some(address) = unsettled.filter(|address| DomainName::of(address).as_ref() == Some(name)) {
             Box::pin(self.settle(account, address)).await?;
         }
-        let is_removed = matches!(info.account.state, AccountState::Removed { .. });
+        let is_removed = is_removed(&info.account);
         let addresses = info
             .aliases
             .iter()

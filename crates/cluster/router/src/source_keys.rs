@@ -6,9 +6,11 @@ use mailstore::domain::DomainName;
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::source_key::SourceKey;
+use mailstore::target::{Binding, Target};
 use mailstore::{AccountId, Rejection, StoreError};
 
 use crate::router::Router;
+use crate::targets::FoundTarget;
 
 impl Router {
     /// Returns the account that is tied to a user.
@@ -46,7 +48,8 @@ impl Router {
     }
 
     /// Gives an account its user's new address, unless another account has it, or the rename would leave a suspended domain or
-    /// carry more than the `aliases` of the source into another one. Returns the address that the account has then.
+    /// carry more than the `aliases` of the source into another one. Only private targets of its forward move along. Returns the
+    /// address that the account has then.
     ///
     /// # Errors
     /// A storage error.
@@ -66,9 +69,19 @@ impl Router {
             if before.domain_policy.is_suspended && DomainName::of(old) != DomainName::of(new) {
                 return Err(BorderError::ImposedBySite.into());
             }
-            self.check_crossing(&before, new, aliases).await?;
+            let crossing = self.check_crossing(&before, new, aliases).await?;
             self.note_domain(DomainName::of(new)).await?;
-            self.rename(&selector, before, new.clone()).await
+            // Nobody is there to answer a refusal, which would defer all mail for the new address.
+            let (owner, ended) = (before.account.clone(), ended_targets(old, crossing));
+            self.rebind(&owner, ended.clone()).await?;
+            let renamed = self.rename(&selector, before, new.clone()).await;
+            if let Err(StoreError::Rejected(_)) = renamed {
+                let resumed = ended.into_iter().map(|(was, ended)| (ended, was));
+                self.rebind(&owner, resumed.collect()).await?;
+            } else if !ended.is_empty() {
+                tracing::warn!(%account, count = ended.len(), "an account moves to another domain; the targets of its forward that would cross the border are now inactive");
+            }
+            renamed
         };
         match Box::pin(renamed).await {
             Ok(()) => {
@@ -82,4 +95,23 @@ impl Router {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Pairs each target with its inactive form, except the external ones outside the domain of the owner's `former` address.
+fn ended_targets(former: &Address, crossing: Vec<FoundTarget>) -> Vec<(Target, Target)> {
+    let is_private = |target: &Target| {
+        target.binding == Binding::Elsewhere && DomainName::of(&target.address) != DomainName::of(former)
+    };
+    let with_ended = |target: Target| {
+        let ended = Target {
+            address: target.address.clone(),
+            binding: Binding::Orphaned,
+        };
+        (target, ended)
+    };
+    let targets = crossing.into_iter().map(|found| found.target);
+    targets
+        .filter(|target| !is_private(target))
+        .map(with_ended)
+        .collect()
 }

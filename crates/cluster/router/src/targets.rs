@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use mailstore::account::{Account, AccountState};
+use mailstore::account::Account;
 use mailstore::address::Address;
 use mailstore::border::AccountMarks;
 use mailstore::command::AccountCommand;
@@ -19,6 +19,7 @@ use mailstore::target::{Binding, BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 use tokio::time::{Instant, timeout_at};
 
+use crate::addresses::is_removed;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::recipients::{Purpose, Reached};
 use crate::router::Router;
@@ -96,7 +97,7 @@ impl Router {
             let changed: Vec<_> = changed
                 .map(|(before, now)| ((*before).clone(), now.target.clone()))
                 .collect();
-            if !changed.is_empty() && !owner.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
+            if !owner.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
                 let stored = tokio::time::timeout(LOOKUP_TIME_MAX, self.rebind(owner, changed)).await;
                 if let Err(error) = stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
                     tracing::debug!(account = %owner.id, %error, "failed to store the bindings of targets; the next lookup retries");
@@ -184,8 +185,12 @@ impl Router {
         Ok(Target { address, binding })
     }
 
-    async fn rebind(&self, owner: &Account, changed: Vec<(Target, Target)>) -> Result<(), StoreError> {
-        if self.has_identities(&owner.address).await? {
+    pub(crate) async fn rebind(
+        &self,
+        owner: &Account,
+        changed: Vec<(Target, Target)>,
+    ) -> Result<(), StoreError> {
+        if !changed.is_empty() && self.has_identities(&owner.address).await? {
             let count = changed.len();
             self.propose_account(
                 owner.id,
@@ -408,10 +413,6 @@ impl Router {
             .and_then(|domain| domain.settings.alias_of);
         Ok(own.is_some() && alias_of == own)
     }
-}
-
-fn is_removed(account: &Account) -> bool {
-    matches!(account.state, AccountState::Removed { .. })
 }
 
 /// Returns the target for an account's address, with the detail and the delimiter of its `former` one.

@@ -40,8 +40,7 @@ pub(super) fn orphaned_targets(cluster: &Diagnosis) -> Vec<Problem> {
     if names.is_empty() {
         return Vec::new();
     }
-    let text =
-        "team addresses or forwards have targets that did not exist at the upgrade, and that get no mail";
+    let text = "team addresses or forwards have targets that get no mail, since the upgrade or since a move to another domain";
     let more = if names.len() > NAMED_MAX {
         " and others"
     } else {

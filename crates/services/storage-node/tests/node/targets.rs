@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use mailstore::account::Restoration;
+use mailstore::backend::{BackendChange, BackendServer, DefaultBackends};
 use mailstore::border::{Agent, BorderError};
 use mailstore::command::{AccountCommand, Command};
 use mailstore::forwarding::{Forward, ForwardingCommand, ForwardingError, TargetChange};
@@ -449,4 +451,98 @@ async fn external_target_whose_domain_moves_here_is_pending_until_it_exists() {
     office.join(KIM).await;
     office.send("A", &[INFO]).await;
     assert_eq!(office.stored(&[KIM]).await, [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn user_moved_by_their_source_keeps_only_private_targets() {
+    let mut office = Office::new().await;
+    forward(&office, ANNA, &[BEN, OUTSIDE], true)
+        .await
+        .expect("a forward");
+    let anna = office.router.account_show(&by_address(ANNA)).await;
+    let anna = anna.expect("an account").account.id;
+    let follow = async |office: &Office| {
+        let (old, new) = (address(ANNA), address(KIM));
+        office.router.follow_address(anna, &old, &new, &[]).await
+    };
+    office.join(KIM).await;
+    assert_eq!(follow(&office).await, Ok(address(ANNA)), "the address is taken");
+    assert_eq!(office.listed(ANNA).await, [&format!("{BEN} {OUTSIDE}"), "", ""]);
+
+    office.leave(KIM, Some(Duration::ZERO)).await;
+    assert_eq!(follow(&office).await, Ok(address(KIM)));
+    office.send("A", &[KIM]).await;
+    assert_eq!(office.stored(&[KIM, BEN]).await, [1, 0]);
+    assert_eq!(office.smarthost.recipients(), [OUTSIDE]);
+    assert_eq!(office.listed(KIM).await, [OUTSIDE, "", BEN]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn users_of_a_backend_get_their_copies_through_the_smarthost() {
+    let mut office = Office::new().await;
+    let backend = BackendServer::parse("imap.old.example.org").expect("a name");
+    let change = async |office: &Office, user, change| {
+        let user = by_address(user);
+        let changed = office.router.account_change_backend(&user, change);
+        changed.await.expect("a valid transition");
+    };
+    change(&office, ANNA, BackendChange::Proxy(backend.clone())).await;
+    office.team(INFO, &[ANNA, BEN]).await.expect("a team");
+    change(&office, BEN, BackendChange::Proxy(backend.clone())).await;
+    office.send("A", &[INFO]).await;
+    assert_eq!(office.smarthost.recipients(), [ANNA, BEN]);
+
+    change(&office, ANNA, BackendChange::Freeze(HOUR / 60)).await;
+    change(&office, ANNA, BackendChange::CutOver).await;
+    office.send("B", &[INFO]).await;
+    assert_eq!(office.stored(&[ANNA, BEN]).await, [1, 0]);
+    assert_eq!(office.smarthost.recipients(), [ANNA, BEN, BEN]);
+
+    // Only the default backend of the domain knows this user.
+    let defaults = DefaultBackends::new([("*".to_owned(), backend)]);
+    office.router = office.world.router().with_default_backends(defaults);
+    office.team(SALES, &[ANNE]).await.expect("a team");
+    assert_eq!(office.listed(SALES).await, [ANNE, "", ""]);
+    assert_eq!(office.router.resolve_copy(ANNE, None).await, Ok(None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn target_that_is_being_restored_is_live() {
+    let mut office = Office::new().await;
+    office.team(INFO, &[ANNA]).await.expect("a team");
+    let anna = office.router.account_show(&by_address(ANNA)).await;
+    let anna = anna.expect("an account").account.id;
+    let restore = async |office: &Office, is_complete| {
+        let restoration = Restoration {
+            of: None,
+            is_complete,
+            partial_at: None,
+        };
+        let command = Command::Account(AccountCommand::SetRestoration(restoration));
+        office.router.restore_part(anna, command).await.expect("recorded");
+    };
+    restore(&office, false).await;
+    assert_eq!(office.send("A", &[INFO]).await, DONE);
+    assert_eq!(office.stored(&[ANNA]).await, [0]);
+    restore(&office, true).await;
+    office.wait(HOUR).await;
+    assert_eq!((office.stored(&[ANNA]).await, office.sent().len()), (vec![1], 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreachable_target_is_live() {
+    let mut office = Office::new().await;
+    office.team(INFO, &[ANNA]).await.expect("a team");
+    let team = office
+        .router
+        .account_show(&by_address(INFO))
+        .await
+        .expect("a team");
+    let (team, members) = (&team.account, &team.forwarding.forward.targets);
+    let node = office.world.names()[0].clone();
+    office.world.kill(&node).await;
+    assert!(office.router.has_live_target(team, members).await);
+    let found = office.router.look_up_targets(team, members).await;
+    let bound = members.first().and_then(Target::account);
+    assert!(bound.is_some() && found[0].reach.account() == bound, "{found:?}");
 }
