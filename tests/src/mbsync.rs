@@ -51,12 +51,17 @@ impl Mbsync {
     /// # Panics
     /// If it fails.
     pub fn run(&self) -> String {
+        self.command().succeed()
+    }
+
+    /// Returns the command that does so, for a run that may fail.
+    #[must_use]
+    pub fn command(&self) -> Program {
         Program::new("mbsync")
             .home(self.scratch.path())
             .arguments(["--verbose", "--config"])
             .arguments([&self.rules])
             .arguments(["all"])
-            .succeed()
     }
 
     /// Returns the path of the local Maildir.

@@ -281,8 +281,10 @@ impl Client {
             .map(|untagged| untagged.line.clone())
             .collect();
         self.journal.add(record);
-        if let (Some(view), Some(words)) = (&mut self.view, code.strip_prefix("HIGHESTMODSEQ ")) {
-            view.set_synced_to(words.parse().unwrap_or_default());
+        if let Some(view) = &mut self.view {
+            view.resume.read_tagged(&format!("[{code}]"));
+            self.memory
+                .extend(view.resync().map(|known| (view.name.clone(), known)));
         }
         Some(Reply { outcome, code, lines })
     }

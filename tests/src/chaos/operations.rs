@@ -217,10 +217,14 @@ impl Worker {
 
     pub fn query_changes(&mut self) -> Option<()> {
         let view = self.view()?;
-        if view.messages.is_empty() || view.modseq == 0 {
+        if view.messages.is_empty() || view.resume.modseq() == 0 {
             return self.noop();
         }
-        let modseq = view.modseq.saturating_sub(self.random.random_range(0..30)).max(1);
+        let modseq = view
+            .resume
+            .modseq()
+            .saturating_sub(self.random.random_range(0..30))
+            .max(1);
         if self.random.random_bool(0.5) {
             let wire = format!("UID FETCH 1:* (UID FLAGS) (CHANGEDSINCE {modseq})");
             let command = Command::Fetch {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use history_checker::{Fetched, Response, index_of_uid};
+use history_checker::{Fetched, Response, Resync, index_of_uid};
+use testkit::ResumeRule;
 
 /// A message in a client's view.
 #[derive(Clone, Debug, Default)]
@@ -18,14 +19,14 @@ pub struct View {
     pub name: String,
     pub validity: u32,
     pub messages: Vec<CachedMessage>,
-    /// The mod-sequence up to which all changes were reported.
-    pub modseq: u64,
-    /// The largest mod-sequence reported so far.
-    pub highest_seen: u64,
+    pub resume: ResumeRule,
+    /// Whether all messages were fetched since it was selected, so that the client can resume from it.
+    pub is_synced: bool,
 }
 
 impl View {
     pub fn apply_response(&mut self, line: &str) {
+        self.resume.read_untagged(line);
         match Response::parse(line) {
             Response::Exists(count) => {
                 let count = usize::try_from(count).unwrap_or_default();
@@ -41,9 +42,6 @@ impl View {
             Response::Fetch(fetched) => self.fetched(*fetched),
             Response::Code(name, words) if name == "UIDVALIDITY" => {
                 self.validity = words.parse().unwrap_or_default();
-            }
-            Response::Code(name, words) if name == "HIGHESTMODSEQ" => {
-                self.set_synced_to(words.parse().unwrap_or_default());
             }
             _ => {}
         }
@@ -71,17 +69,13 @@ impl View {
             // Flags without a mod-sequence, or the reverse, invalidate the cached state.
             (Some(_), None) | (None, Some(_)) => known.state = None,
         }
-        self.highest_seen = self.highest_seen.max(fetched.modseq.unwrap_or_default());
     }
 
-    /// Records that the server has reported all changes up to this mod-sequence.
-    pub fn set_synced_to(&mut self, modseq: u64) {
-        self.modseq = self.modseq.max(modseq);
-    }
-
-    /// Records that the server has reported all pending changes.
-    pub fn mark_synced(&mut self) {
-        self.modseq = self.modseq.max(self.highest_seen);
+    /// Returns the state that a later connection can resynchronise from, once the client has looked at every message.
+    pub fn resync(&self) -> Option<Resync> {
+        let (uid_validity, modseq) = (self.validity, self.resume.modseq());
+        let is_complete = self.is_synced && self.messages.iter().all(|known| known.uid != 0);
+        (is_complete && uid_validity != 0 && modseq != 0).then_some(Resync { uid_validity, modseq })
     }
 
     /// Returns the known UIDs.

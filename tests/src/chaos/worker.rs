@@ -182,7 +182,6 @@ impl Worker {
 
     /// Selects a mailbox and fetches all of its messages' flags.
     pub fn select(&mut self, name: &str, resync: bool) -> Option<()> {
-        self.remember();
         let known = self.client.memory.get(name).copied();
         let resync = known.filter(|_| resync && self.client.resyncs);
         let read_only = self.random.random_bool(0.05);
@@ -219,35 +218,26 @@ impl Worker {
             changed_since: None,
         };
         if self.view()?.messages.is_empty() {
+            self.remember(true);
             return self.noop();
         }
-        self.client
-            .run(command, "UID FETCH 1:* (UID FLAGS MODSEQ)")
-            .map(drop)?;
-        self.remember();
+        let reply = self.client.run(command, "UID FETCH 1:* (UID FLAGS MODSEQ)")?;
+        self.remember(reply.is_ok());
         self.forget();
         Some(())
     }
 
     pub fn noop(&mut self) -> Option<()> {
-        let reply = self.client.run(Command::Noop, "NOOP")?;
-        if let (true, Some(view)) = (reply.is_ok(), &mut self.client.view) {
-            view.mark_synced();
-        }
-        self.remember();
-        Some(())
+        self.client.run(Command::Noop, "NOOP").map(drop)
     }
 
-    /// Caches the state that a later connection can resynchronise from.
-    fn remember(&mut self) {
-        let Some(view) = &self.client.view else { return };
-        if view.validity != 0 && view.modseq != 0 && view.messages.iter().all(|known| known.uid != 0) {
-            let known = history_checker::Resync {
-                uid_validity: view.validity,
-                modseq: view.modseq,
-            };
-            self.client.memory.insert(view.name.clone(), known);
-        }
+    /// Caches the state that a later connection can resynchronise from, after an attempt to fetch all messages.
+    fn remember(&mut self, is_fetched: bool) {
+        let Some(view) = &mut self.client.view else { return };
+        view.is_synced |= is_fetched;
+        self.client
+            .memory
+            .extend(view.resync().map(|known| (view.name.clone(), known)));
     }
 
     /// Drops the tokens of expunged messages.

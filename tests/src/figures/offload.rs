@@ -6,6 +6,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 use serde_json::Value;
 
 use super::BenchmarkResult;
@@ -150,12 +153,40 @@ fn measure_reads(cluster: &Cluster, delay: &Delay, old: &[u64], report: &dyn Fn(
         format!("{:.0} ms", percentile(times, 50)),
         "under 100",
     );
+    let before = delay.pack_bytes_read();
     let (seconds, bytes) = fetch(&mut client(cluster, 0), &format!("1:{}", old[0]));
     report(
         "download of a cold mailbox",
         format!("{:.0} MB/s", bytes / 1e6 / seconds),
         "at least 50",
     );
+    let stored_share = f64::from(delay.pack_bytes_read() - before) / bytes;
+    report(
+        "bytes from the bucket for each of its bytes",
+        format!("{stored_share:.2}"),
+        "at most 1.5",
+    );
+    for (account, order) in [(1, "forwards"), (2, "backwards"), (3, "at random")] {
+        let mut numbers = Vec::from_iter(1..=old[account]);
+        match account {
+            1 => {}
+            2 => numbers.reverse(),
+            _ => numbers.shuffle(&mut StdRng::seed_from_u64(1)),
+        }
+        let (mut client, before) = (client(cluster, account), delay.pack_bytes_read());
+        let each = numbers
+            .iter()
+            .map(|number| fetch(&mut client, &number.to_string()));
+        let (seconds, bytes) = each.fold((0.0, 0.0), |all, one| (all.0 + one.0, all.1 + one.1));
+        report(
+            &format!(
+                "likewise, one message at a time {order}, at {:.1} MB/s",
+                bytes / 1e6 / seconds
+            ),
+            format!("{:.2}", f64::from(delay.pack_bytes_read() - before) / bytes),
+            "at most 1.5",
+        );
+    }
 }
 
 fn client(cluster: &Cluster, account: usize) -> Imap {

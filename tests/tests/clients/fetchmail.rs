@@ -45,6 +45,11 @@ impl Fetchmail {
             .run()
     }
 
+    /// Returns all that was fetched.
+    pub fn text(&self) -> String {
+        std::fs::read_to_string(self.scratch.join("taken")).unwrap_or_default()
+    }
+
     /// Returns the subjects of the fetched messages.
     pub fn taken(&self) -> Vec<String> {
         taken(&self.scratch.join("taken"))

@@ -38,4 +38,5 @@ mod status_page;
 mod swaks;
 mod terminal;
 mod thunderbird;
+mod unreadable;
 mod webhooks;

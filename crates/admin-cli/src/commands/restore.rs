@@ -186,7 +186,9 @@ async fn restore(
         })?;
         if let Some(address) = &step.address {
             let (messages, waiting) = (counted(step.messages, "message"), step.waiting);
-            line.show(format!("{address}: {messages}, {waiting} pending"), console)?;
+            let note = step.notes.first().filter(|_| !step.is_done);
+            let note = note.map(|note| format!("; {note}")).unwrap_or_default();
+            line.show(format!("{address}: {messages}, {waiting} pending{note}"), console)?;
         }
         if step.is_done {
             restored.push(step);

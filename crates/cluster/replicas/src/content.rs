@@ -1,5 +1,7 @@
 //! The port through which a node reads and stores message content.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::body_key::BodyKey;
@@ -117,6 +119,27 @@ pub trait Content: Send + Sync + 'static {
     /// [`StoreError::ContentUnavailable`] when no reachable replica has it.
     async fn repair(&self, group: GroupId, blob: BlobId) -> Result<(), StoreError>;
 
+    /// Returns whether this replica and all others say that they lack a blob. If one has it, it is fetched.
+    async fn is_on_no_replica(&self, group: GroupId, blob: BlobId) -> bool;
+
+    /// As [`reconcile`](Self::reconcile), but removes only these offloaded bodies, and returns how many. Blocks.
+    ///
+    /// # Errors
+    /// As [`reconcile`](Self::reconcile).
+    fn release(
+        &self,
+        group: GroupId,
+        named: &ReferencedBlobs,
+        offloaded: &BTreeSet<BlobId>,
+        unused_since: Timestamp,
+    ) -> Result<u64, StoreError>;
+
+    /// Returns some of the space of removed blobs to the disk now, and whether there is more to do. Blocks.
+    ///
+    /// # Errors
+    /// [`StoreError::NoSpace`] and disk errors.
+    fn reclaim(&self) -> Result<bool, StoreError>;
+
     /// Adds offloaded bodies to a cache of about `bytes_max` on the disk, or in memory while the disk is close to its reserve.
     /// Reads of a body and [`adopt`](Self::adopt) find it there, but it does not count as stored. Blocks.
     ///
@@ -187,6 +210,14 @@ pub struct ContentUsage {
     pub free_bytes: u64,
     /// The disk reserve in bytes. Nothing may grow while less is free.
     pub reserve_bytes: u64,
+}
+
+impl ContentUsage {
+    /// Returns whether the free space is well above the reserve, at which new mail is refused.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        self.free_bytes >= self.reserve_bytes.saturating_add(self.reserve_bytes / 2)
+    }
 }
 
 /// The blobs that a group's rows reference, in a range of ids that by default includes all. Any other blob in the range

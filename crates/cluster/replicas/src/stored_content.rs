@@ -265,6 +265,42 @@ impl Content for StoredContent {
         self.fetch_missing(group, blob).await
     }
 
+    async fn is_on_no_replica(&self, group: GroupId, blob: BlobId) -> bool {
+        let placement = &self.inner.placement;
+        let Ok(followers) = placement.followers(group) else {
+            return false;
+        };
+        match placement.holders(group).len() {
+            // One of them has no address yet.
+            holders if holders < followers.peers.len() => false,
+            0 => self.has_blob(group, blob) == Ok(false),
+            _ => self.try_fetch(group, blob).await == Err(repair::FetchFailure::Lost),
+        }
+    }
+
+    fn release(
+        &self,
+        group: GroupId,
+        named: &ReferencedBlobs,
+        offloaded: &BTreeSet<BlobId>,
+        unused_since: Timestamp,
+    ) -> Result<u64, StoreError> {
+        self.inner.replicated.forget(group, offloaded);
+        let removed = self.remove_unnamed(group, named, &|blob| offloaded.contains(&blob), unused_since)?;
+        if removed > 0 {
+            // Compaction skips the active segment.
+            self.inner
+                .store
+                .seal()
+                .map_err(|error| self.change_error(&error))?;
+        }
+        Ok(removed)
+    }
+
+    fn reclaim(&self) -> Result<bool, StoreError> {
+        self.compact()
+    }
+
     fn cache(&self, bodies: &[Bytes], bytes_max: u64) -> Result<(), StoreError> {
         self.add_to_cache(bodies, bytes_max)
     }

@@ -25,7 +25,7 @@ const SLOTS_MOVE: StoreError =
     StoreError::unavailable("accounts are moving between groups; try again afterwards");
 
 impl Router {
-    /// Lets the removal of a domain reach the API tokens.
+    /// Lets the removal of a domain reach the API tokens, and lets offloading be driven and waited for.
     #[must_use]
     pub fn with_topology(mut self, topology: TopologyAccess) -> Self {
         self.topology = Some(Arc::new(topology));

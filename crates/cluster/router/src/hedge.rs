@@ -5,15 +5,15 @@
 //! leader, which fetches missing blobs, under the normal retry policy.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, try_unfold};
 use futures::{FutureExt, StreamExt};
-use mailstore::StoreError;
 use mailstore::ports::BoxStream;
 use mailstore::query::{ContentChunk, ContentTicket};
+use mailstore::{Rejection, StoreError};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -31,6 +31,8 @@ const HEDGE_CREDIT_MAX: i32 = 20 * READS_PER_HEDGE;
 
 /// How long to wait for stalled replicas when none is left to try.
 const STALL_MAX: Duration = Duration::from_secs(10);
+
+const LOST: StoreError = StoreError::Rejected(Rejection::ContentLost);
 
 type Chunks = BoxStream<Result<ContentChunk, StoreError>>;
 
@@ -60,6 +62,8 @@ pub(crate) struct TicketRead {
     ticket: ContentTicket,
     /// Who served the last piece, and is asked first for the next.
     server: Mutex<Option<Server>>,
+    /// Whether the leader has failed to read offloaded mail.
+    reads_bucket: AtomicBool,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -77,6 +81,7 @@ impl TicketRead {
                 ..ticket
             },
             server: Mutex::default(),
+            reads_bucket: AtomicBool::new(false),
         }
     }
 }
@@ -132,11 +137,17 @@ impl HedgedReader {
         // The leader's result is final.
         let given = match self.source.as_ref().map(|source| &source.server) {
             Some(Server::Leader) => None,
-            Some(Server::Replica(_)) | None => self.race().await.transpose()?,
+            Some(Server::Replica(_)) | None => self.race().await,
+        };
+        let given = match given {
+            Some(given) => given,
+            None => self.ask_leader().await,
         };
         let (chunk, source) = match given {
-            Some(given) => given,
-            None => self.ask_leader().await?,
+            Err(StoreError::OffloadUnavailable) if !self.read.reads_bucket.load(Ordering::Relaxed) => {
+                self.ask_followers_for_bucket().await?
+            }
+            given => given?,
         };
         self.remaining.advance(&chunk);
         *self.read.server.lock() = Some(source.server.clone());
@@ -144,7 +155,18 @@ impl HedgedReader {
         Ok(Some(chunk))
     }
 
-    /// Returns the next chunk from the fastest replica, or `None` if all fail. Only the leader reads offloaded mail, so its failure is final.
+    /// Lets every replica try the bucket, since the leader may be the only one that cannot reach it.
+    async fn ask_followers_for_bucket(&mut self) -> NextChunk {
+        let router = &self.origin.router;
+        self.untried = router.nearest_last(router.group_at(self.origin.caller.owner));
+        let is_alone = self.untried.len() < 2;
+        self.read.reads_bucket.store(!is_alone, Ordering::Relaxed);
+        let given = if is_alone { None } else { self.race().await };
+        given.unwrap_or(Err(StoreError::OffloadUnavailable))
+    }
+
+    /// Returns the next chunk from the fastest replica, or `None` if all fail. While only the leader reads offloaded mail, its
+    /// failure ends the race.
     async fn race(&mut self) -> Option<NextChunk> {
         let first = match self.source.take() {
             Some(source) => next_chunk(source).boxed(),
@@ -158,7 +180,12 @@ impl HedgedReader {
         let began = Instant::now();
         loop {
             match tokio::time::timeout(HEDGE_AFTER, running.next()).await {
-                Ok(Some((given @ (Ok(_) | Err(StoreError::OffloadUnavailable)), is_hedge))) => {
+                Ok(Some((Err(StoreError::OffloadUnavailable), _)))
+                    if !self.read.reads_bucket.load(Ordering::Relaxed) =>
+                {
+                    return Some(Err(StoreError::OffloadUnavailable));
+                }
+                Ok(Some((given @ (Ok(_) | Err(LOST)), is_hedge))) => {
                     if !is_hedge && !running.is_empty() {
                         self.origin.router.hedges().add(-READS_PER_HEDGE);
                     }
@@ -197,7 +224,11 @@ impl HedgedReader {
             }
         };
         name_destination(&name, router.group_at(caller.owner));
-        let (timed, ticket) = (router.time(&name), self.read.ticket.clone());
+        let timed = router.time(&name);
+        let ticket = ContentTicket {
+            reads_bucket: self.read.reads_bucket.load(Ordering::Relaxed),
+            ..self.read.ticket.clone()
+        };
         let RemainingRanges { first: base, ranges } = self.remaining.clone();
         let asking = async move {
             let _timed = timed;
@@ -231,7 +262,9 @@ impl HedgedReader {
     /// which a URLAUTH caller lacks: their ticket covers one message.
     fn map_leader_error(&self, error: StoreError) -> StoreError {
         match error {
-            StoreError::Rejected(_) if self.origin.caller.owner != self.origin.caller.actor => {
+            StoreError::Rejected(_)
+                if error != LOST && self.origin.caller.owner != self.origin.caller.actor =>
+            {
                 StoreError::unavailable("no replica could serve the content")
             }
             error => error,

@@ -150,6 +150,8 @@ impl Router {
         origin: Option<&ImportOrigin>,
         messages: Vec<MessageWithContent>,
     ) -> Result<ImportReply, StoreError> {
+        // Before any batch, so that the caller can repeat the call.
+        Box::pin(self.await_room(self.group_at(account))).await?;
         let concurrency = match origin.is_none() && messages.iter().all(|message| message.uid.is_some()) {
             true => CONCURRENT_BATCHES_MAX,
             // Arrival order determines their order in the mailbox.

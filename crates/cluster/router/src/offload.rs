@@ -8,8 +8,8 @@ use futures::channel::mpsc;
 use futures::{SinkExt, StreamExt, stream};
 use mailstore::ports::BoxStream;
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
-use mailstore::{GroupId, StoreError};
-use topology::{Command, Epoch, FeatureLevel, RecallStep, Topology};
+use mailstore::{GroupId, ReachedLimit, StoreError};
+use topology::{Command, Epoch, FeatureLevel, OffloadPhase, RecallStep, Topology};
 
 use crate::router::Router;
 use crate::topology_access::TopologyAccess;
@@ -17,6 +17,8 @@ use crate::topology_access::TopologyAccess;
 const PAUSE: Duration = Duration::from_millis(500);
 /// A task gives up after this many pauses without a group that has finished, or a node that has caught up.
 const PAUSES_MAX: u32 = 60;
+/// How many pauses one call of an import waits for disk space.
+const ROOM_POLLS: u32 = 6;
 /// A node reports every second. The groups of a silent one will have other leaders.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
@@ -46,6 +48,41 @@ impl Router {
             node.bucket_access(reads_claim).await
         })
         .await
+    }
+
+    /// Lets an import or a restore add mail to a group only while each replica is well above its reserve, so that deliveries continue.
+    /// Without offloading nothing would free space, so they go on up to the reserve.
+    ///
+    /// # Errors
+    /// [`ReachedLimit::Offloading`] after a wait of some seconds, and the cause if further waiting is futile.
+    pub(crate) async fn await_room(&self, group: GroupId) -> Result<(), StoreError> {
+        let known = self.topology.as_ref().and_then(|topology| topology.known().get());
+        // Older nodes do not make room by themselves.
+        let is_offloading = known.is_some_and(|known| {
+            let claim = &known.bucket_claim;
+            known.feature_level >= FeatureLevel::IDENTITIES
+                && claim.found.is_some()
+                && claim.phase == OffloadPhase::Offloading
+        });
+        if !is_offloading {
+            return Ok(());
+        }
+        for _ in 0..ROOM_POLLS {
+            let mut replicas = self.bucket_access(Some(group), false).await;
+            replicas.retain(|(_, access)| access.as_ref().is_ok_and(|access| !access.has_room));
+            if replicas.is_empty() {
+                return Ok(());
+            }
+            if let Some((node, cause)) = replicas
+                .into_iter()
+                .find_map(|(node, access)| Some((node, access.ok()?.stalled_by?)))
+            {
+                let text = format!("the disk of {node} is close to its reserve, and {cause}");
+                return Err(ReachedLimit::Described(text.into()).into());
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Err(ReachedLimit::Offloading.into())
     }
 
     pub(crate) fn start_offload_task(

@@ -373,6 +373,9 @@ pub struct TicketContentRequest {
     /// Whether chunks may be sent compressed. Earlier versions ignore this.
     #[prost(bool, tag = "5")]
     pub accepts_packed: bool,
+    /// Whether a follower reads offloaded mail, because the leader could not. Earlier versions ignore this.
+    #[prost(bool, tag = "6")]
+    pub reads_bucket: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TicketMessage {
@@ -833,6 +836,9 @@ pub struct BucketAccessResponse {
     /// Its free disk space is well above the reserve.
     #[prost(bool, tag = "4")]
     pub has_room: bool,
+    /// Why offloading frees no more of its disk, while it lacks room.
+    #[prost(string, optional, tag = "5")]
+    pub stalled_by: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainLinksRequest {

@@ -47,4 +47,5 @@ pub use text::transfer::TransferDecoder;
 ///
 /// Raise it with every change that gives some message another summary or another searchable text. Stored summaries,
 /// full-text indexes and virtual mailboxes record the version that produced them, and are rebuilt when it differs.
+/// That reads all mail again, so it is not raised for white space in malformed input.
 pub const PARSER_VERSION: u8 = 3;

@@ -78,7 +78,7 @@ impl ThreadMessages {
         let keys = summary.thread_keys();
         let subject = summary.base_subject(self.casemap);
         let before = self.references.len();
-        self.references.extend(keys.ancestors().map(&name));
+        self.references.extend(keys.valid_ancestors().map(&name));
         self.messages.push(Message {
             id: keys.message_id().map(&name),
             references: u32::try_from(self.references.len() - before).unwrap_or(u32::MAX),

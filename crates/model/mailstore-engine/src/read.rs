@@ -47,7 +47,8 @@ pub(crate) use login::app_passwords_row;
 pub use login::{app_passwords, last_login, login_rules};
 pub use messages::{messages, states, with_records};
 pub use offload::{
-    accepts_packs, has_stale_expunged, local_blobs, offload_candidates, pack, pack_counters, packs,
+    accepts_packs, has_stale_expunged, local_blobs, messages_with, offload_candidates, offloaded_since, pack,
+    pack_counters, packs,
 };
 pub use outgoing::{
     has_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count, outgoing_queue,

@@ -654,7 +654,7 @@ pub struct Rebinding {
 /// A pack ID has 16 bytes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PackCommand {
-    #[prost(oneof = "pack_command::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "pack_command::Kind", tags = "1, 2, 3, 4, 5, 6")]
     pub kind: ::core::option::Option<pack_command::Kind>,
 }
 /// Nested message and enum types in `PackCommand`.
@@ -669,7 +669,25 @@ pub mod pack_command {
         Abandon(::prost::bytes::Bytes),
         #[prost(bytes, tag = "4")]
         Forget(::prost::bytes::Bytes),
+        /// Requires feature level 12.
+        #[prost(message, tag = "5")]
+        Return(super::ReturnedBodies),
+        /// Requires feature level 12.
+        #[prost(message, tag = "6")]
+        Report(super::PackDamage),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReturnedBodies {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub blobs: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackDamage {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "2")]
+    pub is_damaged: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PackCommit {
@@ -682,6 +700,9 @@ pub struct PackCommit {
     /// Blob IDs.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub returned: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Requires feature level 12.
+    #[prost(bool, tag = "5")]
+    pub is_rewrite: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PackContents {
@@ -708,6 +729,8 @@ pub struct PackRow {
     pub contents: ::core::option::Option<PackContents>,
     #[prost(bool, tag = "3")]
     pub is_retired: bool,
+    #[prost(bool, tag = "4")]
+    pub is_damaged: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PackCountersRow {
@@ -811,6 +834,9 @@ pub struct Stored {
     pub missing: ::core::option::Option<UidSet>,
     #[prost(message, optional, tag = "5")]
     pub states: ::core::option::Option<MessageStates>,
+    /// The mailbox's highest modification sequence before the command; 0 if that is not known.
+    #[prost(uint64, tag = "6")]
+    pub previous: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Copied {

@@ -99,7 +99,7 @@ pub enum Rejection {
     /// Too many transfers to other accounts are pending.
     #[error("too many pending transfers to other accounts")]
     TransferQueueFull,
-    /// A message's content is corrupt or missing, so it cannot be transferred to another account.
+    /// A message's content cannot be read, and the storage has stopped waiting for it. For a read, no copy of it exists.
     #[error("content of a message is damaged or missing")]
     ContentLost,
     /// The slot is being moved. The same request may succeed shortly, in this group or another.
@@ -241,6 +241,9 @@ pub enum ReachedLimit {
     /// A user's address belongs to the account of another user, until an operator decides.
     #[error("the account belongs to another user of the identity source")]
     OtherOwner,
+    /// An import or a restore has to wait until offloading has freed disk space.
+    #[error("waiting for offloading to free disk space")]
+    Offloading,
     /// Any other, with its description.
     #[error("{0}")]
     Described(Cow<'static, str>),

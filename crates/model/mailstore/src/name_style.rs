@@ -13,6 +13,9 @@ const DOT_LETTER: char = '\u{a4f8}';
 /// ONE DOT LEADER, which earlier versions showed instead. Clients have stored it, so it always means a dot.
 const DOT_LEADER: char = '\u{2024}';
 
+/// Fullwidth letters that begin the stored name of a mailbox such as `Inbox` below the prefix, which would otherwise be INBOX.
+const INITIALS: [(char, char); 2] = [('I', '\u{ff29}'), ('i', '\u{ff49}')];
+
 /// A site's personal prefix and hierarchy separator. The default is the stored form.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NameStyle {
@@ -87,11 +90,12 @@ impl NameStyle {
     /// Returns a stored name as clients spell it. The empty name, which stands for the server, stays empty.
     #[must_use]
     pub fn show<'a>(&self, name: &'a str) -> Cow<'a, str> {
-        let levels = self.shown_levels(name);
-        match self.prefix.is_empty() || name.is_empty() || !self.takes_prefix(name) {
-            true => levels,
-            false => format!("{}{levels}", self.prefix).into(),
+        if self.prefix.is_empty() || name.is_empty() || !self.takes_prefix(name) {
+            return self.shown_levels(name);
         }
+        let unescaped = unescape_inbox(name);
+        let levels = self.shown_levels(unescaped.as_deref().unwrap_or(name));
+        format!("{}{levels}", self.prefix).into()
     }
 
     /// Parses a name from a client. Returns `None` if it is in no namespace.
@@ -100,7 +104,9 @@ impl NameStyle {
         let personal = text.split_once(self.separator());
         let personal = personal.filter(|(first, rest)| self.is_root(first) && !rest.is_empty());
         let levels = personal.map_or(text, |(_, rest)| rest);
-        match MailboxName::parse(&self.stored_levels(levels)) {
+        let stored = self.stored_levels(levels);
+        let escaped = personal.and_then(|_| escape_inbox(&stored));
+        match MailboxName::parse(escaped.as_deref().unwrap_or(&stored)) {
             // As in Dovecot, `INBOX.INBOX` is the inbox. imapsync looks for it as the parent of `INBOX.INBOX.Old`.
             Ok(name) if name.is_inbox() => Some(Ok(name)),
             Ok(name) if !self.prefix.is_empty() && self.takes_prefix(name.as_str()) != personal.is_some() => {
@@ -108,6 +114,14 @@ impl NameStyle {
             }
             parsed => Some(parsed),
         }
+    }
+
+    /// Returns the mailbox that a name such as `INBOX.Inbox.Old` stands for if none is spelled so: earlier versions and imports
+    /// have stored it below INBOX.
+    #[must_use]
+    pub fn fallback(&self, name: &MailboxName) -> Option<MailboxName> {
+        let unescaped = unescape_inbox(name.as_str()).filter(|_| !self.prefix.is_empty())?;
+        MailboxName::parse(&unescaped).ok()
     }
 
     /// Parses a name in a Sieve script, which may also have the stored form: an import writes that.
@@ -180,6 +194,22 @@ impl NameStyle {
     }
 }
 
+fn starts_like_inbox(name: &str) -> bool {
+    let first = name.split(SEPARATOR).next().unwrap_or(name);
+    first != INBOX && first.eq_ignore_ascii_case(INBOX)
+}
+
+fn escape_inbox(name: &str) -> Option<String> {
+    let escape = |(plain, wide): (char, char)| Some(format!("{wide}{}", name.strip_prefix(plain)?));
+    starts_like_inbox(name).then(|| INITIALS.into_iter().find_map(escape))?
+}
+
+fn unescape_inbox(name: &str) -> Option<String> {
+    let unescape = |(plain, wide): (char, char)| Some(format!("{plain}{}", name.strip_prefix(wide)?));
+    let plain = INITIALS.into_iter().find_map(unescape);
+    plain.filter(|plain| starts_like_inbox(plain))
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -208,6 +238,16 @@ mod tests {
         }
         assert_eq!(courier.parse("INBOX.INBOX"), Some(Ok(MailboxName::inbox())));
         assert_eq!(courier.parse("inbox.Sent."), Some(MailboxName::parse("Sent")));
+    }
+
+    #[test]
+    fn inbox_below_the_prefix_keeps_its_spelling() {
+        let [courier, ..] = styles();
+        for (text, fallback) in [("INBOX.Inbox.Domains", "INBOX/Domains"), ("INBOX.inbox", "INBOX")] {
+            let name = courier.parse(text).unwrap().unwrap();
+            assert_eq!(courier.show(name.as_str()), text);
+            assert_eq!(courier.fallback(&name), MailboxName::parse(fallback).ok());
+        }
     }
 
     #[test]
@@ -248,7 +288,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_stored_name_can_be_reached(text in "(INBOX|inbox|mail|Other Users|[a./\u{2024}\u{a4f8}]){1,6}", leader: bool) {
+        fn every_stored_name_can_be_reached(text in "(INBOX|inbox|\u{ff29}nbox|\u{ff29}NBOX|mail|Other Users|[a./\u{2024}\u{a4f8}]){1,6}", leader: bool) {
             if let Ok(name) = MailboxName::parse(&text) {
                 for style in styles().map(|style| style.with_dot_leader(leader)) {
                     prop_assert_eq!(style.parse(&style.show(name.as_str())), Some(Ok(name.clone())));

@@ -60,6 +60,9 @@ impl fmt::Debug for PackKey {
 pub struct BodyName(pub [u8; 16]);
 
 impl BodyName {
+    /// Replaces the name of a body that has [left its pack](PackCommand::Return). Its frame stays in the object, as dead space.
+    pub const RETURNED: Self = Self([0; 16]);
+
     /// Returns the name of a blob.
     #[must_use]
     pub fn of(blob: BlobId) -> Self {
@@ -117,6 +120,8 @@ pub struct Pack {
     pub state: PackState,
     /// When it reached that state.
     pub since: Timestamp,
+    /// Whether its object was found damaged, and could not be repaired.
+    pub is_damaged: bool,
 }
 
 /// What an account records about all its packs.
@@ -141,10 +146,19 @@ pub enum PackCommand {
     Abandon(PackId),
     /// Removes the row of a retired pack. Follows the deletion of its object.
     Forget(PackId),
+    /// Takes bodies out of all live packs, because they are on a quorum of the nodes again. They stay there until a new pack has them.
+    Return(Vec<BlobId>),
+    /// Records whether a live pack is damaged.
+    Report {
+        /// The pack.
+        id: PackId,
+        /// The result of its last verification.
+        is_damaged: bool,
+    },
 }
 
 /// See [`PackCommand::Commit`]. It is rejected if a body that the account references would be neither in a live pack nor on the nodes.
-/// It is also rejected while a transfer is queued, whose receiver relies on the bodies that the nodes have.
+/// Unless it is a rewrite, it is also rejected while a transfer is queued, whose receiver relies on the bodies that the nodes have.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PackCommit {
     /// The pending pack.
@@ -155,4 +169,6 @@ pub struct PackCommit {
     pub replaces: Vec<PackId>,
     /// Bodies of those packs that are on a quorum of the nodes again.
     pub returned: Vec<BlobId>,
+    /// Whether its bodies come from live packs. They then leave those that stay live for other bodies. Needs feature level 12.
+    pub is_rewrite: bool,
 }

@@ -125,6 +125,8 @@ pub struct ContentTicket {
     pub messages: Vec<TicketMessage>,
     /// Whether the reader unpacks chunks. The router sets it; see [`ContentChunk::unpacked_size`].
     pub accepts_packed: bool,
+    /// Whether a follower reads offloaded mail too. The router sets it once the leader has failed to.
+    pub reads_bucket: bool,
 }
 
 /// One message that a ticket covers.
@@ -151,6 +153,7 @@ impl ContentTicket {
             signed,
             messages,
             accepts_packed: false,
+            reads_bucket: false,
         })
     }
 }

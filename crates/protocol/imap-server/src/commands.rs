@@ -57,6 +57,7 @@ use imap_wire::response::{Condition, ResponseCode, Status};
 use imap_wire::types::Tag;
 use imap_wire::{Found, WireError};
 use listener::Limit;
+use mailstore::UidSet;
 use tracing::Instrument;
 
 use crate::completion::{Code, CommandResult, Completion, Disconnect, Failure};
@@ -141,6 +142,11 @@ async fn whole_command(connection: &mut Connection, frame: Frame) -> Result<(), 
     }
     let waiting = connection.services.metrics.wait(spec.kind);
     let running = RunningCommand::begin(connection, spec.kind, body.addressing());
+    let fetches_content = matches!(&body, CommandBody::Fetch(fetch) if fetch::has_sections(fetch));
+    let failed = |failure| match fetches_content {
+        true => fetch::interrupt(failure),
+        false => failure,
+    };
     let leaves = matches!(
         spec.kind,
         CommandKind::Select | CommandKind::Examine | CommandKind::Logout | CommandKind::Unauthenticate
@@ -151,7 +157,7 @@ async fn whole_command(connection: &mut Connection, frame: Frame) -> Result<(), 
             .instrument(running.span.clone())
             .await
     {
-        return running.finish(connection, &tag, Err(failure), None).await;
+        return running.finish(connection, &tag, Err(failed(failure)), None).await;
     }
     if spec.long {
         // Batch the responses to pipelined commands, but flush them before a slow command.
@@ -166,7 +172,9 @@ async fn whole_command(connection: &mut Connection, frame: Frame) -> Result<(), 
     let sync = post_command::sync_after(&body);
     let span = running.span.clone();
     let result = dispatch(connection, &tag, body).instrument(span).await;
-    running.finish(connection, &tag, result, sync).await?;
+    running
+        .finish(connection, &tag, result.map_err(failed), sync)
+        .await?;
     drop(waiting);
     match connection.session.is_opening() {
         true => Box::pin(complete_opening_ahead(connection)).await,
@@ -380,20 +388,19 @@ async fn finish(
         }
         Err(over) => return Err(over),
     };
-    // After the storage was unavailable, do not wait for it a second time to fetch updates.
-    let sync = sync.filter(|_| completion.code != Some(Code::Plain(ResponseCode::Unavailable)));
-    if let (Some(expunges), None, true) = (sync, &over, completion.condition != Condition::Bad) {
-        // Boxed, like the handlers.
-        match Box::pin(connection.sync(expunges)).await {
-            Ok(()) => {}
-            Err(Failure::Disconnect(end)) => over = Some(end),
-            Err(Failure::Completion(_)) => {}
-            // The command itself succeeded; updates can wait for the next one.
-            Err(Failure::Store(error)) => error_status::log(&error),
-        }
+    if completion.condition == Condition::Bye {
+        connection.correct_resume_point();
+        write_completion(connection, None, &completion);
+        return Err(Disconnect::Interrupted);
     }
+    // After the storage was unavailable, do not wait for it a second time to fetch updates.
     if over.is_none() && completion.code != Some(Code::Plain(ResponseCode::Unavailable)) {
-        over = post_command::update_results(connection).await;
+        let sync = sync.filter(|_| completion.condition != Condition::Bad);
+        over = post_command::send_updates(connection, sync).await;
+    }
+    connection.correct_resume_point();
+    if let Some(selected) = connection.session.selected_mut() {
+        selected.just_reported = UidSet::new();
     }
     write_completion(connection, tag, &completion);
     count_bad(connection, completion.condition)?;

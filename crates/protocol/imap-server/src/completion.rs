@@ -53,6 +53,8 @@ pub(crate) enum Disconnect {
     LoggedOut,
     /// The session was passed through to a backend, and the login response was sent.
     PassedThrough,
+    /// A command has ended with BYE instead of a tagged response.
+    Interrupted,
     /// A partly sent response cannot be completed, so nothing more may be written.
     Silent,
 }
@@ -84,12 +86,20 @@ impl Completion {
         }
     }
 
-    /// Returns the response to a command that is interrupted by the disconnect. Every tagged command gets a response.
+    /// Returns the response to a command that is interrupted by the disconnect.
     pub(crate) fn ending(code: Option<ResponseCode<'static>>, text: &'static str) -> Self {
         Self {
             condition: Condition::No,
             code: code.map(Code::Plain),
             text: text.into(),
+        }
+    }
+
+    /// Turns a failure into a BYE, after which the command gets no tagged response.
+    pub(crate) fn into_bye(self) -> Self {
+        Self {
+            condition: Condition::Bye,
+            ..self
         }
     }
 

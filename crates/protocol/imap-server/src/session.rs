@@ -8,6 +8,7 @@ pub(crate) mod notify;
 pub(crate) mod opening;
 pub(crate) mod report;
 pub(crate) mod results;
+pub(crate) mod resume_point;
 pub(crate) mod selected;
 pub(crate) mod sequence_map;
 
@@ -51,7 +52,7 @@ pub(crate) struct Session {
 /// What the client has enabled (RFC 5161), by ENABLE or by a command that implies it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Enabled {
-    /// CONDSTORE (RFC 7162 §3.1): FETCH responses carry MODSEQ.
+    /// CONDSTORE (RFC 7162 §3.1): reports of flag changes carry UID and MODSEQ.
     pub(crate) condstore: bool,
     /// QRESYNC (RFC 7162 §3.2): VANISHED replaces EXPUNGE. Implies `condstore`.
     pub(crate) qresync: bool,
@@ -124,7 +125,7 @@ impl Session {
 impl Enabled {
     /// Returns whether unsolicited flag changes include the UID.
     pub(crate) fn reports_uids(self) -> bool {
-        self.qresync || self.notify || self.rev2
+        self.condstore || self.notify || self.rev2
     }
 
     /// Returns the mailbox name encoding for this client (RFC 9755 §3, RFC 9051 §5.1).

@@ -80,10 +80,7 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
         ),
         Rejection::BeingRestored => (ResponseCode::Unavailable, "Account is being restored"),
         Rejection::MessagesInTransfer => (ResponseCode::InUse, "Messages are being moved to another account"),
-        Rejection::ContentLost => (
-            ResponseCode::Unavailable,
-            "Message content is not available at present",
-        ),
+        Rejection::ContentLost => (ResponseCode::Corruption, "Message content is lost"),
         Rejection::UidsExhausted => (ResponseCode::Limit, "Mailbox can take no more messages"),
         Rejection::MessageTooLarge => (ResponseCode::TooBig, "Message is too large"),
         Rejection::AnnotationTooLarge => (
@@ -213,7 +210,7 @@ mod tests {
         check(Rejection::MessagesInTransfer, "INUSE");
         check(Rejection::TransferQueueFull, "LIMIT");
         check(Rejection::ImapSieveQueueFull, "UNAVAILABLE");
-        check(Rejection::ContentLost, "UNAVAILABLE");
+        check(Rejection::ContentLost, "CORRUPTION");
         check(Rejection::OutcomeUnknown, "UNAVAILABLE");
     }
 }

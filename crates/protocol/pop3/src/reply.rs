@@ -92,7 +92,12 @@ impl line_protocol::Reply for Reply {
         if *error == StoreError::Rejected(Rejection::NoSuchMessage) {
             return Self::error("Another client has removed this message");
         }
-        match error.kind() {
+        let kind = match error {
+            StoreError::ContentUnavailable => ErrorKind::Transient,
+            StoreError::Rejected(Rejection::ContentLost) => ErrorKind::Internal,
+            error => error.kind(),
+        };
+        match kind {
             ErrorKind::Client => Self::error("Session is not valid any more"),
             ErrorKind::Transient => Self::error(UNAVAILABLE).with(Code::SysTemp),
             ErrorKind::Internal => Self::error("Message cannot be read").with(Code::SysPerm),

@@ -126,6 +126,8 @@ fn required_level(command: &Command) -> FeatureLevel {
 fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
         AccountCommand::Forwarding(command) => needed_for_forwarding(command),
+        AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
+        AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. }) => FeatureLevel::IDENTITIES,
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)
             | BorderCommand::Remove { .. }

@@ -1,38 +1,34 @@
 //! Reads offloaded bodies from their bucket, for a reader that has missed them locally.
 //!
-//! Every failure is [`StoreError::OffloadUnavailable`], also a missing or damaged object: a wrong prefix looks the same, and callers
-//! must not record a loss.
+//! A reader's failure is [`StoreError::OffloadUnavailable`], also for a missing or damaged object: a wrong prefix looks the same, and
+//! callers must not record a loss.
 
-use std::collections::BTreeSet;
-use std::num::NonZeroUsize;
+mod read_ahead;
+mod requests;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lru::LruCache;
-use mailstore::offload::PackId;
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use mailstore::command::{AccountCommand, Command, Entry, Subject};
+use mailstore::offload::PackCommand;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
-use packs::{Bucket, BucketError, ObjectName};
+use packs::Bucket;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
+use topology::FeatureLevel;
 
 use crate::pack_map::Place;
 use crate::store::AccountStore;
+use read_ahead::{Flight, Pending, ReadAhead};
+use requests::{REQUEST_TIME, ReadFailure, Requests};
 
-const MIB: u64 = 1024 * 1024;
-/// Time limit of a request, plus a second for every `BYTES_PER_SECOND_MIN`. Also the longest wait for a turn.
-const REQUEST_TIME: Duration = Duration::from_secs(5);
-const BYTES_PER_SECOND_MIN: u64 = 4 * MIB;
-/// After this many failures in a row, reads fail at once, except for one in every `REQUEST_TIME`.
-const FAILURES_MAX: u32 = 3;
-/// A second miss in a pack within this time reads ahead, by this much.
-const READ_AHEAD_WITHIN: Duration = Duration::from_secs(60);
-const READ_AHEAD_BYTES: u64 = 8 * MIB;
-/// Stored MiB in all running requests. Each counts as at least one.
-const RUNNING_MIB_MAX: u32 = 128;
-/// Number of packs whose last miss, or damage, is remembered.
-const RECENT_PACKS: NonZeroUsize = NonZeroUsize::new(4096).expect("not zero");
+/// How long a reader waits for a body that is being read ahead, before it makes its own request. That would hardly be faster.
+const AHEAD_WAIT_MAX: Duration = Duration::from_millis(100);
+/// Number of requests that read ahead at once.
+const AHEAD_REQUESTS_MAX: usize = 16;
 
 /// The storage of offloaded bodies.
 #[derive(Clone, Debug)]
@@ -44,28 +40,12 @@ pub struct ColdTier {
 }
 
 /// The state of a node's reads from the bucket.
+#[derive(Default)]
 pub(crate) struct Recalls {
-    /// Readers of one pack take turns, because the first may read ahead what the next needs.
-    turns: Mutex<LruCache<PackId, Arc<tokio::sync::Mutex<Option<Instant>>>>>,
-    running: Semaphore,
-    /// The number of requests that have failed in a row, and when the last one failed or was let through.
-    failures: Mutex<Option<(u32, Instant)>>,
-    /// Packs that readers have found missing or damaged.
-    suspects: Mutex<BTreeSet<(AccountId, PackId)>>,
+    requests: Requests,
+    ahead: ReadAhead,
     /// The reads that have succeeded, and those that have failed.
     reads: Mutex<(u64, u64)>,
-}
-
-impl Default for Recalls {
-    fn default() -> Self {
-        Self {
-            turns: Mutex::new(LruCache::new(RECENT_PACKS)),
-            running: Semaphore::new(RUNNING_MIB_MAX as usize),
-            failures: Mutex::default(),
-            suspects: Mutex::default(),
-            reads: Mutex::default(),
-        }
-    }
 }
 
 /// Where a missing blob has come from.
@@ -118,14 +98,18 @@ impl AccountStore {
     /// Returns a body as it is stored if it is offloaded, without displacing anything from the cache.
     ///
     /// # Errors
-    /// If the bucket or the rows cannot be read.
+    /// [`StoreError::ContentUnavailable`] if only its object fails, and others if the bucket or the rows cannot be read.
     pub async fn read_offloaded(
         &self,
         owner: (GroupId, AccountId),
         blob: BlobId,
     ) -> Result<Option<Bytes>, StoreError> {
         match self.place_of(owner, blob).await? {
-            Some(place) => Ok(self.read_bodies(owner.1, blob, &place, 0).await?.pop()),
+            Some(place) => match self.read_body(owner.1, blob, &place).await {
+                Ok(body) => Ok(Some(body)),
+                Err(ReadFailure::Object) => Err(StoreError::ContentUnavailable),
+                Err(ReadFailure::Bucket) => Err(StoreError::OffloadUnavailable),
+            },
             None => Ok(None),
         }
     }
@@ -153,6 +137,58 @@ impl AccountStore {
         }
     }
 
+    /// Takes the bodies that an entry adds out of their packs, if the account has offloaded them before. The old objects and backups
+    /// say nothing about whether they are safe now, and they may be uploaded precisely because those are lost.
+    pub(crate) async fn return_uploaded(&self, group: GroupId, entry: &Entry) -> Result<(), StoreError> {
+        let Subject::Account(account) = entry.subject else {
+            return Ok(());
+        };
+        if self.options().cold_tier.is_none() || self.feature_level() < FeatureLevel::IDENTITIES {
+            return Ok(());
+        }
+        let blobs = self
+            .offloaded_among((group, account), entry.command.new_blobs())
+            .await?;
+        if blobs.is_empty() {
+            return Ok(());
+        }
+        tracing::debug!(%account, count = blobs.len(), "offloaded bodies were stored again; they leave their packs");
+        let mut inline_blobs = entry.inline_blobs.clone();
+        inline_blobs.retain(|inline| blobs.contains(&inline.blob));
+        let mut uploaded = blobs.clone();
+        uploaded.retain(|blob| inline_blobs.iter().all(|inline| inline.blob != *blob));
+        // Earlier acknowledgements prove nothing for a body that the replicas were free to remove.
+        self.ensure_replicated(group, &entry.subject, uploaded).await?;
+        let command = Command::Account(AccountCommand::Pack(PackCommand::Return(blobs)));
+        self.propose_with(Subject::Account(account), None, command, inline_blobs)
+            .await
+            .map(drop)
+    }
+
+    /// Returns whether a body is in a live pack.
+    ///
+    /// # Errors
+    /// If the rows cannot be read.
+    pub async fn is_offloaded(&self, owner: (GroupId, AccountId), blob: BlobId) -> Result<bool, StoreError> {
+        Ok(self.place_of(owner, blob).await?.is_some())
+    }
+
+    /// Reads ahead for readers that go through a pack in order. Never returns, and is cancel-safe.
+    pub fn read_ahead(&self) -> BoxFuture<'_, ()> {
+        let read = async |flight: Flight| {
+            // A reader of these bodies will report any failure.
+            if let Ok(bodies) = self.read_neighbours(&flight).await {
+                drop(self.cache(bodies).await);
+            }
+        };
+        Box::pin(
+            self.recalls()
+                .ahead
+                .queued()
+                .for_each_concurrent(AHEAD_REQUESTS_MAX, read),
+        )
+    }
+
     /// Returns how often a body was brought into the cache, and how often that has failed.
     #[must_use]
     pub fn offload_reads(&self) -> (u64, u64) {
@@ -172,24 +208,23 @@ impl AccountStore {
     }
 
     async fn fill_cache(&self, account: AccountId, blob: BlobId, place: &Place) -> Result<(), StoreError> {
-        let turn = Arc::clone(
-            self.recalls()
-                .turns
-                .lock()
-                .get_or_insert(place.pack.0, Arc::default),
-        );
-        let mut last_miss = timeout(REQUEST_TIME, turn.lock())
-            .await
-            .map_err(|_| StoreError::OffloadUnavailable)?;
+        let ahead = &self.recalls().ahead;
+        if let Some(Pending { mut ended, is_ahead }) = ahead.pending(account, place) {
+            // Another reader may be stalled by its client. The channel only ever closes.
+            let limit = if is_ahead { AHEAD_WAIT_MAX } else { REQUEST_TIME };
+            drop(timeout(limit, ended.changed()).await);
+        }
         if self.content_store().is_cached(blob) {
             return Ok(());
         }
-        let cache_bytes = self.cold_tier()?.cache_bytes;
-        let ahead = match last_miss.replace(Instant::now()) {
-            Some(last) if last.elapsed() < READ_AHEAD_WITHIN => READ_AHEAD_BYTES.min(cache_bytes / 16),
-            Some(_) | None => 0,
-        };
-        let (bodies, store) = (self.read_bodies(account, blob, place, ahead).await?, self.clone());
+        let _flight = ahead.begin(account, place, self.cold_tier()?.cache_bytes);
+        let body = self.read_body(account, blob, place).await;
+        self.cache(vec![body.map_err(|_| StoreError::OffloadUnavailable)?])
+            .await
+    }
+
+    async fn cache(&self, bodies: Vec<Bytes>) -> Result<(), StoreError> {
+        let (store, cache_bytes) = (self.clone(), self.cold_tier()?.cache_bytes);
         let cached = self
             .content_pool()
             .run(move || store.content_store().cache(&bodies, cache_bytes));
@@ -197,100 +232,6 @@ impl AccountStore {
             tracing::warn!(%error, "failed to cache offloaded mail");
             StoreError::OffloadUnavailable
         })
-    }
-
-    /// Returns a verified body, followed by the intact ones whose frames fit into `bytes_max` with it. Together they unpack to at
-    /// most four times that.
-    async fn read_bodies(
-        &self,
-        account: AccountId,
-        blob: BlobId,
-        place: &Place,
-        bytes_max: u64,
-    ) -> Result<Vec<Bytes>, StoreError> {
-        let (first, mut count, mut length) = (place.number as usize, 0, 0);
-        for body in place.pack.1.bodies.iter().skip(first) {
-            if count > 0 && length + u64::from(body.frame_bytes) > bytes_max {
-                break;
-            }
-            (count, length) = (count + 1, length + u64::from(body.frame_bytes));
-        }
-        let share = u32::try_from(length / MIB + 1).map_or(RUNNING_MIB_MAX, |mib| mib.min(RUNNING_MIB_MAX));
-        let running = timeout(REQUEST_TIME, self.recalls().running.acquire_many(share)).await;
-        let _running = running.map_err(|_| StoreError::OffloadUnavailable)?;
-        let frames = self
-            .request((account, place.pack.0), place.offset, length)
-            .await?;
-        let (pack, number) = (Arc::clone(&place.pack), place.number);
-        let open = move || {
-            let rows = pack.1.bodies.get(first..first + count)?;
-            let mut opened = packs::mail::open((pack.0, &pack.1.key), (number, rows), frames);
-            let (_, wanted) = opened.next()?.filter(|(found, _)| *found == blob)?;
-            let mut bytes = wanted.len() as u64;
-            let ahead = opened.flatten().map(|(_, body)| body).take_while(|body| {
-                bytes += body.len() as u64;
-                bytes <= 4 * bytes_max
-            });
-            Some([wanted].into_iter().chain(ahead).collect())
-        };
-        self.content_pool().run(open).await?.ok_or_else(|| {
-            tracing::error!(%account, pack = %place.pack.0, %blob, "an object of offloaded mail is damaged");
-            self.suspect((account, place.pack.0));
-            StoreError::OffloadUnavailable
-        })
-    }
-
-    /// Makes one request, unless the last ones have failed.
-    async fn request(
-        &self,
-        pack: (AccountId, PackId),
-        offset: u64,
-        length: u64,
-    ) -> Result<Bytes, StoreError> {
-        let failures = &self.recalls().failures;
-        if let Some((FAILURES_MAX.., last)) = &mut *failures.lock() {
-            if last.elapsed() < REQUEST_TIME {
-                return Err(StoreError::OffloadUnavailable);
-            }
-            // Only this read waits to find out. Each one that waits holds a request permit of its proxy.
-            *last = Instant::now();
-        }
-        let time = REQUEST_TIME + Duration::from_secs(length / BYTES_PER_SECOND_MIN);
-        let read = timeout(
-            time,
-            self.cold_tier()?
-                .bucket
-                .get(ObjectName::Pack(pack.0, pack.1), offset..offset + length),
-        )
-        .await;
-        let read = read.unwrap_or_else(|_| Err(BucketError::Failed("the request timed out".to_owned())));
-        let mut failures = failures.lock();
-        *failures = matches!(read, Err(BucketError::Failed(_))).then(|| {
-            (
-                failures.map_or(1, |(count, _)| count.saturating_add(1)),
-                Instant::now(),
-            )
-        });
-        read.map_err(|error| {
-            tracing::warn!(account = %pack.0, pack = %pack.1, %error, "failed to read offloaded mail");
-            if error == BucketError::Missing {
-                self.suspect(pack);
-            }
-            StoreError::OffloadUnavailable
-        })
-    }
-
-    fn suspect(&self, pack: (AccountId, PackId)) {
-        let mut suspects = self.recalls().suspects.lock();
-        if suspects.len() < RECENT_PACKS.get() {
-            suspects.insert(pack);
-        }
-    }
-
-    /// Returns the packs that readers have found missing or damaged since the last call.
-    #[must_use]
-    pub fn take_suspect_packs(&self) -> BTreeSet<(AccountId, PackId)> {
-        std::mem::take(&mut self.recalls().suspects.lock())
     }
 
     fn cold_tier(&self) -> Result<&ColdTier, StoreError> {

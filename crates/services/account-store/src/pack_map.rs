@@ -29,6 +29,14 @@ pub(crate) struct Place {
     pub(crate) summary: (u32, u32),
 }
 
+impl Place {
+    /// Returns the size of its frame.
+    pub(crate) fn frame_bytes(&self) -> u64 {
+        let body = self.pack.1.bodies.get(self.number as usize);
+        body.map_or(0, |body| body.frame_bytes.into())
+    }
+}
+
 /// The bodies in the live packs of an account.
 #[derive(Default)]
 pub(crate) struct PackMap {
@@ -108,6 +116,35 @@ impl AccountStore {
         self.replication()
             .query_rows_blocking(group, &Subject::Account(account), &mut query)?;
         map
+    }
+
+    /// Returns whether an account has ever offloaded mail.
+    ///
+    /// # Errors
+    /// If the rows cannot be read.
+    pub async fn has_packs(&self, (group, account): (GroupId, AccountId)) -> Result<bool, StoreError> {
+        let has_packs = |rows: &dyn ReadRows| Ok(read::pack_counters(rows)?.version > 0);
+        self.query_local(CallCost::Short, group, Subject::Account(account), has_packs)
+            .await
+    }
+
+    /// Returns those of some bodies that are offloaded.
+    pub(crate) async fn offloaded_among(
+        &self,
+        (group, account): (GroupId, AccountId),
+        mut blobs: Vec<BlobId>,
+    ) -> Result<Vec<BlobId>, StoreError> {
+        if blobs.is_empty() || !self.has_packs((group, account)).await? {
+            return Ok(Vec::new());
+        }
+        let store = self.clone();
+        let find = move |rows: &dyn ReadRows| {
+            let map = store.pack_maps().of(account, rows)?;
+            blobs.retain(|blob| map.find(*blob).is_some());
+            Ok(blobs)
+        };
+        self.query_local(CallCost::Long, group, Subject::Account(account), find)
+            .await
     }
 
     /// Returns where a body is, if it is offloaded.

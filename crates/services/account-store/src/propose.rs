@@ -122,6 +122,7 @@ impl AccountStore {
             };
             check_readable(&entry)?;
             self.encrypt_new_content(group, &mut entry).await?;
+            Box::pin(self.return_uploaded(group, &entry)).await?;
             let reply = self.replication().propose(group, entry).await;
             match (account, &reply) {
                 (Some(account), Ok(_)) if grows => self.report_growth(account),

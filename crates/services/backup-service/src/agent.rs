@@ -16,6 +16,7 @@ use replicas::{Pool, Replicas};
 use throttle::Pacer;
 use tokio::sync::Notify;
 
+use crate::bodies::RecentBodies;
 use crate::health::{DestinationState, Failures};
 use crate::requests::BackupRequests;
 use crate::requests::lacking_bodies;
@@ -87,6 +88,7 @@ pub(crate) struct BackupAgent {
     pub(crate) rate_limiter: Arc<Pacer>,
     /// The groups that this node leads.
     pub(crate) groups: Mutex<BTreeMap<GroupId, Arc<GroupBackup>>>,
+    pub(crate) recent_bodies: RecentBodies,
     pub(crate) requested: Notify,
     pub(crate) counters: Mutex<Counters>,
 }
@@ -152,6 +154,7 @@ impl BackupAgent {
             catch_ups: Bulkhead::new(1),
             rate_limiter: Arc::new(Pacer::new(options.bytes_per_second_max)),
             groups: Mutex::default(),
+            recent_bodies: RecentBodies::default(),
             requested: Notify::new(),
             counters: Mutex::default(),
             options,

@@ -107,7 +107,7 @@ impl BackupAgent {
             .map_err(|error| failed(&error))?
             .map_err(|error| failed(&error))?
         {
-            Flushed::Complete => self.problem().map_or(Ok(()), Err),
+            Flushed::Complete => self.outage().map_or(Ok(()), Err),
             Flushed::NeedsRun => Err("the first backup is unfinished; run `facteur backup`".to_owned()),
         }
     }

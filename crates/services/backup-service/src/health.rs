@@ -169,14 +169,24 @@ impl BackupAgent {
 
     /// Returns why backups do not work on this node.
     pub(crate) fn problem(&self) -> Option<String> {
+        self.first_failure(true)
+    }
+
+    /// Likewise, except for bodies that could not be read: all other mail is saved nevertheless.
+    pub(crate) fn outage(&self) -> Option<String> {
+        self.first_failure(false)
+    }
+
+    fn first_failure(&self, counts_bodies: bool) -> Option<String> {
         let of_destination = self.destination_state.lock().problem();
         of_destination.or_else(|| {
             self.groups.lock().iter().find_map(|(id, group)| {
                 let failures = group.failures.lock();
-                let causes = [&failures.entries, &failures.accounts, &failures.bodies];
+                let causes = [&failures.entries, &failures.accounts];
                 let cause = causes
                     .into_iter()
                     .find_map(Option::as_deref)
+                    .or(failures.bodies.as_deref().filter(|_| counts_bodies))
                     .or(failures.pruning)?;
                 Some(format!("the backup of group {} failed: {cause}", id.0))
             })

@@ -9,6 +9,7 @@
 //! Start reading in `scheduler.rs`, or in `restore.rs`.
 
 mod agent;
+mod bodies;
 mod error;
 mod flush;
 mod health;

@@ -4,15 +4,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use account_store::AccountStore;
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, NO_BACKUPS};
-use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore::{GroupId, StoreError};
 use replicas::Replicas;
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::{BackupAgent, BackupOptions, BackupStats};
-use crate::error::store_error;
+use crate::health::DestinationState;
 
 /// The backups of the groups that a node leads. Cheap to clone.
 #[derive(Clone)]
@@ -94,28 +93,14 @@ impl NodeBackups {
             .agent
             .get()
             .ok_or("there is no backup; set `backup.destination`")?;
-        if let Some(problem) = agent.problem() {
+        let is_unchecked = matches!(*agent.destination_state.lock(), DestinationState::Unchecked);
+        if is_unchecked {
+            Box::pin(agent.check_destination()).await;
+        }
+        if let Some(problem) = agent.outage() {
             return Err(problem);
         }
         agent.catch_up(group).await
-    }
-
-    /// Returns bodies of an account from its newest backup, as they were stored; `None` for those that it lacks.
-    pub fn bodies<'a>(
-        &'a self,
-        account: AccountId,
-        blobs: &'a [BlobId],
-    ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
-        Box::pin(async move {
-            let repository = self.agent()?.repository().await.map_err(store_error)?;
-            let saved = repository.account_at(account, None).await;
-            saved
-                .map_err(store_error)?
-                .1
-                .bodies(blobs)
-                .await
-                .map_err(store_error)
-        })
     }
 
     pub(crate) fn agent(&self) -> Result<&Arc<BackupAgent>, StoreError> {

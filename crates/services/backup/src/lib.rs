@@ -11,6 +11,7 @@
 #![deny(missing_docs)]
 
 mod archive;
+mod bodies;
 mod catalog;
 mod coverage;
 mod error;
@@ -38,6 +39,7 @@ mod tests;
 mod verify;
 
 pub use archive::LogArchive;
+pub use bodies::GroupBodies;
 pub use coverage::Coverage;
 pub use error::{Damage, Error, Result};
 pub use names::{Position, RunName, SegmentName, Timeline};

@@ -186,7 +186,7 @@ pub(crate) fn short(name: &BlobId) -> HashPrefix {
 }
 
 /// Maps items to their locations in a group's packs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     pub(crate) packs: Vec<FileId>,
     items: HashMap<HashPrefix, ItemLocation>,

@@ -449,9 +449,16 @@ impl GroupFiles {
 
     /// Reads pack indexes. Unreadable ones are skipped and reported, so their items are backed up again.
     pub(crate) async fn index(&self, packs: Vec<PackFile>) -> Result<(Index, Vec<Error>)> {
+        let mut index = Index::default();
+        let lost = self.add_indexes(&mut index, packs).await?;
+        Ok((index, lost))
+    }
+
+    /// Adds packs to an index, and returns the errors of those whose own is lost.
+    pub(crate) async fn add_indexes(&self, index: &mut Index, packs: Vec<PackFile>) -> Result<Vec<Error>> {
         let read = stream::iter(packs).map(|pack| async move { self.pack_index(&pack).await });
         let mut read = read.buffer_unordered(REQUESTS_MAX);
-        let (mut index, mut lost) = (Index::default(), Vec::new());
+        let mut lost = Vec::new();
         while let Some(pack) = read.next().await {
             match pack {
                 Ok(pack) => index.add(&pack),
@@ -459,7 +466,7 @@ impl GroupFiles {
                 Err(error) => return Err(error),
             }
         }
-        Ok((index, lost))
+        Ok(lost)
     }
 
     /// Reads a pack's index from its tail.

@@ -6,6 +6,8 @@ use mailstore::import::ImportedMailbox;
 use mailstore::name::MailboxName;
 use mailstore::ports::{AccountExtras, MessageWithContent};
 use mailstore::{Uid, UidSet};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::error::ImportError;
 use crate::extras::Coverage;
@@ -116,6 +118,9 @@ pub trait Writer: Send {
     /// # Errors
     /// Fails if the mailbox accepts no more messages. An error that concerns one message belongs in [`Added::refused`].
     async fn add(&mut self, messages: Vec<MessageWithContent>) -> Result<Added, ImportError>;
+
+    /// Names the flag that is set while [`add`](Self::add) waits for disk space.
+    fn report_waits_to(&mut self, _is_waiting: &Arc<AtomicBool>) {}
 
     /// Sets the current flags of present messages, changed or not.
     ///

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use mailstore::{GroupId, StoreError};
+use mailstore::{BlobId, GroupId, StoreError};
 use packs::{Bucket, BucketError, ObjectName};
 use replicas::random;
 use topology::{BucketClaim, ClaimToken, Command};
 
 use crate::error::OffloadError;
-use crate::offloader::Offloader;
+use crate::offloader::{Offloader, Owner};
 
 /// Pause between checks whether the claim is due. Only the leader of group 0 can renew it.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -165,6 +165,15 @@ impl Offloader {
             true => self.backup.catch_up(group).await.map_err(OffloadError::Paused),
             false => Ok(()),
         }
+    }
+
+    /// Returns those of some bodies that the backup does not hold, even after it has saved them again.
+    pub(crate) async fn secure(&self, owner: Owner, blobs: &[BlobId]) -> Result<Vec<BlobId>, OffloadError> {
+        if !self.options.needs_backup {
+            return Ok(Vec::new());
+        }
+        let unsaved = self.backup.secure(owner, blobs).await;
+        unsaved.map_err(|error| OffloadError::Paused(format!("the backup cannot be read back: {error}")))
     }
 
     /// Fails unless more of a group's mail may leave the nodes, because each replica could read it. That also detects a directory

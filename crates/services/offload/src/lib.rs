@@ -1,8 +1,8 @@
 //! Moves old bodies into packs in a bucket, rewrites packs with deleted mail, and deletes retired ones.
 //!
 //! An [`Offloader`] works on the groups that its node leads. `run.rs` schedules that, `plan.rs` decides what to pack, `write.rs` makes a
-//! pack, and `delete.rs` is the only code that deletes one. `scrub.rs` finds and repairs damaged objects, and `recall.rs` brings mail
-//! back. `claim.rs` establishes that the bucket belongs to this cluster alone. `docs/internals/offloading.md` has the safety rules.
+//! pack, `rewrite.rs` replaces some, and `delete.rs` is the only code that deletes one. `scrub.rs` finds and repairs damaged objects, and `recall.rs` brings mail
+//! back. `room.rs` frees a full disk. `claim.rs` establishes that the bucket belongs to this cluster alone. `docs/internals/offloading.md` has the safety rules.
 //!
 //! The crate deliberately serves no reads: `account-store` does. Start reading at `run.rs`.
 
@@ -14,6 +14,8 @@ mod options;
 mod plan;
 mod probe;
 mod recall;
+mod rewrite;
+mod room;
 mod run;
 mod scrub;
 mod survey;

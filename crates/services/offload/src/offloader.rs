@@ -51,6 +51,8 @@ pub(crate) struct State {
     /// Why the claim was not renewed, on the leader of group 0.
     pub(crate) claim_failure: Option<OffloadError>,
     pub(crate) failures: u64,
+    /// Why offloading frees no more of this node's disk, which is short of space.
+    pub(crate) stalled_by: Option<String>,
 }
 
 impl Offloader {
@@ -76,6 +78,11 @@ impl Offloader {
 
     pub(crate) fn is_finalized(&self) -> bool {
         self.store.feature_level() >= FeatureLevel::BORDERS
+    }
+
+    /// Returns whether the feature level lets the readable bodies of a damaged pack leave it, and records its damage.
+    pub(crate) fn repairs_in_part(&self) -> bool {
+        self.store.feature_level() >= FeatureLevel::IDENTITIES
     }
 
     /// Queries this replica's rows, which may be stale.

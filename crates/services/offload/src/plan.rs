@@ -139,7 +139,7 @@ pub(crate) fn live_packs(
     if !packs.is_empty() {
         read::live_blobs(rows, &mut |blob| referenced.extend([(BodyName::of(blob), blob)]))?;
     }
-    let weigh = |Pack { id, state, since }| {
+    let weigh = |Pack { id, state, since, .. }| {
         let PackState::Live(contents) = state else {
             return None;
         };

@@ -1,14 +1,17 @@
 //! Brings offloaded bodies back to the nodes.
 
+use std::collections::BTreeSet;
+
 use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::StoreError;
 use mailstore::offload::{PackCommand, PackState};
-use mailstore::{GroupId, StoreError};
 use mailstore_engine::read;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::plan::{OldPack, live_packs};
 use crate::run::Tally;
+use crate::write::Origin;
 
 /// Bodies that are stored at once, so that they share syncs.
 const BODIES_AT_ONCE: usize = 8;
@@ -22,30 +25,47 @@ impl Offloader {
                 self.change(owner.1, PackCommand::Abandon(pack.id)).await?;
             }
         }
-        let mut may_repair = true;
-        'packs: loop {
-            for (pack, _) in self.query(owner, |rows| live_packs(rows, &|_| true)).await? {
-                let (bodies, bytes) = (pack.kept.len() as u64, pack.contents.frame_bytes());
-                self.check_room(owner.0).await?;
-                self.rate.consume(bytes).await;
-                // Until the commit, only their grace period keeps the bodies from a sweep.
-                let recalled = tokio::time::timeout(self.blob_grace / 2, self.recall_pack(owner, pack)).await;
-                match recalled.unwrap_or(Err(StoreError::OutcomeUnknown.into())) {
+        // A pack that cannot be read is repaired, and its successor recalled in the next round.
+        let (mut tried, mut outcome) = (BTreeSet::new(), Ok(()));
+        for may_repair in [true, false] {
+            let mut packs = self.query(owner, |rows| live_packs(rows, &|_| true)).await?;
+            packs.retain(|(pack, _)| tried.insert(pack.id));
+            for (pack, _) in packs {
+                let id = pack.id;
+                match self.recall_in_time(owner, pack, tally).await {
                     Err(OffloadError::Store(StoreError::OffloadUnavailable)) if may_repair => {
-                        may_repair = false;
-                        self.scrub(owner, |_| true, tally).await?;
-                        continue 'packs;
+                        match self.scrub(owner, move |damaged| damaged == id, tally).await {
+                            Err(error @ OffloadError::Damaged(..)) => outcome = Err(error),
+                            scrubbed => {
+                                scrubbed?;
+                                // It may have been intact after all.
+                                tried.remove(&id);
+                            }
+                        }
                     }
                     recalled => recalled?,
                 }
-                let mut tally = tally.lock();
-                tally.recalled += bodies;
-                tally.retired += 1;
-                tally.bytes_done += bytes;
             }
-            self.forget_damage(owner.1, |_| true);
-            return Ok(());
         }
+        outcome
+    }
+
+    async fn recall_in_time(&self, owner: Owner, pack: OldPack, tally: &Tally) -> Result<(), OffloadError> {
+        let (id, bodies, bytes) = (pack.id, pack.kept.len() as u64, pack.contents.frame_bytes());
+        // At its reserve, a replica would refuse new mail.
+        if let Some(node) = self.short_replica(owner.0).await? {
+            return Err(OffloadError::NoRoom(node));
+        }
+        self.rate.consume(bytes).await;
+        // Until the commit, only their grace period keeps the bodies from a sweep.
+        let recalled = tokio::time::timeout(self.blob_grace / 2, self.recall_pack(owner, pack)).await;
+        recalled.unwrap_or(Err(StoreError::OutcomeUnknown.into()))?;
+        self.forget_damage(owner.1, |damaged| damaged == id);
+        let mut tally = tally.lock();
+        tally.recalled += bodies;
+        tally.retired += 1;
+        tally.bytes_done += bytes;
+        Ok(())
     }
 
     /// Stores the referenced bodies of a pack on the nodes again, and retires it.
@@ -59,19 +79,11 @@ impl Offloader {
             }
         });
         stored.buffered(BODIES_AT_ONCE).try_collect::<()>().await?;
-        self.commit(owner, self.new_pack(owner).await?, vec![old.id], old.kept)
-            .await
-    }
-
-    /// Fails before a replica's disk reaches its reserve, where it would refuse new mail.
-    async fn check_room(&self, group: GroupId) -> Result<(), OffloadError> {
-        let mut nodes = self
-            .store
-            .router()?
-            .bucket_access(Some(group), false)
-            .await
-            .into_iter();
-        let full = nodes.find(|(_, access)| access.as_ref().is_ok_and(|access| !access.has_room));
-        full.map_or(Ok(()), |(node, _)| Err(OffloadError::NoRoom(node)))
+        self.commit(
+            owner,
+            self.new_pack(owner).await?,
+            Origin::Recalled(old.id, old.kept),
+        )
+        .await
     }
 }

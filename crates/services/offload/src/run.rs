@@ -45,6 +45,9 @@ impl Offloader {
         tokio::join!(
             self.keep_claim(),
             self.scrub_suspects(),
+            self.recall_damage(),
+            self.keep_room(),
+            self.store.read_ahead(),
             self.age_cache(),
             self.trim_cache(),
             runs
@@ -320,14 +323,23 @@ impl Offloader {
                     break;
                 }
             }
-            let written = self.write_pack(owner, source).await.map(|bodies| {
+            let written = match source {
+                Source::Local(bodies) => {
+                    self.write_local(owner, bodies.into_iter().map(|(blob, _)| blob).collect())
+                        .await
+                }
+                Source::Packs(packs) => self.rewrite(owner, packs, tally).await.map(|()| 0),
+            };
+            let written = written.map(|bodies| {
                 let mut tally = tally.lock();
-                tally.offloaded += if replaced == 0 { bodies } else { 0 };
+                tally.offloaded += bodies;
                 tally.retired += replaced;
                 tally.bytes_done += bytes;
             });
             match written {
                 Err(error @ OffloadError::Damaged(..)) => outcome = Err(error),
+                // A rewrite frees no disk, so it must not keep the account's other mail there.
+                Err(OffloadError::Store(StoreError::NoSpace)) if replaced > 0 => is_complete = false,
                 written => written?,
             }
         }

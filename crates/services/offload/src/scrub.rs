@@ -1,28 +1,43 @@
 //! Finds missing and damaged objects, and replaces their packs with the help of the backup.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use mailstore::offload::{PackId, PackState};
+use mailstore::offload::{PackCommand, PackId, PackState};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
-use packs::mail::open;
+use mailstore_engine::rows::ReadRows;
+use tokio::time::Instant;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::options::OffloadTimes;
-use crate::plan::{Source, live_packs};
+use crate::plan::live_packs;
 use crate::run::Tally;
+
+/// Interval between checks for packs that readers could not use.
+const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
+const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The backup, which holds every body whether or not it is offloaded.
 pub trait SavedBodies: Send + Sync + 'static {
     /// Saves all that a group which this node leads has applied. Fails with a clause that says why it has no working backup.
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>>;
 
+    /// Reads bodies of an account back, and saves those again that it lacks. Returns the ones that it still lacks.
+    fn secure<'a>(
+        &'a self,
+        owner: (GroupId, AccountId),
+        blobs: &'a [BlobId],
+    ) -> BoxFuture<'a, Result<Vec<BlobId>, StoreError>>;
+
     /// Returns bodies of an account as they were stored; `None` for those that it lacks.
     fn bodies<'a>(
         &'a self,
-        account: AccountId,
+        owner: (GroupId, AccountId),
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>>;
 }
@@ -56,30 +71,82 @@ impl Offloader {
         self.forget_damage(account, |id| !is_live(id));
         for (pack, _) in chosen {
             self.check_claim().await?;
-            let (id, contents) = (pack.id, pack.contents.clone());
-            let frames = self.read_frames(owner, id, &contents).await?;
-            let verify =
-                move || open((id, &contents.key), (0, &contents.bodies), frames).all(|body| body.is_some());
+            let id = pack.id;
+            let frames = self.read_frames(owner, id, &pack.contents).await?;
             tally.lock().verified += 1;
-            if self.store.content_pool().run(verify).await? {
-                self.forget_damage(account, |damaged| damaged == id);
+            if self.is_intact(id, &pack.contents, frames).await? {
+                self.record_damage(account, id, false).await?;
                 continue;
             }
-            tracing::error!(account = %owner.1, pack = %id, "an object of offloaded mail is missing or damaged; repairing it");
-            match self.write_pack(owner, Source::Packs(vec![pack])).await {
-                Ok(_) => {
-                    tally.lock().repaired += 1;
-                    self.forget_damage(account, |damaged| damaged == id);
-                }
-                Err(error @ OffloadError::Damaged(..)) => {
-                    self.state.lock().damaged.insert((account, id));
+            tracing::error!(%account, pack = %id, "an object of offloaded mail is missing or damaged; repairing it");
+            match self.rewrite(owner, vec![pack], tally).await {
+                Ok(()) => tally.lock().repaired += 1,
+                Err(error) => {
+                    self.record_damage(account, id, true).await?;
+                    if !matches!(error, OffloadError::Damaged(..)) {
+                        return Err(error);
+                    }
                     tally.lock().fail(error.to_string());
                     outcome = Err(error);
                 }
-                Err(error) => return Err(error),
             }
         }
         outcome
+    }
+
+    /// Records the result of a verification, in the pack's row too, so that it outlasts this leader.
+    pub(crate) async fn record_damage(
+        &self,
+        account: AccountId,
+        id: PackId,
+        is_damaged: bool,
+    ) -> Result<(), StoreError> {
+        match is_damaged {
+            true => self.state.lock().damaged.insert((account, id)),
+            false => self.state.lock().damaged.remove(&(account, id)),
+        };
+        let row = self.query((self.store.group_of(account), account), move |rows| {
+            read::pack(rows, id)
+        });
+        if row.await?.is_some_and(|row| row.is_damaged != is_damaged) && self.repairs_in_part() {
+            self.change(account, PackCommand::Report { id, is_damaged })
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Learns the recorded damage of each group as soon as this node leads it. Never returns.
+    pub(crate) async fn recall_damage(&self) {
+        let mut known = BTreeSet::new();
+        loop {
+            let led = self.led_groups();
+            known.retain(|group| led.contains(group));
+            for group in led {
+                if !known.contains(&group) && self.read_damage(group).await.is_ok() {
+                    known.insert(group);
+                }
+            }
+            tokio::time::sleep(LEADERSHIP_POLL_INTERVAL).await;
+        }
+    }
+
+    async fn read_damage(&self, group: GroupId) -> Result<(), StoreError> {
+        let (replication, mut damaged) = (self.store.replication(), Vec::new());
+        let has_damage = |rows: &dyn ReadRows| Ok(read::packs(rows)?.iter().any(|pack| pack.is_damaged));
+        replication.read_barrier(group).await?;
+        for account in replication.accounts_where(group, None, has_damage).await? {
+            let packs = self.query((group, account), read::packs).await?.into_iter();
+            damaged.extend(
+                packs
+                    .filter(|pack| pack.is_damaged)
+                    .map(|pack| (account, pack.id)),
+            );
+        }
+        let known = &mut self.state.lock().damaged;
+        // Another leader may have repaired what this one remembers.
+        known.retain(|(account, _)| self.store.group_of(*account) != group || !self.repairs_in_part());
+        known.extend(damaged);
+        Ok(())
     }
 
     pub(crate) fn forget_damage(&self, account: AccountId, is_over: impl Fn(PackId) -> bool) {
@@ -90,9 +157,16 @@ impl Offloader {
 
     /// Scrubs the packs that readers could not use. One that is not repaired comes back with its next reader. Never returns.
     pub(crate) async fn scrub_suspects(&self) {
+        let mut tried = BTreeMap::<PackId, Instant>::new();
         loop {
-            tokio::time::sleep(self.options.times.claim_interval / 12).await;
+            tokio::time::sleep(SUSPECT_INTERVAL.min(self.options.times.claim_interval / 12)).await;
+            tried.retain(|_, at| at.elapsed() < self.options.times.claim_interval / 12);
             for (account, suspect) in self.store.take_suspect_packs() {
+                // A failed repair makes its pack a suspect again, as does each reader of a lost body.
+                if tried.contains_key(&suspect) {
+                    continue;
+                }
+                tried.insert(suspect, Instant::now());
                 let (owner, _turn) = ((self.store.group_of(account), account), self.turn.lock().await);
                 if self.store.replication().leads(owner.0)
                     && let Err(error) = self

@@ -2,22 +2,27 @@
 //!
 //! Nothing here deletes, because a commit that has failed may take effect nevertheless.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 
 use account_store::GroupContent;
 use bytes::Bytes;
+use mailstore::command::{AccountCommand, Command, InlineBlob, Subject};
 use mailstore::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
 use mailstore::ports::store_content;
-use mailstore::{BlobId, Rejection, StoreError};
+use mailstore::{BlobId, GroupId, Rejection, StoreError};
 use mailstore_engine::read;
-use packs::mail::{FIRST_FRAME, PackWriter, open};
+use packs::mail::{FIRST_FRAME, PackWriter, is_intact};
 use packs::{BucketError, ObjectName};
 use replicas::random;
 use topology::OffloadPhase;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
-use crate::plan::{OldPack, Source};
+
+/// An object counts as damaged after this many failed reads.
+const READ_ATTEMPTS: u32 = 2;
+/// Maximum size of the summaries that travel in the log. A disk at its reserve accepts entries, but no upload.
+const INLINE_BYTES_MAX: usize = 1024 * 1024;
 
 /// A pack that is being built in memory.
 pub(crate) struct NewPack {
@@ -28,8 +33,22 @@ pub(crate) struct NewPack {
     summaries: Vec<u8>,
 }
 
+/// Where the bodies of a commit were.
+pub(crate) enum Origin {
+    Nodes,
+    /// In live packs, of which these have no others that are referenced.
+    Packs(Vec<PackId>),
+    /// In this pack. They are on the nodes again, and the new pack is empty.
+    Recalled(PackId, Vec<BlobId>),
+}
+
 impl NewPack {
-    fn add(&mut self, blob: BlobId, body: &[u8], summary: &[u8]) {
+    /// Returns the number of its bodies.
+    pub(crate) fn len(&self) -> u64 {
+        self.bodies.len() as u64
+    }
+
+    pub(crate) fn add(&mut self, blob: BlobId, body: &[u8], summary: &[u8]) {
         self.summaries.extend_from_slice(summary);
         self.bodies.push(PackedBody {
             name: BodyName::of(blob),
@@ -40,28 +59,28 @@ impl NewPack {
 }
 
 impl Offloader {
-    /// Writes a pack, and returns the number of its bodies.
-    pub(crate) async fn write_pack(&self, owner: Owner, source: Source) -> Result<u64, OffloadError> {
-        let mut pack = self.new_pack(owner).await?;
-        let mut replaces = Vec::new();
-        match source {
-            Source::Local(blobs) => {
-                for (blob, _) in blobs {
-                    pack = self.add_local(owner, pack, blob).await?;
-                }
+    /// Offloads bodies that the backup is shown to hold, and returns how many.
+    pub(crate) async fn write_local(
+        &self,
+        owner: Owner,
+        mut blobs: Vec<BlobId>,
+    ) -> Result<u64, OffloadError> {
+        let unsaved = self.secure(owner, &blobs).await?;
+        blobs.retain(|blob| !unsaved.contains(blob));
+        let (is_short, mut count) = (self.short_replica(owner.0).await?.is_some(), 0);
+        let mut rest = blobs.into_iter().peekable();
+        while rest.peek().is_some() {
+            let mut pack = self.new_pack(owner).await?;
+            while let Some(blob) = rest.next_if(|_| !is_short || pack.summaries.len() < INLINE_BYTES_MAX / 2)
+            {
+                pack = self.add_local(owner, pack, blob).await?;
             }
-            Source::Packs(packs) => {
-                for old in packs {
-                    replaces.push(old.id);
-                    pack = self.add_kept(owner, pack, old).await?;
-                }
+            count += pack.len();
+            if pack.len() > 0 {
+                self.commit(owner, pack, Origin::Nodes).await?;
             }
         }
-        let bodies = pack.bodies.len() as u64;
-        if bodies > 0 || !replaces.is_empty() {
-            self.commit(owner, pack, replaces, Vec::new()).await?;
-        }
-        Ok(bodies)
+        Ok(count)
     }
 
     pub(crate) async fn new_pack(&self, owner: Owner) -> Result<NewPack, StoreError> {
@@ -80,7 +99,12 @@ impl Offloader {
     }
 
     /// Adds a body from the nodes, unless no replica has it.
-    async fn add_local(&self, owner: Owner, mut pack: NewPack, blob: BlobId) -> Result<NewPack, StoreError> {
+    pub(crate) async fn add_local(
+        &self,
+        owner: Owner,
+        mut pack: NewPack,
+        blob: BlobId,
+    ) -> Result<NewPack, StoreError> {
         let read =
             move |content: &GroupContent| Ok((content.read_as_stored(blob)?, content.current_summary(blob)?));
         let (body, summary) = match self.store.with_content(owner, read).await {
@@ -94,60 +118,11 @@ impl Offloader {
         self.store.content_pool().run(add).await
     }
 
-    /// Adds the referenced bodies of another pack. This node or the backup supplies those that its object lacks.
-    async fn add_kept(&self, owner: Owner, mut pack: NewPack, old: OldPack) -> Result<NewPack, OffloadError> {
-        if old.kept.is_empty() {
-            return Ok(pack);
-        }
-        let (kept, damaged) = (old.kept.clone(), OffloadError::Damaged(owner.1, old.id));
-        let summaries =
-            move |content: &GroupContent| kept.iter().map(|blob| content.current_summary(*blob)).collect();
-        let summaries: Vec<Bytes> = self.store.with_content(owner, summaries).await?;
-        let frames = self.read_frames(owner, old.id, &old.contents).await?;
-        let add = move || {
-            let mut wanted: BTreeMap<_, _> = old.kept.iter().copied().zip(summaries).collect();
-            for (blob, body) in open((old.id, &old.contents.key), (0, &old.contents.bodies), frames).flatten()
-            {
-                if let Some(summary) = wanted.remove(&blob) {
-                    pack.add(blob, &body, &summary);
-                }
-            }
-            (pack, wanted)
-        };
-        let (mut pack, mut lacking) = self.store.content_pool().run(add).await?;
-        for blob in lacking.keys().copied().collect::<Vec<_>>() {
-            let count = pack.bodies.len();
-            if self.store.content_store().has(owner.0, blob) {
-                pack = self.add_local(owner, pack, blob).await?;
-            }
-            if pack.bodies.len() > count {
-                lacking.remove(&blob);
-            }
-        }
-        if lacking.is_empty() {
-            return Ok(pack);
-        }
-        let blobs: Vec<_> = lacking.keys().copied().collect();
-        let mut saved = self.backup.bodies(owner.1, &blobs).await.map_err(|error| {
-            tracing::error!(account = %owner.1, %error, "failed to read the backup to repair offloaded mail");
-            damaged.clone()
-        })?.into_iter();
-        let add = move || {
-            for (blob, summary) in lacking {
-                let body = saved.next().flatten().filter(|body| BlobId::of(body) == blob)?;
-                pack.add(blob, &body, &summary);
-            }
-            Some(pack)
-        };
-        self.store.content_pool().run(add).await?.ok_or(damaged)
-    }
-
     pub(crate) async fn commit(
         &self,
         owner: Owner,
         pack: NewPack,
-        replaces: Vec<PackId>,
-        returned: Vec<BlobId>,
+        origin: Origin,
     ) -> Result<(), OffloadError> {
         let (id, (group, account)) = (pack.id, owner);
         let contents = PackContents {
@@ -155,56 +130,93 @@ impl Offloader {
             summaries: BlobId::of(&pack.summaries),
             bodies: pack.bodies,
         };
+        // First, so that a full disk wastes no upload.
+        let inline_blobs = match contents.bodies.is_empty() {
+            true => Vec::new(),
+            false => self.stage_summaries(group, pack.summaries.into()).await?,
+        };
         self.change(account, PackCommand::Begin(id)).await?;
         // After `Begin`: a recall that this node does not know yet will find the pack.
-        if replaces.is_empty() && self.known_claim().phase != OffloadPhase::Offloading {
-            return Ok(self
-                .change(account, PackCommand::Abandon(id))
-                .await
-                .and(Err(Rejection::NotPermitted.into()))?);
+        if matches!(origin, Origin::Nodes) && self.known_claim().phase != OffloadPhase::Offloading {
+            self.change(account, PackCommand::Abandon(id)).await?;
+            return Err(StoreError::from(Rejection::NotPermitted).into());
         }
         if !contents.bodies.is_empty() {
             self.put(ObjectName::Pack(account, id), pack.writer.finish())
                 .await?;
-            let frames = self.read_frames(owner, id, &contents).await?;
-            let expected = contents.clone();
-            let verify =
-                move || open((id, &expected.key), (0, &expected.bodies), frames).all(|body| body.is_some());
-            if !self.store.content_pool().run(verify).await? {
+            let frames = self
+                .get(ObjectName::Pack(account, id), frame_range(&contents))
+                .await?;
+            if !self.is_intact(id, &contents, frames).await? {
                 return Err(BucketError::Failed("a pack could not be read back".to_owned()).into());
             }
-            let upload = self
-                .store
-                .content_store()
-                .begin(group, pack.summaries.len() as u64)
-                .await?;
-            store_content(upload, pack.summaries.into()).await?;
         }
+        let (is_rewrite, replaces, returned) = match origin {
+            Origin::Nodes => (false, Vec::new(), Vec::new()),
+            Origin::Packs(replaces) => (self.repairs_in_part(), replaces, Vec::new()),
+            Origin::Recalled(old, returned) => (self.repairs_in_part(), vec![old], returned),
+        };
         let commit = PackCommit {
             id,
             contents,
             replaces,
             returned,
+            is_rewrite,
         };
-        Ok(self
-            .change(account, PackCommand::Commit(Box::new(commit)))
-            .await?)
+        let command = Command::Account(AccountCommand::Pack(PackCommand::Commit(Box::new(commit))));
+        self.store
+            .propose_with(Subject::Account(account), None, command, inline_blobs)
+            .await?;
+        Ok(())
     }
 
-    /// Reads the frames of all bodies of a pack, unverified. A missing object has none.
+    async fn stage_summaries(&self, group: GroupId, summaries: Bytes) -> Result<Vec<InlineBlob>, StoreError> {
+        let content = self.store.content_store();
+        if summaries.len() <= INLINE_BYTES_MAX && self.short_replica(group).await?.is_some() {
+            return Ok(vec![content.inline_blob(&summaries)?]);
+        }
+        let upload = content.begin(group, summaries.len() as u64).await?;
+        store_content(upload, summaries).await.map(|_| Vec::new())
+    }
+
+    /// Reads the frames of all bodies of a pack, unverified. An object that is missing, or that fails while the bucket works, has none.
     pub(crate) async fn read_frames(
         &self,
         (_, account): Owner,
         id: PackId,
         contents: &PackContents,
     ) -> Result<Bytes, OffloadError> {
-        let length = contents.frame_bytes();
-        match self
-            .get(ObjectName::Pack(account, id), FIRST_FRAME..FIRST_FRAME + length)
-            .await
-        {
-            Err(OffloadError::Bucket(BucketError::Missing)) => Ok(Bytes::new()),
-            frames => frames,
+        for _ in 0..READ_ATTEMPTS {
+            match self
+                .get(ObjectName::Pack(account, id), frame_range(contents))
+                .await
+            {
+                Err(OffloadError::Bucket(BucketError::Missing)) => break,
+                Err(OffloadError::Bucket(error)) => {
+                    // No status tells a rotten object from an outage, but the claim does.
+                    self.check_claim().await?;
+                    tracing::warn!(%account, pack = %id, %error, "failed to read an object of offloaded mail, although the bucket works");
+                }
+                frames => return frames,
+            }
         }
+        Ok(Bytes::new())
     }
+
+    pub(crate) async fn is_intact(
+        &self,
+        id: PackId,
+        contents: &PackContents,
+        frames: Bytes,
+    ) -> Result<bool, StoreError> {
+        let contents = contents.clone();
+        self.store
+            .content_pool()
+            .run(move || is_intact(id, &contents, frames))
+            .await
+    }
+}
+
+fn frame_range(contents: &PackContents) -> Range<u64> {
+    FIRST_FRAME..FIRST_FRAME + contents.frame_bytes()
 }

@@ -222,6 +222,10 @@ impl MailboxSearch<'_> {
         query.await
     }
 
+    async fn has_packs(&self) -> bool {
+        self.service.store.has_packs((self.group, self.account)).await == Ok(true)
+    }
+
     /// Gives the matcher the full-text index's response, if that pays off for this many candidates. Returns whether any
     /// message of the account is indexed.
     async fn consult_index(&self, matcher: &mut Matcher, messages: usize) -> bool {
@@ -231,7 +235,8 @@ impl MailboxSearch<'_> {
         };
         let lookup = match indexes.cached_response(group, account, &queries) {
             Some(lookup) => lookup,
-            None if messages < INDEX_QUERY_MESSAGES_MIN => return false,
+            // A scan of offloaded mail would download it.
+            None if messages < INDEX_QUERY_MESSAGES_MIN && !self.has_packs().await => return false,
             None => {
                 let ask = move || indexes.lookup(group, account, &queries);
                 match self.service.store.search_pool().run(self.account, ask).await {

@@ -278,7 +278,8 @@ impl NodeAdmin for Node {
             is_configured: self.offloader.is_some(),
             problem: claim.await.and_then(Result::err).map(|error| error.to_string()),
             epoch: known.map_or(0, |known| known.epoch.0),
-            has_room: usage.free_bytes >= usage.reserve_bytes / 2 * 3,
+            has_room: usage.has_room(),
+            stalled_by: self.offloader().and_then(Offloader::stalled_by),
         })
     }
 

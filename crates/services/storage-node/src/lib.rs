@@ -20,6 +20,7 @@ mod inbound;
 mod leadership;
 mod leftovers;
 mod login;
+mod losses;
 mod mail;
 mod mail_log;
 mod maintenance;

@@ -146,6 +146,7 @@ impl Node {
             stop.run_until_cancelled(Box::pin(OptionFuture::from(
                 self.offloader().map(Offloader::maintain)
             ))),
+            stop.run_until_cancelled(Box::pin(self.examine_losses())),
             self.backups.run(&stop),
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),

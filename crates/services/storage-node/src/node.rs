@@ -25,6 +25,7 @@ use smarthost::Smarthost;
 use topology::SlotMap;
 
 use crate::events::NodeEvents;
+use crate::losses::Losses;
 use crate::maintenance_counters::MaintenanceCounters;
 use crate::options::NodeOptions;
 
@@ -69,6 +70,7 @@ pub struct Node {
     pub(crate) delivery: Arc<DeliveryService>,
     pub(crate) backups: NodeBackups,
     pub(crate) offloader: Option<Arc<Offloader>>,
+    pub(crate) losses: Arc<Losses>,
     pub(crate) queues_due: Arc<AllQueuesDue>,
     pub(crate) counters: Arc<MaintenanceCounters>,
     pub(crate) options: Arc<NodeOptions>,
@@ -121,6 +123,7 @@ impl Node {
             offloader,
             store,
             queues_due: parts.events.queues_due,
+            losses: Arc::default(),
             leftovers: Arc::default(),
             orphans: Arc::default(),
             counters: Arc::default(),
@@ -252,11 +255,19 @@ impl SavedBodies for Saved {
         Box::pin(self.0.catch_up(group))
     }
 
+    fn secure<'a>(
+        &'a self,
+        owner: (GroupId, AccountId),
+        blobs: &'a [BlobId],
+    ) -> BoxFuture<'a, Result<Vec<BlobId>, StoreError>> {
+        self.0.secure(owner, blobs)
+    }
+
     fn bodies<'a>(
         &'a self,
-        account: AccountId,
+        owner: (GroupId, AccountId),
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
-        self.0.bodies(account, blobs)
+        self.0.bodies(owner, blobs)
     }
 }

@@ -63,7 +63,7 @@ impl Node {
                 self.remove_departed_groups().await;
                 departed_removed = Some(Instant::now());
             }
-            if is_due(all_swept) && self.is_short_of_space() {
+            if is_due(all_swept) && !self.store.content_store().usage().has_room() {
                 tracing::info!("the disk is short of space; sweeping all groups");
                 self.reconcile_content().await;
                 all_swept = Some(Instant::now());
@@ -88,12 +88,6 @@ impl Node {
         }
         report.log();
         report
-    }
-
-    /// Returns whether new mail is refused, or soon will be.
-    fn is_short_of_space(&self) -> bool {
-        let disk = self.store.content_store().usage();
-        disk.free_bytes < disk.reserve_bytes.saturating_add(disk.reserve_bytes / 2)
     }
 
     async fn remove_departed_groups(&self) {

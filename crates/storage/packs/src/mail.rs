@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use mailstore::BlobId;
-use mailstore::offload::{BodyName, PackId, PackKey, PackedBody};
+use mailstore::offload::{BodyName, PackContents, PackId, PackKey, PackedBody};
 
 use crate::file::{FileWriter, FrameReader, HEADER_BYTES, Kind};
 use crate::seal::SealKey;
@@ -52,6 +52,13 @@ pub fn open<'a>(
         let blob = BlobId::of(&body);
         (BodyName::of(blob) == expected.name).then_some((blob, body))
     })
+}
+
+/// Returns whether the frames of a whole pack hold every body that its row names.
+#[must_use]
+pub fn is_intact(id: PackId, contents: &PackContents, frames: Bytes) -> bool {
+    let mut bodies = open((id, &contents.key), (0, &contents.bodies), frames).zip(&contents.bodies);
+    bodies.all(|(body, row)| body.is_some() || row.name == BodyName::RETURNED)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A simulated bucket for offloaded mail.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ const LATENCY: Duration = Duration::from_millis(30);
 const STALL: Duration = Duration::from_secs(8);
 /// How often a flaky bucket mishandles a request.
 const FAULT_PERCENT: u64 = 25;
+/// How often a request begins or ends a fault of one object or one node.
+const LASTING_FAULT_PERCENT: u64 = 3;
 
 /// How a bucket answers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,7 +34,8 @@ pub enum BucketState {
     Healthy,
     /// Correctly and without delay, for callers on other threads, which stop a paused clock.
     Instant,
-    /// It fails some requests, stalls, loses replies, writes late, and damages what it stores or returns.
+    /// It fails some requests, stalls, loses replies, writes late, and damages what it stores or returns. Single objects
+    /// always fail, and single nodes lose access.
     Flaky,
     /// With errors only.
     Down,
@@ -54,9 +57,9 @@ enum Fault {
 /// Returns whether a node's rows permit the deletion of an object.
 type Witness = Box<dyn Fn(ObjectName) -> bool + Send + Sync>;
 
-/// A bucket in memory. Cheap to clone.
+/// A bucket in memory, and the node that uses it. Cheap to clone.
 #[derive(Clone)]
-pub struct SimBucket(Arc<Mutex<Inner>>);
+pub struct SimBucket(Arc<Mutex<Inner>>, Option<String>);
 
 impl std::fmt::Debug for SimBucket {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -76,6 +79,10 @@ struct Inner {
     deletions: BTreeMap<ObjectName, bool>,
     witnesses: BTreeMap<String, Witness>,
     reads: u64,
+    bytes_read: u64,
+    /// Objects whose reads always fail, and the node whose requests do.
+    failing: BTreeSet<ObjectName>,
+    denied: Option<String>,
     /// See [`Mutation::SkipReadBack`](crate::Mutation::SkipReadBack).
     echoes: Option<BTreeMap<ObjectName, Bytes>>,
 }
@@ -84,17 +91,50 @@ impl SimBucket {
     /// Returns an empty, healthy bucket.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(Inner {
-            state: BucketState::Healthy,
-            random: Random::new(seed),
-            objects: BTreeMap::new(),
-            late: Vec::new(),
-            writes: Vec::new(),
-            deletions: BTreeMap::new(),
-            witnesses: BTreeMap::new(),
-            reads: 0,
-            echoes: None,
-        })))
+        Self(
+            Arc::new(Mutex::new(Inner {
+                state: BucketState::Healthy,
+                random: Random::new(seed),
+                objects: BTreeMap::new(),
+                late: Vec::new(),
+                writes: Vec::new(),
+                deletions: BTreeMap::new(),
+                witnesses: BTreeMap::new(),
+                reads: 0,
+                bytes_read: 0,
+                failing: BTreeSet::new(),
+                denied: None,
+                echoes: None,
+            })),
+            None,
+        )
+    }
+
+    /// Returns the bucket as one node uses it.
+    #[must_use]
+    pub fn seen_by(&self, node: &str) -> Self {
+        Self(Arc::clone(&self.0), Some(node.to_owned()))
+    }
+
+    /// Fails all requests of one node, or of none.
+    pub fn deny(&self, node: Option<&str>) {
+        self.0.lock().denied = node.map(str::to_owned);
+    }
+
+    /// Fails every read of an object, as a server does whose copy has rotted.
+    pub fn fail_reads_of(&self, name: ObjectName) {
+        self.0.lock().failing.insert(name);
+    }
+
+    /// Removes all objects, including the claim.
+    pub fn lose_everything(&self) {
+        self.settled().objects.clear();
+    }
+
+    /// Returns the bytes of packs that were requested so far.
+    #[must_use]
+    pub fn bytes_read(&self) -> u64 {
+        self.0.lock().bytes_read
     }
 
     /// Returns the options of a node that offloads all mail to this bucket.
@@ -114,9 +154,10 @@ impl SimBucket {
         }
     }
 
-    /// Changes how it answers.
+    /// Changes how it answers, and ends the failures of single objects and nodes.
     pub fn set_state(&self, state: BucketState) {
-        self.0.lock().state = state;
+        let inner = &mut *self.0.lock();
+        (inner.state, inner.failing, inner.denied) = (state, BTreeSet::new(), None);
     }
 
     /// Returns the number of requests to read a pack so far.
@@ -183,6 +224,12 @@ impl SimBucket {
         use Fault::{Alter, Error, LateWrite, Stall, Truncate, WrongReply};
         let (state, fault) = {
             let inner = &mut *self.0.lock();
+            if inner.state == BucketState::Flaky && inner.random.chance(LASTING_FAULT_PERCENT) {
+                inner.begin_lasting_fault(self.1.clone());
+            }
+            if inner.denied.is_some() && inner.denied == self.1 {
+                return Err(BucketError::Failed("403 Forbidden".to_owned()));
+            }
             let is_faulty = inner.state == BucketState::Flaky && inner.random.chance(FAULT_PERCENT);
             let fault = inner
                 .random
@@ -209,6 +256,19 @@ impl SimBucket {
                 .map(|(index, byte)| byte ^ u8::from(index == at))
                 .collect(),
             _ => bytes,
+        }
+    }
+}
+
+impl Inner {
+    /// Lets an object fail from now on, or denies this node, or ends such a denial.
+    fn begin_lasting_fault(&mut self, node: Option<String>) {
+        let packs = Vec::from_iter(self.objects.keys().copied().filter(|name| is_pack(*name)));
+        if self.denied.take().is_none() {
+            match self.random.chance(70) {
+                true => self.failing.extend(self.random.pick(&packs)),
+                false => self.denied = node,
+            }
         }
     }
 }
@@ -243,7 +303,11 @@ impl Bucket for SimBucket {
 
     async fn get(&self, name: ObjectName, range: Range<u64>) -> Result<Bytes, BucketError> {
         self.0.lock().reads += u64::from(is_pack(name));
+        self.0.lock().bytes_read += u64::from(is_pack(name)) * (range.end - range.start);
         let fault = self.answer().await?;
+        if self.0.lock().failing.contains(&name) {
+            return Err(failure());
+        }
         let echo = self
             .0
             .lock()

@@ -14,7 +14,9 @@ use crate::bucket::{BucketState, SimBucket};
 use crate::client::Client;
 use crate::fixture::Fixture;
 use crate::history::{AccountNumber, Check, History};
-use crate::imap::{ImapClient, MailAccount, Watched, compare_dumps, messages_after_one_more, watch};
+use crate::imap::{
+    CachingClient, ImapClient, MailAccount, Watched, compare_dumps, messages_after_one_more, watch,
+};
 use crate::machine::RunningNode;
 use crate::moves::Moves;
 use crate::mutation::Mutation;
@@ -154,6 +156,8 @@ pub(crate) struct ClusterRun {
     agreement: Option<Agreement>,
     pub(crate) pace: Pace,
     bucket: Option<SimBucket>,
+    /// The client that caches INBOX, once it has run its commands.
+    caching: Arc<Mutex<Option<CachingClient>>>,
     pub(crate) queues: Option<Queues>,
     watchers: JoinSet<()>,
     watched: Vec<(String, Watched)>,
@@ -181,7 +185,11 @@ impl ClusterRun {
             machine.options.groups.quiesce_after = QUIESCE_AFTER;
             if let Some(bucket) = &bucket {
                 bucket.set_state(BucketState::Flaky);
-                offload::enable(bucket, &mut machine.options.node, options.mutation);
+                offload::enable(
+                    &bucket.seen_by(&machine.name),
+                    &mut machine.options.node,
+                    options.mutation,
+                );
                 machine.options.gives_offload_commands = machine.name == "node-1";
             } else if has_operator && !options.has_queues {
                 machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
@@ -206,6 +214,7 @@ impl ClusterRun {
             // The clients should work for as long as the operator does, and fill queues until the last fault.
             pace: Pace::new(PAUSE_MAX * if has_operator || options.has_queues { 2 } else { 1 }),
             bucket,
+            caching: Arc::default(),
             watchers: JoinSet::new(),
             watched: Vec::new(),
         }
@@ -364,6 +373,16 @@ impl ClusterRun {
             let client = ImapClient::new(account.clone(), format!("program-{number}"), random);
             clients.spawn(client.run(operations, self.pace.clone()));
         }
+        let (mut random, pace) = (self.fixture.random.fork(), self.pace.clone());
+        let mut caching = account.caching_client(random.chance(70), random.fork());
+        let finished = Arc::clone(&self.caching);
+        clients.spawn(async move {
+            for _ in 0..operations {
+                pace.pause(&mut random).await;
+                caching.step().await;
+            }
+            *finished.lock() = Some(caching);
+        });
         for proxy in &self.proxies {
             let (watched, random) = (Watched::default(), self.fixture.random.fork());
             self.watched.push((proxy.clone(), watched.clone()));
@@ -436,6 +455,12 @@ impl ClusterRun {
             client.read_everything().await;
         }
         compare_dumps(mail).await;
+        let caching = self.caching.lock().take();
+        let mut caching = caching.ok_or("the caching client has not finished")?;
+        if let Err(difference) = caching.converge().await {
+            self.fixture.history.lock().violation(Check::Imap, difference);
+        }
+        *self.caching.lock() = Some(caching);
         let Some(messages) = messages_after_one_more(mail).await else {
             return Err("failed to append a message".to_owned());
         };

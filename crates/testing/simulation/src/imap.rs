@@ -1,5 +1,7 @@
 //! IMAP clients that connect to the proxies and check the responses for consistency.
 
+mod cache;
+mod caching_client;
 mod client;
 mod connection;
 mod dump;
@@ -15,8 +17,10 @@ use parking_lot::Mutex;
 
 use crate::history::History;
 use crate::proxies::Proxies;
+use crate::random::Random;
 use facts::MailFacts;
 
+pub use caching_client::{CachingClient, CachingOptions, Deafness};
 pub(crate) use client::ImapClient;
 pub(crate) use dump::compare_dumps;
 pub(crate) use watcher::{Watched, messages_after_one_more, watch};
@@ -50,6 +54,18 @@ impl MailAccount {
             history: Arc::clone(history),
             facts: Arc::default(),
         }
+    }
+
+    /// Returns a client that caches INBOX. It changes only flags, since the facts would not know of other changes.
+    pub(crate) fn caching_client(&self, uses_qresync: bool, random: Random) -> CachingClient {
+        let options = CachingOptions {
+            login: format!("LOGIN {} \"{}\"", self.address.as_str(), self.password),
+            mailbox: "INBOX".to_owned(),
+            uses_qresync,
+            changes_messages: false,
+            deafness: None,
+        };
+        CachingClient::new((&self.proxies, &self.proxy_names), options, random)
     }
 
     /// Connects to a proxy and logs in. Returns `None` if that is currently impossible.

@@ -53,6 +53,7 @@ pub use environment::SimEnvironment;
 pub use fault::Fault;
 pub use history::{AccountNumber, Call, Check, Counts, History, Violation};
 pub use holders::BlobHolders;
+pub use imap::{CachingClient, CachingOptions, Deafness};
 pub use machine::{BootError, Machine, MachineOptions, RunningNode};
 pub use moves::Moves;
 pub use mutation::Mutation;

@@ -223,7 +223,7 @@ fn check_account(
         };
         let object = bucket.object(ObjectName::Pack(account, id)).unwrap_or_default();
         let frames = object.slice(object.len().min(packs::file::HEADER_BYTES)..);
-        if !packs::mail::open((id, &contents.key), (0, &contents.bodies), frames).all(|body| body.is_some()) {
+        if !packs::mail::is_intact(id, &contents, frames) {
             return Err(format!("the object of the live pack {id} is damaged"));
         }
         if copies(contents.summaries) < MAJORITY {

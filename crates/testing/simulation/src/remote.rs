@@ -247,6 +247,7 @@ forward! {
     impl NodeAdmin;
 
     fn propose(subject: Subject, request: Option<RequestId>, command: Command) -> Reply = call;
+    fn propose_with_content(subject: Subject, request: RequestId, command: mailstore::import::ImportCommand, contents: Vec<bytes::Bytes>) -> Reply = call;
     fn derive_credentials(owner: SecretOwner, secret: SecretChange) -> Credentials = call;
     fn account(account: AccountId) -> AccountInfo = call;
     fn account_tree(account: AccountId) -> MailboxTree = call;

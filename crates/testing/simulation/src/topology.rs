@@ -74,9 +74,9 @@ pub(crate) fn govern(
         members: Members::default(),
     };
     let mut work = JoinSet::new();
+    let router = router.with_topology(access.clone());
     if machine.options.gives_offload_commands {
-        let router = router.clone().with_topology(access.clone());
-        work.spawn(crate::offload::keep_operating(router, replicas.clone()));
+        work.spawn(crate::offload::keep_operating(router.clone(), replicas.clone()));
     }
     work.spawn(Controller::new(replicas.clone(), options).run(process.clone()));
     let filling = process.clone();

@@ -440,8 +440,9 @@ impl World {
         if self.has_topology {
             let known = TopologyCache::default();
             let access = access((&self.network, proxy), &self.nodes, known, process);
-            let follow = follow(router.clone(), nodes, access, process.clone());
+            let follow = follow(router.clone(), nodes, access.clone(), process.clone());
             self.followers.lock().spawn(follow);
+            return router.with_topology(access);
         }
         router
     }

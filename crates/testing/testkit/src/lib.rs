@@ -13,6 +13,7 @@ pub mod model;
 mod overrides;
 mod recipients;
 mod recorded_metrics;
+mod resume;
 mod tls_pair;
 pub mod transcript;
 
@@ -21,6 +22,7 @@ pub use memory_store::MemoryStore;
 pub use overrides::settings_of;
 pub use recipients::FakeRecipients;
 pub use recorded_metrics::RecordedMetrics;
+pub use resume::ResumeRule;
 pub use tls_pair::TlsPair;
 
 use mailstore::time::Timestamp;

@@ -217,7 +217,7 @@ impl Client {
         let Some(view) = &self.view else { return };
         let known = history_checker::Resync {
             uid_validity: view.validity,
-            modseq: view.modseq,
+            modseq: view.resume.modseq(),
         };
         self.memory.insert(view.name.clone(), known);
     }

@@ -12,8 +12,8 @@ use crate::wait;
 /// Runs until the process ends.
 pub(super) struct Delay {
     address: SocketAddr,
-    /// The requests that read a pack, and those that write one.
-    counts: Arc<[AtomicU32; 2]>,
+    /// The requests that read a pack, those that write one, and the bytes that the former ask for.
+    counts: Arc<[AtomicU32; 3]>,
 }
 
 impl Delay {
@@ -21,7 +21,7 @@ impl Delay {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let (address, counts) = (
             listener.local_addr().expect("an address"),
-            Arc::<[AtomicU32; 2]>::default(),
+            Arc::<[AtomicU32; 3]>::default(),
         );
         let shared = Arc::clone(&counts);
         thread::spawn(move || {
@@ -41,6 +41,10 @@ impl Delay {
         self.counts[0].load(Ordering::Relaxed)
     }
 
+    pub(super) fn pack_bytes_read(&self) -> u32 {
+        self.counts[2].load(Ordering::Relaxed)
+    }
+
     pub(super) fn pack_writes(&self) -> u32 {
         self.counts[1].load(Ordering::Relaxed)
     }
@@ -50,7 +54,7 @@ fn forward(
     mut client: &TcpStream,
     mut server: &TcpStream,
     latency: Duration,
-    counts: &[AtomicU32; 2],
+    counts: &[AtomicU32; 3],
 ) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -67,6 +71,8 @@ fn forward(
                 let path = buffer.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
                 let is_pack = path.split(|byte| *byte == b'/').count() == 8;
                 counts[method].fetch_add(is_pack.into(), Ordering::Relaxed);
+                let range = is_pack.then(|| range_bytes(&buffer[..length.min(4096)]));
+                counts[2].fetch_add(range.flatten().unwrap_or(0), Ordering::Relaxed);
                 wait::pass(latency);
             }
             if server.write_all(&buffer[..length]).is_err() {
@@ -75,4 +81,11 @@ fn forward(
         }
         server.shutdown(Shutdown::Both)
     })
+}
+
+fn range_bytes(request: &[u8]) -> Option<u32> {
+    let request = String::from_utf8_lossy(request);
+    let (first, rest) = request.split_once("range: bytes=")?.1.split_once('-')?;
+    let last: u32 = rest.lines().next()?.parse().ok()?;
+    Some(last + 1 - first.parse::<u32>().ok()?)
 }

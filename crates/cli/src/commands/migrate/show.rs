@@ -55,8 +55,13 @@ impl Reporter {
     pub fn progress(&mut self, counts: Counts) {
         let (done, all) = (self.done, self.accounts);
         let bytes = human(counts.bytes);
+        let waiting = if counts.is_waiting {
+            "; waiting for offloading to free disk space"
+        } else {
+            ""
+        };
         let line = format!(
-            "{} of {} messages, {bytes}, {done} of {all} accounts",
+            "{} of {} messages, {bytes}, {done} of {all} accounts{waiting}",
             counts.moved, counts.found
         );
         // For a single account, progress is measured in messages.

@@ -204,8 +204,25 @@ impl StoredContent {
         named: &ReferencedBlobs,
         unused_since: Timestamp,
     ) -> Result<Reconciled, StoreError> {
-        let is_kept =
-            |blob: &blobstore::BlobId| !named.covers(BlobId(blob.0)) || named.contains(&BlobId(blob.0));
+        let removed = self.remove_unnamed(group, named, &|_| true, unused_since)?;
+        // Rows move before their blobs. The backfill checks a slot when the group takes it over.
+        let expected = named.iter().copied().filter(|_| !named.has_foreign_rows);
+        let missing = self.lacking(group, expected)?;
+        Ok(Reconciled { removed, missing })
+    }
+
+    /// Removes the chosen blobs in the range of `named` that it does not list, and returns how many.
+    pub(super) fn remove_unnamed(
+        &self,
+        group: GroupId,
+        named: &ReferencedBlobs,
+        is_chosen: &dyn Fn(BlobId) -> bool,
+        unused_since: Timestamp,
+    ) -> Result<u64, StoreError> {
+        let is_kept = |blob: &blobstore::BlobId| {
+            let blob = BlobId(blob.0);
+            !named.covers(blob) || named.contains(&blob) || !is_chosen(blob)
+        };
         let (store, unused_since) = (&self.inner.store, UnixSeconds(unused_since.seconds()));
         let (mut after, mut removed) = (named.after.map(store_blob), 0);
         loop {
@@ -218,12 +235,8 @@ impl StoredContent {
             removed += page.report.removed;
             after = page.next.filter(|next| named.covers(BlobId(next.0)));
             if after.is_none() {
-                break;
+                return Ok(removed);
             }
         }
-        // Rows move before their blobs. The backfill checks a slot when the group takes it over.
-        let expected = named.iter().copied().filter(|_| !named.has_foreign_rows);
-        let missing = self.lacking(group, expected)?;
-        Ok(Reconciled { removed, missing })
     }
 }

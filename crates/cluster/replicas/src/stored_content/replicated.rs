@@ -30,6 +30,13 @@ impl RecentAcks {
         newer.insert((group, blob), Arc::new(acked_by));
     }
 
+    /// Forgets blobs that may be removed before their grace period ends.
+    pub(super) fn forget(&self, group: GroupId, blobs: &BTreeSet<BlobId>) {
+        for generation in self.generations.lock().iter_mut() {
+            generation.retain(|(own, blob), _| *own != group || !blobs.contains(blob));
+        }
+    }
+
     /// Returns the followers that acknowledged a blob.
     pub(super) fn acked_by(&self, group: GroupId, blob: BlobId) -> Option<Arc<BTreeSet<ReplicaId>>> {
         let generations = self.generations.lock();

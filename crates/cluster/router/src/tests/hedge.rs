@@ -61,6 +61,7 @@ async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
         signed: Bytes::new(),
         messages: Vec::new(),
         accepts_packed: false,
+        reads_bucket: false,
     };
     let range = ContentRange {
         uid: Uid::MIN,

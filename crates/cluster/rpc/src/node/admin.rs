@@ -126,7 +126,7 @@ messages! {
     };
     (GroupId, BackupRequest) [(group, BackupRequest { since, account })] => SaveGroupRequest { group, since, account };
     BackupProgress => SaveGroupResponse { is_done => done, accounts, bytes, failure };
-    BucketAccess => BucketAccessResponse { is_configured, problem, epoch, has_room };
+    BucketAccess => BucketAccessResponse { is_configured, problem, epoch, has_room, stalled_by };
     TextIndexStatus => TextIndex {
         node, group, is_enabled => kept, is_complete => whole, messages, waiting, bytes, written, damaged,
     };

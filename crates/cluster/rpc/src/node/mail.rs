@@ -167,14 +167,15 @@ impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ContentTicket, Vec
                 signed,
                 messages,
                 accepts_packed,
+                reads_bucket,
             },
             ranges,
         ) = self;
-        encode!(TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed })
+        encode!(TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed, reads_bucket })
     }
 
     fn from_wire(wire: proto::TicketContentRequest) -> Result<Self, DecodeError> {
-        decode!(wire => TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed });
+        decode!(wire => TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed, reads_bucket });
         Ok((
             caller,
             MailboxId(0),
@@ -182,6 +183,7 @@ impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ContentTicket, Vec
                 signed,
                 messages,
                 accepts_packed,
+                reads_bucket,
             },
             ranges,
         ))

@@ -71,6 +71,16 @@ impl<'a> ThreadKeys<'a> {
         List(source)
     }
 
+    /// Like [`ancestors`](Self::ancestors), but only valid identifiers, which have an `@`. Others, such as `<yes>`, would join
+    /// unrelated mail. [`first`](Self::first) keeps them, because a THREADID never changes (RFC 8474 §5.2).
+    pub fn valid_ancestors(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let valid = |list| List(list).filter(|id| id.contains(&b'@'));
+        match valid(self.references).next() {
+            Some(_) => valid(self.references),
+            None => valid(self.in_reply_to),
+        }
+    }
+
     /// Returns the identifier of the thread's root as far as this message shows: its oldest ancestor, or else its own.
     pub fn first(&self) -> Option<&'a [u8]> {
         self.ancestors().next().or_else(|| self.message_id())

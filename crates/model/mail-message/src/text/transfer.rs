@@ -21,7 +21,8 @@ enum Escape {
     None,
     Equals,
     Digit(u8),
-    SoftBreak,
+    /// After `=` and white space, which is a soft line break only if the line ends.
+    SoftBreak(Blanks),
     Blanks(Blanks),
 }
 
@@ -128,11 +129,20 @@ fn quoted_printable(escape: Escape, byte: u8, out: &mut Vec<u8>) -> Escape {
             return quoted_printable(Escape::None, byte, out);
         }
         (Escape::None, _) => out.push(byte),
-        (Escape::Equals | Escape::SoftBreak, b'\n') => {}
-        (Escape::Equals | Escape::SoftBreak, b'\r' | b' ' | b'\t') => return Escape::SoftBreak,
+        (Escape::Equals | Escape::SoftBreak(_), b'\n') => {}
+        (Escape::Equals | Escape::SoftBreak(_), b'\r') => return Escape::SoftBreak(Blanks::NONE),
+        (Escape::Equals, b' ' | b'\t') => return Escape::SoftBreak(Blanks::NONE.with(byte)),
+        (Escape::SoftBreak(blanks), b' ' | b'\t') if !blanks.is_full() => {
+            return Escape::SoftBreak(blanks.with(byte));
+        }
         (Escape::Equals, _) if byte.is_ascii_hexdigit() => return Escape::Digit(byte),
-        (Escape::Equals | Escape::SoftBreak, _) => {
+        (Escape::Equals, _) => {
             out.push(b'=');
+            return quoted_printable(Escape::None, byte, out);
+        }
+        (Escape::SoftBreak(blanks), _) => {
+            out.push(b'=');
+            blanks.write(out);
             return quoted_printable(Escape::None, byte, out);
         }
         (Escape::Digit(high), _) if byte.is_ascii_hexdigit() => out.push(hex(high) << 4 | hex(byte)),
@@ -184,6 +194,11 @@ mod tests {
         );
         check(TransferEncoding::QuotedPrintable, "1=2 =4x =", "1=2 =4x ");
         check(TransferEncoding::QuotedPrintable, "x=4", "x=4");
+        check(
+            TransferEncoding::QuotedPrintable,
+            "Total = 5 =\t =41",
+            "Total = 5 =\t A",
+        );
         check(
             TransferEncoding::QuotedPrintable,
             "a \t b \t\r\nc=20 \n \t=\r\nd \t",

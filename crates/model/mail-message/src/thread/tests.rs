@@ -22,10 +22,10 @@ fn messages<'a>(cases: impl IntoIterator<Item = Case<'a>>) -> ThreadMessages {
     for ((id, references, subject, minute), arrival) in cases.into_iter().zip(0..) {
         let references: String = references
             .split_whitespace()
-            .map(|id| format!(" <{id}>"))
+            .map(|id| format!(" <{id}@x>"))
             .collect();
         let header = format!(
-            "Message-ID: <{id}>\r\nReferences:{references}\r\nSubject: {subject}\r\n\
+            "Message-ID: <{id}@x>\r\nReferences:{references}\r\nSubject: {subject}\r\n\
              Date: Thu, 1 Jan 2026 10:{minute:02}:00 +0100\r\n\r\n"
         );
         let summary = Summary::of(header.as_bytes()).expect("short");

@@ -18,6 +18,15 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &PackCommand) -> Result<(),
     let id = match command {
         PackCommand::Begin(id) | PackCommand::Abandon(id) | PackCommand::Forget(id) => *id,
         PackCommand::Commit(commit) => commit.id,
+        PackCommand::Return(blobs) => {
+            let counters = read::pack_counters(work.stored())?;
+            if take_out(work, &blobs.iter().copied().map(BodyName::of).collect())? {
+                let version = next_version(work, counters);
+                set_counters(work, PackCounters { version, ..counters });
+            }
+            return Ok(());
+        }
+        PackCommand::Report { id, is_damaged } => return report(work, *id, *is_damaged),
     };
     let counters = read::pack_counters(work.stored())?;
     match (command, read::pack(work.stored(), id)?.map(|pack| pack.state)) {
@@ -43,11 +52,17 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &PackCommand) -> Result<(),
 }
 
 fn commit(work: &mut Workspace<'_>, commit: &PackCommit) -> Result<(), Abort> {
-    if work.counters.transfers > 0 || commit.contents.bodies.len() > PACK_BODIES_MAX {
+    if (work.counters.transfers > 0 && !commit.is_rewrite) || commit.contents.bodies.len() > PACK_BODIES_MAX {
         return Err(REFUSED.into());
     }
     if !commit.replaces.is_empty() {
         check_nothing_is_lost(work, commit)?;
+    }
+    if commit.is_rewrite {
+        take_out(
+            work,
+            &commit.contents.bodies.iter().map(|body| body.name).collect(),
+        )?;
     }
     for id in &commit.replaces {
         set_state(work, *id, &PackState::Retired);
@@ -57,6 +72,39 @@ fn commit(work: &mut Workspace<'_>, commit: &PackCommit) -> Result<(), Abort> {
         false => PackState::Live(commit.contents.clone()),
     };
     set_state(work, commit.id, &state);
+    Ok(())
+}
+
+/// Takes bodies out of all live packs, and returns whether any had one.
+fn take_out(work: &mut Workspace<'_>, names: &BTreeSet<BodyName>) -> Result<bool, Abort> {
+    let mut is_changed = false;
+    for mut pack in read::packs(work.stored())? {
+        let PackState::Live(contents) = &mut pack.state else {
+            continue;
+        };
+        let returned = contents
+            .bodies
+            .iter_mut()
+            .filter(|body| names.contains(&body.name));
+        if returned.map(|body| body.name = BodyName::RETURNED).count() > 0 {
+            work.put(
+                key::pack(pack.id),
+                offload::encode(&pack.state, pack.since, pack.is_damaged),
+            );
+            is_changed = true;
+        }
+    }
+    Ok(is_changed)
+}
+
+fn report(work: &mut Workspace<'_>, id: PackId, is_damaged: bool) -> Result<(), Abort> {
+    let pack = read::pack(work.stored(), id)?;
+    if let Some(pack) = pack.filter(|pack| matches!(pack.state, PackState::Live(_))) {
+        work.put(
+            key::pack(id),
+            offload::encode(&pack.state, pack.since, is_damaged),
+        );
+    }
     Ok(())
 }
 
@@ -113,7 +161,10 @@ fn next_version(work: &Workspace<'_>, counters: PackCounters) -> u64 {
 }
 
 fn set_state(work: &mut Workspace<'_>, id: PackId, state: &PackState) {
-    work.put(key::pack(id), offload::encode(state, work.counters.log_time));
+    work.put(
+        key::pack(id),
+        offload::encode(state, work.counters.log_time, false),
+    );
 }
 
 fn set_counters(work: &mut Workspace<'_>, counters: PackCounters) {

@@ -73,6 +73,7 @@ pub(super) fn record(work: &mut Workspace<'_>, request: &RequestId, outcome: &Ou
     let outcome = match outcome {
         Ok(Reply::Stored(stored)) => Ok(Reply::Stored(Stored {
             modseq: stored.modseq,
+            previous: mailstore::ModSeq::ZERO,
             changed: stored.changed.clone(),
             modified: stored.modified.clone(),
             missing: stored.missing.clone(),

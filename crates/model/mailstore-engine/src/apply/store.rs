@@ -55,6 +55,7 @@ pub(super) fn store(
     }
     let mut stored = Stored {
         modseq: mailbox.highest_modseq,
+        previous: mailbox.highest_modseq,
         changed: UidSet::new(),
         modified: UidSet::new(),
         missing: missing(uids, &states, mailbox.uid_next),

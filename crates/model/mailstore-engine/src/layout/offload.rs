@@ -9,7 +9,7 @@ use mailstore::error::DecodeError;
 use mailstore::offload::{Pack, PackCounters, PackId, PackState};
 use mailstore::time::Timestamp;
 
-pub(crate) fn encode(state: &PackState, since: Timestamp) -> Bytes {
+pub(crate) fn encode(state: &PackState, since: Timestamp, is_damaged: bool) -> Bytes {
     write(&proto::PackRow {
         since: since.0,
         contents: match state {
@@ -17,6 +17,7 @@ pub(crate) fn encode(state: &PackState, since: Timestamp) -> Bytes {
             PackState::Pending | PackState::Retired => None,
         },
         is_retired: *state == PackState::Retired,
+        is_damaged,
     })
 }
 
@@ -29,7 +30,12 @@ pub(crate) fn decode(id: PackId, bytes: &Bytes) -> Result<Pack, DecodeError> {
         (Some(_), true) => return Err(DecodeError::Invalid("pack state")),
     };
     let since = Timestamp(row.since);
-    Ok(Pack { id, state, since })
+    Ok(Pack {
+        id,
+        state,
+        since,
+        is_damaged: row.is_damaged,
+    })
 }
 
 pub(crate) fn encode_counters(counters: PackCounters) -> Bytes {

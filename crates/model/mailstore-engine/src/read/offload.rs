@@ -13,9 +13,11 @@ use crate::rows::ReadRows;
 use mailstore::account::AccountState;
 use mailstore::ids::{BlobId, MailboxId};
 use mailstore::limits::EXPUNGED_RETENTION;
-use mailstore::mailbox::SpecialUse;
+use mailstore::mailbox::{Mailbox, SpecialUse};
+use mailstore::name::MailboxName;
 use mailstore::offload::{BodyName, Pack, PackCounters, PackId, PackState};
 use mailstore::time::Timestamp;
+use mailstore::uid_set::UidSet;
 
 /// Returns the counters of the account's packs.
 ///
@@ -66,6 +68,57 @@ pub fn local_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result
     })
 }
 
+/// Returns the bodies of the packs that became live after a time, as far as the account references them.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn offloaded_since(rows: &dyn ReadRows, since: Timestamp) -> Result<Vec<BlobId>, ReadError> {
+    let (mut names, mut blobs) = (BTreeSet::new(), Vec::new());
+    for pack in packs(rows)? {
+        if let (PackState::Live(contents), true) = (pack.state, pack.since > since) {
+            names.extend(contents.bodies.iter().map(|body| body.name));
+        }
+    }
+    if !names.is_empty() {
+        live_blobs(rows, &mut |blob| {
+            blobs.extend(names.remove(&BodyName::of(blob)).then_some(blob))
+        })?;
+    }
+    Ok(blobs)
+}
+
+/// Returns the messages that have one of these bodies, by mailbox.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn messages_with(
+    rows: &dyn ReadRows,
+    blobs: &BTreeSet<BlobId>,
+) -> Result<Vec<(MailboxName, UidSet)>, ReadError> {
+    let mut found = Vec::new();
+    for mailbox in mailboxes(rows)?
+        .into_iter()
+        .filter(|mailbox| !mailbox.is_saved_search())
+    {
+        let mut uids = UidSet::new();
+        first_messages(rows, mailbox.id, &mut |record| {
+            uids.extend(blobs.contains(&record.blob).then_some(record.uid));
+            true
+        })?;
+        found.extend((!uids.is_empty()).then_some((mailbox.name, uids)));
+    }
+    Ok(found)
+}
+
+fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
+    let mut mailboxes = Vec::new();
+    scan(rows, &key::mailboxes(), &mut |_, value| {
+        mailboxes.push(MailboxRow::decode(value)?.mailbox);
+        Ok(true)
+    })?;
+    Ok(mailboxes)
+}
+
 /// Returns whether the account is in use, and a pack could be committed now.
 ///
 /// # Errors
@@ -91,19 +144,15 @@ pub fn has_stale_expunged(rows: &dyn ReadRows, now: Timestamp) -> Result<bool, R
 /// # Errors
 /// If the tables cannot be read.
 pub fn offload_candidates(rows: &dyn ReadRows, before: Timestamp) -> Result<Vec<(BlobId, u32)>, ReadError> {
-    let mut mailboxes = Vec::new();
-    scan(rows, &key::mailboxes(), &mut |_, value| {
-        let mailbox = MailboxRow::decode(value)?.mailbox;
+    let mut mailboxes = mailboxes(rows)?;
+    mailboxes.retain(|mailbox| {
         let is_discarded =
             [SpecialUse::TRASH, SpecialUse::JUNK].map(|role| mailbox.special_use.contains(role));
-        if !mailbox.is_virtual && mailbox.id != MailboxId::DELETED && !is_discarded.contains(&true) {
-            mailboxes.push(mailbox.id);
-        }
-        Ok(true)
-    })?;
+        !mailbox.is_virtual && mailbox.id != MailboxId::DELETED && !is_discarded.contains(&true)
+    });
     let (mut taken, mut candidates) = (packed_bodies(rows, &mut |_| {})?, Vec::new());
     for mailbox in mailboxes {
-        first_messages(rows, mailbox, &mut |record| {
+        first_messages(rows, mailbox.id, &mut |record| {
             let is_old = i128::from(record.internal_date.seconds) * 1000 < i128::from(before.0);
             if is_old && taken.insert(BodyName::of(record.blob)) {
                 candidates.push((record.blob, record.size));

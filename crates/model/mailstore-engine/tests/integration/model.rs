@@ -56,7 +56,10 @@ proptest! {
         let mut rows = MemoryRows::new();
         for (index, entry) in log.iter().enumerate() {
             let index = 2 * index as u64 + 1;
-            let first = apply(&mut rows, index, entry).expect("intact rows");
+            let mut first = apply(&mut rows, index, entry).expect("intact rows");
+            if let Ok(mailstore::Reply::Stored(stored)) = &mut first.reply {
+                stored.previous = mailstore::ModSeq::ZERO;
+            }
             let before = check::visible(&rows);
             let second = apply(&mut rows, index + 1, entry).expect("intact rows");
             if entry.request.is_some() {

@@ -16,9 +16,17 @@ impl From<&PackCommand> for proto::PackCommand {
                 contents: Some((&commit.contents).into()),
                 replaces: commit.replaces.iter().map(|id| bytes_of(&id.0)).collect(),
                 returned: commit.returned.iter().map(|blob| bytes_of(&blob.0)).collect(),
+                is_rewrite: commit.is_rewrite,
             }),
             PackCommand::Abandon(id) => Kind::Abandon(bytes_of(&id.0)),
             PackCommand::Forget(id) => Kind::Forget(bytes_of(&id.0)),
+            PackCommand::Return(blobs) => Kind::Return(proto::ReturnedBodies {
+                blobs: blobs.iter().map(|blob| bytes_of(&blob.0)).collect(),
+            }),
+            PackCommand::Report { id, is_damaged } => Kind::Report(proto::PackDamage {
+                id: bytes_of(&id.0),
+                is_damaged: *is_damaged,
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -37,9 +45,17 @@ impl TryFrom<proto::PackCommand> for PackCommand {
                 contents: required(commit.contents, "pack contents")?,
                 replaces: commit.replaces.iter().map(pack).collect::<Result<_, _>>()?,
                 returned: commit.returned.iter().map(blob).collect::<Result<_, _>>()?,
+                is_rewrite: commit.is_rewrite,
             })),
             Kind::Abandon(id) => Self::Abandon(pack(&id)?),
             Kind::Forget(id) => Self::Forget(pack(&id)?),
+            Kind::Return(returned) => {
+                Self::Return(returned.blobs.iter().map(blob).collect::<Result<_, _>>()?)
+            }
+            Kind::Report(damage) => Self::Report {
+                id: pack(&damage.id)?,
+                is_damaged: damage.is_damaged,
+            },
         })
     }
 }

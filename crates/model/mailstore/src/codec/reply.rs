@@ -31,6 +31,7 @@ impl From<&Reply> for proto::Reply {
             }),
             Reply::Stored(stored) => Kind::Stored(proto::Stored {
                 modseq: stored.modseq.0,
+                previous: stored.previous.0,
                 changed: Some((&stored.changed).into()),
                 modified: Some((&stored.modified).into()),
                 missing: Some((&stored.missing).into()),
@@ -76,6 +77,7 @@ impl TryFrom<proto::Reply> for Reply {
             }),
             Kind::Stored(stored) => Self::Stored(Stored {
                 modseq: ModSeq(stored.modseq),
+                previous: ModSeq(stored.previous),
                 changed: required(stored.changed, "changed")?,
                 modified: required(stored.modified, "modified")?,
                 missing: required(stored.missing, "missing")?,
@@ -381,11 +383,12 @@ fn cause(text: &str) -> Cow<'static, str> {
 
 /// Released versions send and recognise these errors as texts, which therefore never change.
 const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
-const NAMED_LIMITS: [ReachedLimit; 4] = [
+const NAMED_LIMITS: [ReachedLimit; 5] = [
     ReachedLimit::UploadBudget,
     ReachedLimit::ScriptBudget,
     ReachedLimit::SourceTimeout,
     ReachedLimit::OtherOwner,
+    ReachedLimit::Offloading,
 ];
 
 fn limit_text(limit: &ReachedLimit) -> &str {
@@ -394,6 +397,7 @@ fn limit_text(limit: &ReachedLimit) -> &str {
         ReachedLimit::ScriptBudget => {
             "the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)"
         }
+        ReachedLimit::Offloading => "waiting for offloading to free disk space",
         ReachedLimit::SourceTimeout => "identity source timed out",
         ReachedLimit::OtherOwner => "the account belongs to another user of the identity source",
         ReachedLimit::Described(text) => text,

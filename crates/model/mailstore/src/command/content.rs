@@ -66,8 +66,12 @@ impl Command {
                     .chain(commit.returned.iter().copied())
                     .collect()
             }
+            AccountCommand::Pack(PackCommand::Return(blobs)) => blobs.clone(),
             AccountCommand::Pack(
-                PackCommand::Begin(_) | PackCommand::Abandon(_) | PackCommand::Forget(_),
+                PackCommand::Begin(_)
+                | PackCommand::Abandon(_)
+                | PackCommand::Forget(_)
+                | PackCommand::Report { .. },
             )
             | AccountCommand::Create(_)
             | AccountCommand::SetCredentials(_)

@@ -89,4 +89,6 @@ pub struct BucketAccess {
     pub epoch: u64,
     /// Whether its free disk space is well above the reserve.
     pub has_room: bool,
+    /// Why offloading frees no more of its disk, while it lacks room.
+    pub stalled_by: Option<String>,
 }

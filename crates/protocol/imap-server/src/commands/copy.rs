@@ -101,7 +101,7 @@ pub(super) async fn report_expunged(connection: &mut Connection, completion: Com
     }
     // RFC 7162 §3.2.7, §3.2.9, and for MOVE §3.2.10.2 and RFC 6851 §4.4: all changes up to this MODSEQ have just been
     // reported.
-    let highest = convert::wire_modseq(connection.selected()?.complete_modseq());
+    let highest = convert::wire_modseq(connection.selected()?.resume_point.complete());
     Ok(completion.with_plain(ResponseCode::HighestModSeq(highest)))
 }
 
@@ -168,6 +168,8 @@ async fn execute(
             Ok((copied, more))
         }
         Err(StoreError::Rejected(Rejection::NoSuchMessage)) => expunge_issued(connection, false).await,
+        // A transfer gives up without knowing whether the content will return.
+        Err(StoreError::Rejected(Rejection::ContentLost)) => Err(StoreError::ContentUnavailable.into()),
         Err(error) => {
             // The client may create a missing destination (RFC 3501 §6.4.7). A deleted source is reported as for any
             // other command.

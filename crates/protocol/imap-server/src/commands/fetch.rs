@@ -7,6 +7,7 @@ mod pieces;
 mod plan;
 mod reader;
 mod section_reader;
+mod seen;
 mod url;
 mod write;
 
@@ -18,24 +19,22 @@ use std::sync::Arc;
 use imap_wire::command::{Addressing, Fetch};
 use imap_wire::response::{self, Expunged, ResponseCode};
 use logins::StorageLevel;
-use mailstore::command::MessageCommand;
-use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
 use mailstore::message::MessageState;
-use mailstore::plural::counted;
 use mailstore::query::{MailboxRef, Vanished};
-use mailstore::reply::Stored;
-use mailstore::rights::Rights;
-use mailstore::{ModSeq, Rejection, Reply, StoreError, Uid, UidSet};
+use mailstore::{ModSeq, Rejection, StoreError, Uid, UidSet};
 
 use super::limit::{self, Cut};
 use super::message_set;
 use crate::cache::snapshot::Snapshot;
-use crate::completion::{CommandResult, Completion, Failure};
+use crate::completion::{CommandResult, Completion, Disconnect, Failure};
 use crate::connection::Connection;
 use crate::convert;
 use crate::session::results;
 use crate::session::selected::Expunges;
+use crate::status;
+use content::FetchCounts;
 use plan::Plan;
+use seen::Marking;
 
 pub(crate) use announce::announce_new;
 pub(super) use announce::describe;
@@ -58,10 +57,15 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
     plan.modseq |= fetch.changed_since.is_some();
     let expunges = match fetch.addressing {
         Addressing::Sequence => Expunges::Held,
+        Addressing::Uid if fetch.vanished => Expunges::Requested,
         Addressing::Uid => Expunges::Sent,
     };
     if plan.modseq {
         connection.enable_condstore(expunges).await?;
+    }
+    if let (true, Some(since)) = (fetch.vanished, fetch.changed_since) {
+        // RFC 7162 §3.2.6: before any FETCH response, which includes those of the sync.
+        report_vanished(connection, &fetch, convert::modseq(since)).await?;
     }
     let view = if plan.needs_view() {
         Some(connection.sync_view(expunges).await?)
@@ -75,43 +79,63 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
         named = results::page(&named, range);
     }
     let cut = limit::cut(connection, &mut named);
-    if let (true, Some(since)) = (fetch.vanished, fetch.changed_since) {
-        report_vanished(connection, &fetch, convert::modseq(since)).await?;
-    }
-    let mut job = FetchJob::new(plan, view);
+    let mut job = FetchJob::begin(connection, plan, view)?;
     let uids = job.restrict(&named, fetch.changed_since.map(convert::modseq));
-    job.mark_seen(connection, &uids).await?;
-    let mut complete = true;
-    if job.plan.needs_record() {
-        let counts = content::fetch(connection, &job, &uids).await?;
-        if counts.unreadable > 0 {
-            return Ok(incomplete(counts.unreadable));
-        }
-        if counts.undecodable > 0 {
-            // RFC 3516 §4.3. The other messages were sent.
-            let text = "The encoding of a part is not known, fetch it by BODY";
-            return Ok(Completion::no(ResponseCode::UnknownCte, text));
-        }
-        complete = counts.sent == uids.len();
-    } else {
+    if !job.plan.needs_record() {
         write::states(connection, &job, &uids).await?;
+        let completion = build_completion(&fetch, &job, &named, true);
+        return Ok(Cut::report(cut, connection, completion));
     }
-    if let Some(marked) = &job.marked {
-        // Only now, so that after a failure the flags of unsent messages go out with the next updates.
-        connection.selected_mut()?.record_own_change(marked);
+    job.marking = Marking::of(connection.selected()?, &job, &uids);
+    let counts = content::fetch(connection, &mut job, &uids).await?;
+    if job.marking.mark_streamed(connection).await? {
+        connection.sync(expunges).await?;
     }
-    Ok(Cut::report(
-        cut,
-        connection,
-        build_completion(&fetch, &job, &named, complete),
-    ))
+    if let Some(completion) = incomplete(connection, &counts) {
+        return Ok(completion);
+    }
+    let completion = build_completion(&fetch, &job, &named, counts.sent == uids.len());
+    Ok(Cut::report(cut, connection, completion))
 }
 
-/// RFC 5530 §3: the readable messages were sent; the client may retry the others.
-fn incomplete(unreadable: u64) -> Completion {
-    let messages = counted(unreadable, "message");
-    let text = format!("Content of {messages} is not available at present");
-    Completion::no(ResponseCode::Unavailable, text)
+/// Returns whether a FETCH asks for any bytes of the messages.
+pub(super) fn has_sections(fetch: &Fetch) -> bool {
+    !Plan::new(&fetch.items).sections.is_empty()
+}
+
+/// Ends the connection instead of failing a FETCH of content. After a tagged NO, mbsync never asks for the message again, and
+/// fetchmail waits forever (docs/internals/client-expectations.md, 26).
+pub(super) fn interrupt(failure: Failure) -> Failure {
+    let completion = match failure {
+        Failure::Store(error) => {
+            status::log(&error);
+            status::to_completion(&error)
+        }
+        Failure::Disconnect(Disconnect::Bye(code, text)) => Completion::ending(code, text),
+        Failure::Completion(_) | Failure::Disconnect(_) => return failure,
+    };
+    completion.into_bye().into()
+}
+
+/// Returns the end of a FETCH that has sent all that it could, but not all that was requested (RFC 5530 §3).
+fn incomplete(connection: &mut Connection, counts: &FetchCounts) -> Option<Completion> {
+    if counts.unavailable > 0 {
+        return Some(status::to_completion(&StoreError::ContentUnavailable).into_bye());
+    }
+    let lost = status::to_completion(&Rejection::ContentLost.into());
+    if counts.lost + counts.without_text > 0 {
+        // Only after this does fetchmail go on with the next message (docs/internals/client-expectations.md, 27).
+        connection.write_status(lost.status(None));
+    }
+    if counts.lost > 0 {
+        return Some(lost);
+    }
+    if counts.undecodable > 0 {
+        // RFC 3516 §4.3.
+        let text = "The encoding of a part is not known, fetch it by BODY";
+        return Some(Completion::no(ResponseCode::UnknownCte, text));
+    }
+    (counts.without_text > 0).then(|| Completion::ok("Fetched").with_plain(ResponseCode::Corruption))
 }
 
 /// RFC 5530 §3: messages whose expunge the client has not seen yet are omitted, and do not fail the command.
@@ -131,17 +155,20 @@ pub(super) struct FetchJob {
     pub(super) plan: Plan,
     /// Flags and MODSEQs as of the start of the command, if needed.
     pub(super) view: Option<Arc<Snapshot>>,
-    /// The result of setting `\Seen`, in ascending UID order.
-    marked: Option<Stored>,
+    marking: Marking,
 }
 
 impl FetchJob {
-    fn new(plan: Plan, view: Option<Arc<Snapshot>>) -> Self {
-        Self {
+    /// Prepares responses that set no flag.
+    fn begin(connection: &mut Connection, plan: Plan, view: Option<Arc<Snapshot>>) -> Result<Self, Failure> {
+        if let Some(view) = view.as_ref().filter(|_| plan.modseq) {
+            connection.selected_mut()?.resume_point.record_sent(view.modseq());
+        }
+        Ok(Self {
             plan,
             view,
-            marked: None,
-        }
+            marking: Marking::default(),
+        })
     }
 
     /// Returns which of the requested messages get a response.
@@ -162,53 +189,11 @@ impl FetchJob {
 
     /// Returns the state to report, and whether the flags must be sent even if not requested.
     pub(super) fn state(&self, uid: Uid) -> (Option<MessageState>, bool) {
-        let marked = self.marked.as_ref().map_or(&[][..], |marked| &marked.states);
-        if let Ok(index) = marked.binary_search_by_key(&uid, |state| state.uid) {
-            return (marked.get(index).copied(), true);
+        if let Some(state) = self.marking.state(uid) {
+            return (Some(state), true);
         }
         let view = self.view.as_ref();
         (view.and_then(|view| view.view().get(uid)).copied(), false)
-    }
-
-    /// Sets `\Seen` in one commit on all messages whose body is fetched (RFC 3501 §6.4.5). Does nothing after EXAMINE
-    /// or if the user lacks the right (RFC 4314 §4).
-    async fn mark_seen(&mut self, connection: &mut Connection, uids: &UidSet) -> Result<(), Failure> {
-        let selected = connection.selected()?;
-        let (Some(view), true) = (&self.view, self.plan.sets_seen && selected.may(Rights::SEEN)) else {
-            return Ok(());
-        };
-        let mut unseen = UidSet::new();
-        for (first, last) in uids.ranges() {
-            let states = view.view().range(first, last).iter();
-            unseen.extend(
-                states
-                    .filter(|state| !state.flags.has(SystemFlag::Seen))
-                    .map(|state| state.uid),
-            );
-        }
-        if unseen.is_empty() {
-            return Ok(());
-        }
-        let command = MessageCommand::Store {
-            mailbox: selected.mailbox,
-            uids: unseen,
-            operation: FlagOperation::Add,
-            flags: NamedFlags {
-                system: FlagBits::system(SystemFlag::Seen),
-                keywords: Vec::new(),
-            },
-            unchanged_since: None,
-        };
-        let mut stored = match connection.store()?.change_messages(command).await {
-            Ok(Reply::Stored(stored)) => stored,
-            Ok(_) => return Err(super::unexpected_reply()),
-            // RFC 4314 §4: the fetch proceeds even if the right was revoked.
-            Err(StoreError::Rejected(Rejection::NotPermitted)) => return Ok(()),
-            Err(error) => return Err(error.into()),
-        };
-        stored.states.sort_unstable_by_key(|state| state.uid);
-        self.marked = Some(stored);
-        Ok(())
     }
 }
 

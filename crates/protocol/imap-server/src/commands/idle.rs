@@ -102,7 +102,9 @@ async fn send_updates(
         }
         search::update(connection).await
     });
-    match tokio::time::timeout_at(limit, sending).await {
+    let sent = tokio::time::timeout_at(limit, sending).await;
+    connection.correct_resume_point();
+    match sent {
         Ok(Ok(())) => Ok(None),
         Ok(Err(Failure::Disconnect(over))) => Err(over.into()),
         Ok(Err(Failure::Completion(_))) => Ok(None),

@@ -153,7 +153,9 @@ async fn report_status(
 /// Sends pending events. `expunges` says whether expunges may be sent now, unless the client asked to get them at any
 /// time.
 pub(crate) async fn send_updates(connection: &mut Connection, expunges: Expunges) -> Result<(), Disconnect> {
-    match Box::pin(send_events(connection, expunges)).await {
+    let sent = Box::pin(send_events(connection, expunges)).await;
+    connection.correct_resume_point();
+    match sent {
         Ok(()) | Err(Failure::Completion(_)) => Ok(()),
         Err(Failure::Disconnect(over)) => Err(over),
         Err(Failure::Store(error)) => {

@@ -74,8 +74,26 @@ pub(super) fn sync_after(body: &CommandBody) -> Option<Expunges> {
     }
 }
 
+/// Sends the updates that follow a command: those of [`sync_after`], or else the changes that its own commit has overtaken, since
+/// some clients ignore a HIGHESTMODSEQ that takes them back.
+pub(super) async fn send_updates(connection: &mut Connection, sync: Option<Expunges>) -> Option<Disconnect> {
+    let selected = connection.session.selected();
+    let is_overtaken = selected.is_some_and(|selected| selected.resume_point.is_overtaken());
+    let catches_up = is_overtaken && connection.session.enabled.condstore;
+    if let Some(expunges) = sync.or(catches_up.then_some(Expunges::Held)) {
+        // Boxed, like the handlers.
+        match Box::pin(connection.sync(expunges)).await {
+            Ok(()) | Err(Failure::Completion(_)) => {}
+            Err(Failure::Disconnect(over)) => return Some(over),
+            // The command itself succeeded; updates can wait for the next one.
+            Err(Failure::Store(error)) => status::log(&error),
+        }
+    }
+    update_results(connection).await
+}
+
 /// Reports how the command changed the results of search contexts (RFC 5267 §4.3).
-pub(super) async fn update_results(connection: &mut Connection) -> Option<Disconnect> {
+async fn update_results(connection: &mut Connection) -> Option<Disconnect> {
     let selected = connection.session.selected();
     if !selected.is_some_and(|selected| selected.contexts.are_due()) {
         return None;

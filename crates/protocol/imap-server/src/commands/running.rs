@@ -53,7 +53,7 @@ impl RunningCommand {
         let condition = match &concluded {
             Ok(condition) => *condition,
             Err(Disconnect::LoggedOut | Disconnect::PassedThrough) => Condition::Ok,
-            Err(Disconnect::Lost(_) | Disconnect::Bye(..)) => Condition::No,
+            Err(Disconnect::Lost(_) | Disconnect::Bye(..) | Disconnect::Interrupted) => Condition::No,
             Err(Disconnect::Silent) => {
                 mark_failed(&self.span, "aborted");
                 Condition::No

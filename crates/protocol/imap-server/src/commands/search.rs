@@ -80,6 +80,9 @@ pub(super) async fn execute(
     let search = &searching.search;
     let sequence = Arc::clone(connection.selected()?.sequence());
     let modseq = matched.modseq.map(convert::wire_modseq);
+    if let Some(modseq) = matched.modseq {
+        connection.selected_mut()?.resume_point.record_sent(modseq);
+    }
     let numbers = |results: &Results| results.numbers(&sequence, search.addressing);
     let out = connection.out();
     match (search.returns, searching.order.as_slice()) {

@@ -129,7 +129,7 @@ async fn deleted_bytes(store: &AccountStore, mailbox: &Mailbox) -> Result<u64, S
 
 /// For the selected mailbox, never exceeds the MODSEQ reported to the session (docs/internals/invariants.md, 22).
 fn highest_modseq(mailbox: &Mailbox, selected: Option<&Selected>) -> imap_wire::types::ModSeq {
-    let reported = selected.map(Selected::complete_modseq);
+    let reported = selected.map(|selected| selected.resume_point.complete());
     convert::wire_modseq(reported.map_or(mailbox.highest_modseq, |reported| {
         reported.min(mailbox.highest_modseq)
     }))

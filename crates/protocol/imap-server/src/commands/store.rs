@@ -34,7 +34,7 @@ pub(super) async fn store(connection: &mut Connection, store: Store) -> CommandR
     let flags = convert::named_flags(&store.flags);
     let operation = convert::flag_operation(store.action);
     let stored = submit(connection, &uids, operation, &flags, store.unchanged_since).await?;
-    connection.selected_mut()?.record_own_change(&stored);
+    connection.selected_mut()?.resume_point.record_commit(&stored);
     let mailbox = current_keywords(connection, &before, &flags, &stored).await?;
     let change = Change {
         operation,
@@ -42,6 +42,7 @@ pub(super) async fn store(connection: &mut Connection, store: Store) -> CommandR
         before: &before,
     };
     report(connection, &store, &mailbox, &stored, &change).await?;
+    connection.selected_mut()?.record_own_change(&stored);
     // Updating a view that is still referenced would copy it.
     drop(before);
     let (account, mailbox) = (connection.store()?.account(), connection.selected()?.mailbox);
@@ -124,7 +125,8 @@ struct Change<'a> {
 }
 
 /// Reports the new flags. With `.SILENT`, reports only what the client cannot infer: MODSEQs, and flags that another
-/// session changed between the sync and the commit (RFC 7162 §3.1.3).
+/// session changed between the sync and the commit (RFC 7162 §3.1.3). Flags that were just reported are repeated too, because
+/// a client has applied its change when it sent the command, and has then overwritten it.
 async fn report(
     connection: &mut Connection,
     store: &Store,
@@ -135,19 +137,22 @@ async fn report(
     let enabled = connection.session.enabled;
     let selected = connection.selected()?;
     let (sequence, recent) = (Arc::clone(selected.sequence()), selected.recent().clone());
+    let just_reported = selected.just_reported.clone();
     let names = report::flag_names(mailbox, &recent, enabled);
-    // RFC 9051 §7.5.2: after `.SILENT` the response is unsolicited.
+    // RFC 7162 §3.2.4. RFC 9051 §7.5.2: after `.SILENT` the response is unsolicited.
     let is_unsolicited = store.silent && enabled.rev2;
     let with_uid =
-        (store.addressing == Addressing::Uid || enabled.qresync || is_unsolicited) && !enabled.uid_only;
+        (store.addressing == Addressing::Uid || enabled.condstore || is_unsolicited) && !enabled.uid_only;
     let mut walk = sequence.walk();
     for state in &stored.states {
         let Some(number) = walk.number(state.uid).and_then(convert::wire_seq) else {
             continue;
         };
-        let flags = !store.silent || !change.explains(state);
-        let changed = stored.changed.contains(state.uid) || stored.modified.contains(state.uid);
-        let modseq = enabled.condstore && (flags || changed);
+        let is_changed = stored.changed.contains(state.uid);
+        let flags =
+            !store.silent || !change.explains(state) || (is_changed && just_reported.contains(state.uid));
+        // RFC 7162 §3.1.3: a conditional STORE always reports the MODSEQ.
+        let modseq = enabled.condstore && (flags || is_changed || store.unchanged_since.is_some());
         if !flags && !modseq {
             continue;
         }

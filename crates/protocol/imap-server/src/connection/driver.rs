@@ -217,7 +217,10 @@ impl Driver {
                 self.connection.write_status(bye);
             }
             Disconnect::Lost(error) => tracing::debug!(%error, "client disconnected"),
-            Disconnect::LoggedOut | Disconnect::PassedThrough | Disconnect::Silent => {}
+            Disconnect::LoggedOut
+            | Disconnect::PassedThrough
+            | Disconnect::Interrupted
+            | Disconnect::Silent => {}
         }
         let connection = &mut self.connection;
         let (protocol, stage) = (connection.protocol, connection.stage);

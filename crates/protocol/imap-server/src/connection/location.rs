@@ -320,6 +320,15 @@ impl Connection {
             self.own_store()?,
             convert::mailbox_name(mailbox, self.name_style())?,
         );
+        if let Some(fallback) = self.name_style().fallback(&name) {
+            let exists = async |name| match own.access(Some(name)).await {
+                Err(StoreError::Rejected(_)) => Ok(false),
+                found => found.map(|_| true),
+            };
+            if !exists(&name).await? && exists(&fallback).await? {
+                return Ok(MailboxLocation::own(own, fallback));
+            }
+        }
         let shares = self.services.has_new_storage();
         let owner = split_owner(&name, &self.services.options).filter(|_| shares);
         let Some((owner, rest)) = owner else {

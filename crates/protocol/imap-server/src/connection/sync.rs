@@ -67,13 +67,22 @@ impl Connection {
         let Some(selected) = self.session.selected() else {
             return;
         };
-        let highest = convert::wire_modseq(selected.complete_modseq());
+        let highest = convert::wire_modseq(selected.resume_point.complete());
         self.write_status(Status {
             tag: None,
             condition: Condition::Ok,
             code: Some(ResponseCode::HighestModSeq(highest)),
             text: "Highest modification sequence",
         });
+    }
+
+    /// Ends a batch of responses, so that the client can resume from what it was sent (docs/internals/invariants.md, 21).
+    pub(crate) fn correct_resume_point(&mut self) {
+        let selected = self.session.selected_mut();
+        let is_ahead = selected.is_some_and(|selected| selected.resume_point.take_correction());
+        if is_ahead && self.session.enabled.condstore {
+            self.send_highest_modseq();
+        }
     }
 
     /// Loads the messages of a mailbox that was selected from its summary, if any. On failure it stays selected, and
@@ -141,6 +150,10 @@ impl Connection {
         let changes = fetched.map_err(lost_mailbox)?;
         let selected = self.selected()?;
         check_identity(selected, &changes.mailbox)?;
+        if selected.resume_point.is_past(changes.mailbox.highest_modseq) {
+            // Another session fetched them before this one's commit, whose hint follows.
+            return Ok(());
+        }
         let update = MailboxUpdate::from_changes(selected, &changes);
         self.report_updates(update, expunges).await.map(drop)
     }

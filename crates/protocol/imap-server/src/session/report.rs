@@ -114,7 +114,7 @@ pub(crate) fn encode_flag_list(keywords: &[Keyword], access: Access, is_at_limit
     status.encode(out);
 }
 
-/// Appends a FETCH response with a message's flags. It includes the UID with QRESYNC, NOTIFY or IMAP4rev2
+/// Appends a FETCH response with a message's flags. It includes the UID with CONDSTORE, NOTIFY or IMAP4rev2
 /// (RFC 7162 §3.2.4, RFC 5465 §5.1, RFC 9051 §7.5.2), and MODSEQ with CONDSTORE (RFC 7162 §3.2).
 pub(crate) fn encode_state(
     number: u32,

@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 use super::contexts::Contexts;
 use super::decode_position::LastSlice;
 use super::notify::MessageEvents;
+use super::resume_point::ResumePoint;
 use super::sequence_map::SequenceMap;
 use crate::cache::snapshot::Snapshot;
 
@@ -50,12 +51,12 @@ pub(crate) struct Selected {
     gone: UidSet,
     /// Flag changes are reported up to this MODSEQ.
     modseq: ModSeq,
-    /// All changes are reported up to this MODSEQ, the upper bound for HIGHESTMODSEQ (RFC 7162 §3.2.4;
-    /// docs/internals/invariants.md, 22).
-    complete_modseq: ModSeq,
+    pub(crate) resume_point: ResumePoint,
+    /// The messages whose flags were reported as updates since the last tagged response.
+    pub(crate) just_reported: UidSet,
     /// The [`fingerprint`] of the keywords that FLAGS has listed.
     keywords_reported: (usize, u64),
-    /// NOTIFY suppressed flag changes. They start after `complete_modseq`.
+    /// NOTIFY suppressed flag changes. They start after the resume point.
     flags_suppressed: bool,
     /// New or expunged messages were reported with other commands' responses since SELECT or the last IDLE.
     reported_outside_idle: bool,
@@ -134,7 +135,8 @@ impl Selected {
             reported,
             gone: UidSet::new(),
             modseq: mailbox.highest_modseq,
-            complete_modseq: mailbox.highest_modseq,
+            resume_point: ResumePoint::at(mailbox.highest_modseq),
+            just_reported: UidSet::new(),
             keywords_reported: fingerprint(&mailbox.keywords),
             flags_suppressed: false,
             reported_outside_idle: false,
@@ -168,11 +170,6 @@ impl Selected {
         self.modseq
     }
 
-    /// Returns the HIGHESTMODSEQ that may be reported to this client.
-    pub(crate) fn complete_modseq(&self) -> ModSeq {
-        self.complete_modseq
-    }
-
     /// Skips updates that the client does not want. The next sync finds them again.
     pub(crate) fn skip_updates(&mut self) {
         self.own.clear();
@@ -192,7 +189,7 @@ impl Selected {
     /// (RFC 5465 §3.1).
     pub(crate) fn resume(&mut self) {
         if std::mem::take(&mut self.flags_suppressed) {
-            self.modseq = self.complete_modseq;
+            self.modseq = self.resume_point.complete();
         }
     }
 
@@ -218,12 +215,13 @@ impl Selected {
         u32::try_from(recent).unwrap_or(u32::MAX)
     }
 
-    /// Records a change that its own command reports (or silences), so that it is not reported again. A command that
+    /// Records a change that its own command has reported (or silenced), so that it is not reported again. A command that
     /// changed nothing carries the MODSEQ of the mailbox's last change, which may be another session's.
     pub(crate) fn record_own_change(&mut self, stored: &Stored) {
         if !stored.changed.is_empty() {
             self.own.push(stored.modseq);
             self.contexts.touch_all(&stored.changed);
+            self.resume_point.record_reported_commit(stored);
         }
     }
 
@@ -283,9 +281,13 @@ impl Selected {
             report.flags.clear();
         }
         self.modseq = self.modseq.max(update.modseq);
-        if self.gone.is_empty() && !self.flags_suppressed {
-            self.complete_modseq = self.modseq;
+        if !report.flags.is_empty() {
+            let reported = report.flags.iter().map(|(_, state)| state.uid);
+            self.just_reported = merged(&self.just_reported, &reported.collect());
+            self.resume_point.record_sent(self.modseq);
         }
+        let is_all_reported = self.gone.is_empty() && !self.flags_suppressed;
+        self.resume_point.record_read(self.modseq, is_all_reported);
         self.own.clear();
         report
     }
@@ -394,16 +396,20 @@ fn fingerprint(keywords: &[Keyword]) -> (usize, u64) {
     (keywords.len(), hasher.finish())
 }
 
-/// Appends new messages to those already pending, with the state needed to report them.
+/// Appends new messages to those already pending, with the state needed to report them. The result is as old as its oldest state.
 pub(crate) fn collect_new(
     new: Option<MailboxChanges>,
     mailbox: &Mailbox,
     mut added: Vec<MessageState>,
 ) -> MailboxChanges {
+    let highest_modseq = new.as_ref().map_or(mailbox, |new| &new.mailbox).highest_modseq;
     let mut changed = new.map_or_else(Vec::new, |new| new.changed);
     changed.append(&mut added);
     MailboxChanges {
-        mailbox: mailbox.clone(),
+        mailbox: Mailbox {
+            highest_modseq,
+            ..mailbox.clone()
+        },
         since: ModSeq::ZERO,
         changed,
         vanished: Vanished::Exactly(UidSet::new()),

@@ -31,13 +31,82 @@ async fn noop_store_does_not_hide_concurrent_changes() {
         server.store.race_next_store(SystemFlag::Seen);
         let done = peer.command("s", command).await;
         assert!(is_ok(&done), "{command}: {done:?}");
-        let updates = peer.command("n", "NOOP").await;
+        let updates = [done, peer.command("n", "NOOP").await].concat();
         for number in [2, 3] {
             let start = format!("* {number} FETCH (");
             let reported = |line: &String| line.starts_with(&start) && line.contains("\\Seen");
             assert!(updates.iter().any(reported), "{command}: {updates:?}");
         }
     }
+}
+
+/// RFC 7162 §3.2: a client would resume from the MODSEQ of its own change.
+#[tokio::test(start_paused = true)]
+async fn own_change_hides_neither_a_held_expunge_nor_an_overtaken_change() {
+    let server = Server::local();
+    let (mut other, mut peer) = (server.selected().await, server.logged_in().await);
+    for text in ["a", "b", "c"] {
+        append(&mut other, text).await;
+    }
+    peer.command("e", "ENABLE QRESYNC").await;
+    peer.command("e", "SELECT INBOX").await;
+    // Changes in other mailboxes are no reason for another call.
+    other.command("c", "COPY 1 Archive").await;
+    let calls = server.store.calls();
+    assert_eq!(
+        peer.command("s", "UID STORE 1 +FLAGS ($A)")
+            .await
+            .last()
+            .map(String::as_str),
+        Some("s OK Stored")
+    );
+    let with_keyword = server.store.calls() - calls;
+    peer.command("s", "UID STORE 2 +FLAGS (\\Draft)").await;
+    assert_eq!(server.store.calls() - calls - with_keyword, 2);
+
+    server.store.race_next_store(SystemFlag::Seen);
+    let stored = peer.command("s", "UID STORE 1 +FLAGS (\\Flagged)").await;
+    assert!(
+        stored
+            .iter()
+            .any(|line| line.starts_with("* 3 FETCH (UID 3 FLAGS (\\Seen)")),
+        "{stored:?}"
+    );
+    let before = peer.command("t", "STATUS INBOX (HIGHESTMODSEQ)").await;
+    let before = before[0]
+        .trim_end_matches(')')
+        .rsplit(' ')
+        .next()
+        .expect("a number");
+
+    other.command("m", "UID MOVE 2 Archive").await;
+    let stored = peer.command("s", "STORE 1 -FLAGS (\\Flagged)").await;
+    assert!(
+        stored[stored.len() - 2].starts_with(&format!("* OK [HIGHESTMODSEQ {before}]")),
+        "{stored:?}"
+    );
+}
+
+/// RFC 7162 §3.2.6, §3.1.3.
+#[tokio::test(start_paused = true)]
+async fn earlier_expunges_precede_updates_and_conditional_store_always_responds() {
+    let server = Server::local();
+    let (mut other, mut peer) = (server.selected().await, server.logged_in().await);
+    for text in ["a", "b"] {
+        append(&mut other, text).await;
+    }
+    other.command("m", "UID MOVE 2 Archive").await;
+    peer.command("e", "ENABLE QRESYNC").await;
+    peer.command("e", "SELECT INBOX").await;
+    other.command("s", "STORE 1 +FLAGS (\\Seen)").await;
+    let fetched = peer
+        .command("f", "UID FETCH 1:* (FLAGS) (CHANGEDSINCE 1 VANISHED)")
+        .await;
+    assert_eq!(fetched[0], "* VANISHED (EARLIER) 2");
+    let stored = peer
+        .command("s", "STORE 1 (UNCHANGEDSINCE 99) +FLAGS.SILENT (\\Seen)")
+        .await;
+    assert!(stored[0].starts_with("* 1 FETCH (UID 1 MODSEQ ("), "{stored:?}");
 }
 
 /// SELECT responds before the messages are loaded. Changes in between are reported like any others.

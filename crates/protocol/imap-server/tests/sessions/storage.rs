@@ -66,8 +66,13 @@ async fn retries_have_a_deadline() {
     ] {
         let begun = tokio::time::Instant::now();
         let responses = peer.command("b", command).await;
+        let failure = if command.starts_with("FETCH") {
+            "* BYE"
+        } else {
+            "b NO"
+        };
         assert!(
-            tagged(&responses).starts_with("b NO [UNAVAILABLE]"),
+            tagged(&responses).starts_with(&format!("{failure} [UNAVAILABLE]")),
             "{responses:?}"
         );
         assert!(
@@ -77,7 +82,7 @@ async fn retries_have_a_deadline() {
         );
     }
     server.store.fail_next([]);
-    assert!(is_ok(&peer.command("c", "LIST \"\" *").await));
+    assert!(is_ok(&server.logged_in().await.command("c", "LIST \"\" *").await));
 }
 
 /// RFC 9585 §3: a slow command sends progress reports with its tag.
@@ -88,7 +93,7 @@ async fn slow_commands_report_progress() {
     append(&mut peer, "x").await;
     for command in [
         "SEARCH TEXT x",
-        "FETCH 1 BODY[]",
+        "FETCH 1 ENVELOPE",
         "STORE 1 +FLAGS (\\Seen)",
         "COPY 1 Archive",
         "THREAD REFERENCES UTF-8 TEXT x",
@@ -373,15 +378,11 @@ async fn one_unreadable_message_does_not_hide_the_others() {
             .filter_map(|line| line.strip_suffix(')')?.get(2..3))
             .collect();
         assert_eq!(numbers, expected, "{items}: {fetched:?}");
-        let lacking = if expected.len() == 4 {
-            "1 message"
-        } else {
-            "2 messages"
-        };
-        assert_eq!(
-            tagged(&fetched),
-            format!("f NO [UNAVAILABLE] Content of {lacking} is not available at present")
+        assert!(
+            tagged(&fetched).starts_with("* BYE [UNAVAILABLE] "),
+            "{fetched:?}"
         );
+        let mut peer = server.selected().await;
         assert!(is_ok(&peer.command("g", &format!("FETCH 1,3:4 {items}")).await));
     }
 }
@@ -400,20 +401,26 @@ async fn new_mail_is_reported_before_recent_is_claimed() {
     assert!(is_ok(&peer.until("n ").await));
 }
 
-/// RFC 9051 §6.4.5: fetching a body sets `\Seen` even if it then cannot be read, and the client is notified.
+/// A client that fetches unseen mail would never ask for the others again.
 #[tokio::test(start_paused = true)]
-async fn flags_of_unreadable_messages_are_reported() {
+async fn only_sent_messages_become_seen() {
     let server = Server::local();
     let mut peer = server.selected().await;
-    for text in ["a", "b", "c"] {
+    let (large, unreadable) = ("l".repeat(300_000), "u".repeat(300_000));
+    for text in ["a", "b", "c", &large, &unreadable, "f"] {
         append(&mut peer, text).await;
     }
     server.store.damage_content(b"b");
-    let fetched = peer.command("f", "FETCH 1:2 BODY[]").await;
-    assert!(tagged(&fetched).starts_with("f NO [UNAVAILABLE]"), "{fetched:?}");
-    let update = peer.command("n", "NOOP").await;
-    let reported = |line: &String| line.starts_with("* 2 FETCH (FLAGS (\\Seen");
-    assert!(update.iter().any(reported), "{update:?}");
+    server.store.damage_content(unreadable.as_bytes());
+    let fetched = peer.command("f", "FETCH 1:2,4:6 BODY[]").await;
+    assert!(tagged(&fetched).starts_with("* BYE [UNAVAILABLE]"));
+    assert!(
+        fetched
+            .iter()
+            .any(|line| line.starts_with("* 4 FETCH (FLAGS (\\Seen"))
+    );
+    let mut peer = server.selected().await;
+    assert_eq!(peer.command("s", "SEARCH UNSEEN").await[0], "* SEARCH 2 3 5");
     // Flags sent with the message are not reported again.
     assert!(is_ok(&peer.command("f", "FETCH 3 BODY[]").await));
     assert_eq!(peer.command("n", "NOOP").await.len(), 1);

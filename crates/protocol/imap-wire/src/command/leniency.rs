@@ -25,11 +25,13 @@ pub enum Leniency {
     UnknownFlag,
     /// `CHANGEDSINCE 0`, which asks for everything (Apple Mail).
     ZeroModSeq,
+    /// SORT or THREAD without a charset, after UTF8=ACCEPT was enabled (Horde).
+    MissingCharset,
 }
 
 impl Leniency {
     /// Every leniency.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::StraySpace,
         Self::RepeatedSpace,
         Self::EightBit,
@@ -41,6 +43,7 @@ impl Leniency {
         Self::RecentFlag,
         Self::UnknownFlag,
         Self::ZeroModSeq,
+        Self::MissingCharset,
     ];
 
     /// Returns the metric label.
@@ -57,6 +60,7 @@ impl Leniency {
             Self::RecentFlag => "recent_flag",
             Self::UnknownFlag => "unknown_flag",
             Self::ZeroModSeq => "zero_mod_seq",
+            Self::MissingCharset => "missing_charset",
         }
     }
 

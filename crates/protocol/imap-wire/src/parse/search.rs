@@ -27,7 +27,7 @@ pub(super) fn options_and_program<'a>(
     input: &'a [u8],
 ) -> Parsed<'a, Search> {
     let (mut rest, (returns, update_items)) = returns_before(context, "a search key such as UNSEEN", input)?;
-    let mut charset = Charset::Utf8;
+    let mut charset = undeclared_charset(rest);
     if let Ok((after, ())) = keyword("CHARSET")(rest) {
         let options = context.options();
         if options.names == NameEncoding::Utf8 && !options.rev2 {
@@ -159,6 +159,14 @@ pub(super) fn partial_range_after<'a>(context: &Context, input: &'a [u8]) -> Par
     let rest = rest.strip_prefix(b":").ok_or_else(|| expected(start, RANGE))?;
     let (rest, other) = position(rest)?;
     Ok((rest, PartialRange::new(end, one, other)))
+}
+
+/// Returns the charset of search keys that name none. Jakarta Mail sends Latin-1 after ENABLE UTF8=ACCEPT.
+pub(super) fn undeclared_charset(keys: &[u8]) -> Charset {
+    match str::from_utf8(keys) {
+        Ok(_) => Charset::Utf8,
+        Err(_) => Charset::Other("ISO-8859-1".to_owned()),
+    }
 }
 
 /// `charset = atom / quoted` (RFC 3501 §9); the code that decodes the strings decides which labels are supported.

@@ -1,12 +1,12 @@
 //! SORT, THREAD and CANCELUPDATE.
 
-use crate::command::{Addressing, CommandBody, Search, Sort, Thread};
+use crate::command::{Addressing, CommandBody, Leniency, Search, Sort, Thread};
 use crate::error::WireError;
 use crate::parse::context::{Context, Parsed, expect, expected, fail};
-use crate::parse::search::{charset_named, returns_before};
+use crate::parse::search::{charset_named, returns_before, undeclared_charset};
 use crate::parse::search_key::search_keys;
 use crate::parse::strings::{astring, atom, keyword, list1, sp_before, string};
-use crate::types::{SortCriterion, SortKey, Tag, ThreadAlgorithm};
+use crate::types::{NameEncoding, SortCriterion, SortKey, Tag, ThreadAlgorithm};
 
 /// Maximum number of criteria in one SORT: each key in both directions.
 const CRITERIA_MAX: usize = 2 * SortKey::ALL.len();
@@ -67,14 +67,25 @@ pub(crate) fn thread<'a>(
 /// ENABLE UTF8=ACCEPT, when RFC 9755 §3 forbids CHARSET in SEARCH.
 fn search_criteria<'a>(context: &Context, addressing: Addressing, input: &'a [u8]) -> Parsed<'a, Search> {
     let (rest, ()) = sp_before(context, "a charset such as UTF-8", input)?;
-    let (rest, label) = expect("a charset such as UTF-8", rest, |input| astring(context, input))?;
-    let (rest, ()) = sp_before(context, "a search key such as UNSEEN", rest)?;
-    let (rest, key) = search_keys(context, rest)?;
+    let is_utf8 = context.options().names == NameEncoding::Utf8;
+    let (rest, charset, key) = match is_utf8.then(|| search_keys(context, rest)) {
+        // No charset is named like a search key.
+        Some(Ok((after, key))) => {
+            context.tolerate(Leniency::MissingCharset, rest)?;
+            (after, undeclared_charset(rest), key)
+        }
+        Some(Err(_)) | None => {
+            let (rest, label) = expect("a charset such as UTF-8", rest, |input| astring(context, input))?;
+            let (rest, ()) = sp_before(context, "a search key such as UNSEEN", rest)?;
+            let (rest, key) = search_keys(context, rest)?;
+            (rest, charset_named(&label), key)
+        }
+    };
     let search = Search {
         addressing,
         returns: None,
         update_items: Vec::new(),
-        charset: charset_named(&label),
+        charset,
         key,
     };
     Ok((rest, search))

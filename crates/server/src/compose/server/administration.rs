@@ -40,8 +40,8 @@ impl Server {
         let members = storage.members.clone();
         let router = self.following_router(Some(&node))?;
         let mut services = Services::default();
-        let backups = BackupService::new(node, router.clone());
         let acting = router.clone().with_topology(self.access.clone());
+        let backups = BackupService::new(node, acting.clone());
         let router = Arc::new(router);
         let privileged = options::admin::privileged_accounts(&self.context.settings);
         let ports = Arc::new(Ports::new(

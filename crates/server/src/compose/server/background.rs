@@ -57,7 +57,9 @@ impl Server {
         let Some(node) = self.storage.as_ref().map(|storage| storage.node.clone()) else {
             return Ok(());
         };
-        let router = self.following_router(Some(&node))?;
+        let router = self
+            .following_router(Some(&node))?
+            .with_topology(self.access.clone());
         let Some(storage) = &self.storage else {
             return Ok(());
         };

@@ -6,16 +6,17 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::FlagOperation;
-use mailstore::import::ImportedMailbox;
+use mailstore::import::{ImportReply, ImportedMailbox};
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::message::{MessageRecord, MessageState};
 use mailstore::name::MailboxName;
 use mailstore::ports::backup::RestoreDestination;
 use mailstore::ports::{AccountSelector, Import, MessageWithContent, in_batches};
 use mailstore::query::MailboxRef;
-use mailstore::{BlobId, MailboxId, ModSeq, Rejection, StoreError, Uid, UidSet};
+use mailstore::{BlobId, MailboxId, ModSeq, ReachedLimit, Rejection, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::counters::numbers;
 use super::present::Present;
@@ -248,7 +249,7 @@ impl Restorer {
         with_content: impl Fn(&(MessageRecord, MessageState), Bytes) -> Option<MessageWithContent>,
     ) -> Result<(), StoreError> {
         let (account, with_content) = (&target.selector(), &with_content);
-        let (into, new) = (transfer.into, &transfer.new);
+        let (into, new, waits) = (transfer.into, &transfer.new, &Notify::new());
         let restored = batches(transfer.messages).into_iter().map(|batch| async move {
             let bodies = bodies_of((&saved.state.rows, saved.group), &batch).await?;
             let (mut outcome, mut whole) = (Outcome::default(), Vec::new());
@@ -264,7 +265,7 @@ impl Restorer {
                 None => into,
             };
             match into {
-                Some(into) => self.store((account, into), whole, &mut outcome).await?,
+                Some(into) => self.store((account, into), whole, &mut outcome, waits).await?,
                 None => outcome.stored = whole.len() as u64,
             }
             Ok::<_, StoreError>(outcome)
@@ -272,8 +273,17 @@ impl Restorer {
         let restored: Vec<_> = restored.collect();
         let mut restored = stream::iter(restored).buffer_unordered(transfer.batches_at_once);
         let mut all = Outcome::default();
-        while let Some(outcome) = restored.next().await {
-            let mut outcome = outcome?;
+        loop {
+            let outcome = tokio::select! {
+                outcome = restored.next() => outcome,
+                () = waits.notified() => {
+                    target.report_waiting().await?;
+                    continue;
+                }
+            };
+            let Some(mut outcome) = outcome.transpose()? else {
+                break;
+            };
             let (lost, refused) = (outcome.lost.len() as u64, outcome.refused.len() as u64);
             target.count_present(outcome.present);
             let step = &mut target.step;
@@ -289,12 +299,34 @@ impl Restorer {
         report(target, saved, transfer.name, all).await
     }
 
+    /// Imports messages as soon as the disks have room.
+    async fn import(
+        &self,
+        (account, mailbox): (&AccountSelector, MailboxId),
+        messages: &[MessageWithContent],
+        waits: &Notify,
+    ) -> Result<ImportReply, StoreError> {
+        loop {
+            match self
+                .service
+                .router
+                .import_messages(account, mailbox, messages.to_vec())
+                .await
+            {
+                // The call has waited, and has stored nothing.
+                Err(StoreError::Limit(ReachedLimit::Offloading)) => waits.notify_one(),
+                reply => return reply,
+            }
+        }
+    }
+
     /// Stores messages. If a batch is rejected, its messages are tried one by one.
     async fn store(
         &self,
         (account, mailbox): (&AccountSelector, MailboxId),
         messages: Vec<(Uid, MessageWithContent)>,
         outcome: &mut Outcome,
+        waits: &Notify,
     ) -> Result<(), StoreError> {
         let (uids, messages): (Vec<Uid>, Vec<_>) = messages.into_iter().unzip();
         // A message without a UID would be stored twice by a retry, so each call must then be a single change.
@@ -302,14 +334,14 @@ impl Restorer {
             true => vec![messages],
             false => in_batches(messages),
         };
-        let (router, mut uids) = (&self.service.router, uids.into_iter());
+        let mut uids = uids.into_iter();
         for batch in batches.into_iter().filter(|batch| !batch.is_empty()) {
             let uids: Vec<Uid> = uids.by_ref().take(batch.len()).collect();
-            match router.import_messages(account, mailbox, batch.clone()).await {
+            match self.import((account, mailbox), &batch, waits).await {
                 Ok(reply) => outcome.add_stored(batch.len(), reply.keywords_dropped),
                 Err(StoreError::Rejected(rejection)) if rejection != Rejection::OutcomeUnknown => {
                     for (uid, message) in uids.into_iter().zip(batch) {
-                        match router.import_messages(account, mailbox, vec![message]).await {
+                        match self.import((account, mailbox), &[message], waits).await {
                             Ok(reply) => outcome.add_stored(1, reply.keywords_dropped),
                             Err(StoreError::Rejected(rejection)) => outcome.refused.push((uid, rejection)),
                             Err(error) => return Err(error),

@@ -132,6 +132,15 @@ impl Target {
         send_progress(&mut self.progress, self.step.clone()).await
     }
 
+    /// Reports that the restore waits for disk space.
+    pub(super) async fn report_waiting(&mut self) -> Result<(), StoreError> {
+        let step = RestoreProgress {
+            notes: vec![mailstore::ReachedLimit::Offloading.to_string()],
+            ..self.step.clone()
+        };
+        send_progress(&mut self.progress, step).await
+    }
+
     /// Sends the final report. Messages that were not attempted because of an error count as failed.
     pub(super) async fn finish(mut self, error: Option<&StoreError>) -> Result<(), StoreError> {
         let mut failures: Vec<String> = error.iter().map(ToString::to_string).collect();

@@ -161,6 +161,11 @@ impl ScriptEnvironment {
             Some(special_use) => SpecialUse::named(special_use)?,
             None => SpecialUse::NONE,
         };
+        let is_missing = |name: &MailboxName| mailboxes.clone().all(|mailbox| mailbox.name != *name);
+        let name = name.map(|name| match self.name_style.fallback(&name) {
+            Some(fallback) if is_missing(&name) => fallback,
+            Some(_) | None => name,
+        });
         mailboxes.find(|mailbox| {
             name.as_ref().is_none_or(|name| mailbox.name == *name)
                 && mailbox.special_use.contains(special_use)

@@ -18,6 +18,11 @@ use super::Transfers;
 use crate::queues::AccountQueue;
 use crate::sieve_filter::NO_ACCESS;
 
+/// Number of attempts after which a transfer fails if no replica has its content.
+const CONTENT_ATTEMPTS_MAX: u32 = 32;
+/// Likewise for offloaded content, after about 20 seconds: the account's later transfers wait meanwhile.
+const OFFLOADED_ATTEMPTS_MAX: u32 = 8;
+
 /// Number of blobs of one transfer that are copied concurrently.
 const CONCURRENT_BLOBS: usize = 16;
 
@@ -67,13 +72,13 @@ impl Transfers {
     /// Executes all steps of a transfer. Any of them may already have been executed, by this node or another.
     ///
     /// # Errors
-    /// If a step has to be retried. With `give_up`, content that no replica has fails the transfer instead.
+    /// If a step has to be retried. After enough `failures`, unreadable content fails the transfer instead.
     pub(super) async fn execute_transfer(
         &self,
         router: &Router,
         queue: AccountQueue,
         transfer: Transfer,
-        give_up: bool,
+        failures: u32,
     ) -> Result<(), StoreError> {
         let (to, number) = (transfer.to, transfer.number);
         let id = TransferId {
@@ -82,13 +87,19 @@ impl Transfers {
         };
         let (fallback, mailbox) = (transfer.fallback.clone(), transfer.payload.mailbox.clone());
         let event = Box::new(describe(&transfer));
+        let gives_up = |error: &StoreError| match error {
+            StoreError::ContentUnavailable => failures >= CONTENT_ATTEMPTS_MAX,
+            // The source keeps the messages, and a script's copy has no client that could repeat it.
+            StoreError::OffloadUnavailable => failures >= OFFLOADED_ATTEMPTS_MAX && fallback.is_none(),
+            _ => false,
+        };
         // Content must always arrive before the reference to it.
         let command = match self.copy_contents(router, queue, transfer).await {
             Ok(payload) => TransferCommand::Receive {
                 transfer: id,
                 payload,
             },
-            Err(StoreError::ContentUnavailable) if give_up => TransferCommand::Refuse {
+            Err(error) if gives_up(&error) => TransferCommand::Refuse {
                 transfer: id,
                 reason: Rejection::ContentLost,
             },

@@ -24,8 +24,6 @@ const FOUND_MAX: usize = 64;
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum backoff.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// Number of attempts after which a transfer fails if no replica has its content.
-const CONTENT_ATTEMPTS_MAX: u32 = 32;
 
 impl Transfers {
     /// Executes transfers until the token is cancelled. The router reaches the target accounts.
@@ -57,11 +55,10 @@ impl Transfers {
         while self.store.replication().leads(queue.group) {
             // The semaphore is never closed.
             let permit = permits.acquire().await;
-            let give_up = failures >= CONTENT_ATTEMPTS_MAX;
             let result = match self.next_transfer_job(queue).await {
                 Ok(None) | Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return,
                 Ok(Some(TransferJob::Messages(transfer))) => {
-                    self.execute_transfer(router, queue, *transfer, give_up).await
+                    self.execute_transfer(router, queue, *transfer, failures).await
                 }
                 Ok(Some(TransferJob::Notice(notice))) => {
                     self.send_sharing_notice(router, queue, notice).await

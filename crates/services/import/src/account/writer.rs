@@ -4,6 +4,7 @@ mod changes;
 mod returning;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use mailstore::flags::{KEYWORDS_MAX, Keyword, NamedFlags};
@@ -12,7 +13,7 @@ use mailstore::import::{ImportReply, ImportedMailbox};
 use mailstore::limits::IMPORT_MESSAGES_MAX;
 use mailstore::plural::counted;
 use mailstore::ports::{MessageWithContent, in_batches};
-use mailstore::{MailboxId, Rejection, StoreError, Uid, UidSet};
+use mailstore::{MailboxId, ReachedLimit, Rejection, StoreError, Uid, UidSet};
 
 use crate::account::compare::{Expected, compare};
 use crate::account::matching::{Copies, Untracked, stale};
@@ -53,6 +54,7 @@ pub(super) struct AccountWriter {
     /// What this run wrote.
     expected: Vec<Expected>,
     renumbered: usize,
+    is_waiting: Arc<AtomicBool>,
 }
 
 /// How a mailbox is written.
@@ -169,6 +171,7 @@ impl AccountWriter {
             returning,
             expected: Vec::new(),
             renumbered: 0,
+            is_waiting: Arc::default(),
         })
     }
 
@@ -251,8 +254,20 @@ impl AccountWriter {
             .collect()
     }
 
-    /// Stores messages in one log entry.
+    /// Stores messages in one log entry, as soon as the disks have room.
     async fn store(&mut self, batch: &[MessageWithContent]) -> Result<(), StoreError> {
+        loop {
+            let stored = self.try_store(batch).await;
+            // The call has waited, and has stored nothing.
+            let is_waiting = stored == Err(ReachedLimit::Offloading.into());
+            self.is_waiting.store(is_waiting, Ordering::Relaxed);
+            if !is_waiting {
+                return stored;
+            }
+        }
+    }
+
+    async fn try_store(&mut self, batch: &[MessageWithContent]) -> Result<(), StoreError> {
         let (Some(mailbox), mut messages) = (self.id, batch.to_vec()) else {
             return Ok(());
         };
@@ -389,6 +404,10 @@ impl Writer for AccountWriter {
             added.refused.extend(self.store_each(batch).await?);
         }
         Ok(added)
+    }
+
+    fn report_waits_to(&mut self, is_waiting: &Arc<AtomicBool>) {
+        self.is_waiting = Arc::clone(is_waiting);
     }
 
     async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError> {

@@ -148,6 +148,7 @@ impl Mover<'_> {
             .filter_map(|message| Some((message.uid?, message.content.len())))
             .collect();
         if !sizes.is_empty() {
+            writer.report_waits_to(&self.progress.is_waiting);
             let added = writer.add(batch.messages).await?;
             let refused: UidSet = added.refused.iter().map(|(uid, _)| *uid).collect();
             let count = sizes.len();

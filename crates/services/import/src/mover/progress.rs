@@ -1,6 +1,7 @@
 //! Progress counters of a migration.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Progress counters that can be read at any time.
 #[derive(Debug, Default)]
@@ -8,6 +9,7 @@ pub struct Progress {
     found: AtomicU64,
     moved: AtomicU64,
     bytes: AtomicU64,
+    pub(super) is_waiting: Arc<AtomicBool>,
 }
 
 /// A snapshot of the progress counters.
@@ -19,6 +21,8 @@ pub struct Counts {
     pub moved: u64,
     /// Bytes copied.
     pub bytes: u64,
+    /// Whether the target waits for offloading to free disk space.
+    pub is_waiting: bool,
 }
 
 impl Progress {
@@ -29,6 +33,7 @@ impl Progress {
             found: self.found.load(Ordering::Relaxed),
             moved: self.moved.load(Ordering::Relaxed),
             bytes: self.bytes.load(Ordering::Relaxed),
+            is_waiting: self.is_waiting.load(Ordering::Relaxed),
         }
     }
 

@@ -9,6 +9,7 @@ mod auto_provisioning;
 mod body_check;
 mod body_keys;
 mod brute_force;
+mod client_caches;
 mod cluster_changes;
 mod cluster_fixture;
 mod content;

@@ -4,6 +4,8 @@ mod commands;
 mod deletion;
 mod failures;
 mod pop3_sessions;
+mod reading;
+mod room;
 mod transcripts;
 
 use std::sync::Arc;
@@ -74,7 +76,15 @@ pub(crate) async fn offload_all(world: &World) -> u64 {
     packed
 }
 
-fn empty_caches(world: &World) {
+/// Returns a message of about this size that does not compress.
+pub(crate) fn noise(number: u64, bytes: usize) -> Vec<u8> {
+    let mut noise = vec![0; bytes];
+    simulation::Random::new(number).fill(&mut noise);
+    let text: String = noise.iter().map(|byte| char::from(b'0' + byte % 64)).collect();
+    mail(&format!("old{number}"), &text)
+}
+
+pub(crate) fn empty_caches(world: &World) {
     for running in nodes(world).chain(nodes(world)) {
         running.content.age_cache().expect("aged");
     }
@@ -115,7 +125,7 @@ impl Site {
             ..options
         });
         for name in world.names().to_vec() {
-            enable(&mut world.machine_mut(&name).options, &bucket);
+            enable(&mut world.machine_mut(&name).options, &bucket.seen_by(&name));
             adjust(&mut world.machine_mut(&name).options);
         }
         world.boot_all().await.expect("the nodes boot");
@@ -229,21 +239,28 @@ impl Site {
     }
 
     async fn imap(&self) -> Imap {
-        self.world.start_proxy("proxy");
-        let mut client = Imap(BufReader::new(
-            self.world.proxies.connect("proxy").expect("connected").0,
-        ));
-        client.run(&format!("LOGIN {DEMO} \"{PASSWORD}\"")).await;
+        let mut client = Imap::connect(&self.world, DEMO).await;
         client.run("SELECT INBOX").await;
         client
     }
 }
 
-struct Imap(BufReader<DuplexStream>);
+pub(crate) struct Imap(BufReader<DuplexStream>);
 
 impl Imap {
+    pub(crate) async fn connect(world: &World, user: &str) -> Self {
+        if !world.proxies.is_running("proxy") {
+            world.start_proxy("proxy");
+        }
+        let mut client = Self(BufReader::new(
+            world.proxies.connect("proxy").expect("connected").0,
+        ));
+        client.run(&format!("LOGIN {user} \"{PASSWORD}\"")).await;
+        client
+    }
+
     /// Returns all responses to a command.
-    async fn run(&mut self, command: &str) -> String {
+    pub(crate) async fn run(&mut self, command: &str) -> String {
         self.0
             .write_all(format!("tag {command}\r\n").as_bytes())
             .await
@@ -255,7 +272,10 @@ impl Imap {
                 self.0.read_line(&mut responses).await.expect("read") > 0,
                 "{responses}"
             );
-            if responses[start..].starts_with("tag ") {
+            if ["tag ", "* BYE"]
+                .iter()
+                .any(|end| responses[start..].starts_with(end))
+            {
                 return responses;
             }
         }
@@ -306,7 +326,7 @@ async fn a_body_search_reads_ahead_and_works_with_any_cache() {
     let messages: Vec<_> = (1..=512)
         .map(|number| mail("old", &format!("text {number} end")))
         .collect();
-    for (cache_bytes, requests) in [(64 * MIB, 1..4), (8 * 1024, 100..513)] {
+    for (cache_bytes, requests) in [(64 * MIB, 1..40), (8 * 1024, 100..513)] {
         let adjust = |options: &mut MachineOptions| {
             options.node.offload.as_mut().expect("enabled").tier.cache_bytes = cache_bytes;
         };
@@ -417,5 +437,8 @@ async fn a_directory_serves_as_the_bucket() {
     let name = format!("clusters/{cluster}/mail/{}/{}", site.account, site.packs()[0].id);
     std::fs::remove_file(directory.path().join(name)).expect("the object has this name");
     empty_caches(&site.world);
-    assert_eq!(site.range(1, 0, 10).await, Err(StoreError::OffloadUnavailable));
+    assert_eq!(
+        site.range(1, 0, 10).await,
+        Err(mailstore::Rejection::ContentLost.into())
+    );
 }

@@ -9,6 +9,7 @@ mod repeated;
 mod rows;
 mod same_site;
 mod targets;
+mod unreadable;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -61,6 +62,15 @@ impl Site {
     }
 
     async fn start_with(number: u8, directory: Arc<TempDir>, bucket: Option<&SimBucket>) -> Self {
+        Self::boot(number, directory, bucket, false).await
+    }
+
+    async fn boot(
+        number: u8,
+        directory: Arc<TempDir>,
+        bucket: Option<&SimBucket>,
+        needs_backup: bool,
+    ) -> Self {
         let mut world = World::new(&WorldOptions {
             groups: 2,
             has_topology: bucket.is_some(),
@@ -70,7 +80,9 @@ impl Site {
         world.send_through(&(Arc::new(FakeSmarthost::default()) as _));
         world.filter_deliveries(&(filter(&[]) as _));
         if let Some(bucket) = bucket {
-            crate::offload::enable(&mut world.machine_mut("node-1").options, bucket);
+            let options = &mut world.machine_mut("node-1").options;
+            crate::offload::enable(options, bucket);
+            options.node.offload.as_mut().expect("enabled").needs_backup = needs_backup;
         }
         world.boot_all().await.expect("the node boots");
         if bucket.is_some() {

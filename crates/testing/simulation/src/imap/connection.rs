@@ -220,6 +220,9 @@ impl Connection {
         if !response.text.starts_with("* ") {
             return Ok(Received::Tagged(response));
         }
+        if response.text.starts_with("* BYE [UNAVAILABLE]") && command.contains("BODY.PEEK[") {
+            return Err(ConnectionLost);
+        }
         if response.text.starts_with("* BYE") && !command.starts_with("LOGOUT") {
             self.violation(&format!("the server ended the session: {}", response.text));
         }

@@ -109,6 +109,24 @@ impl Content for MutatedContent {
         self.inner.repair(group, blob).await
     }
 
+    async fn is_on_no_replica(&self, group: GroupId, blob: BlobId) -> bool {
+        self.inner.is_on_no_replica(group, blob).await
+    }
+
+    fn release(
+        &self,
+        group: GroupId,
+        named: &ReferencedBlobs,
+        offloaded: &std::collections::BTreeSet<BlobId>,
+        unused_since: Timestamp,
+    ) -> Result<u64, StoreError> {
+        self.inner.release(group, named, offloaded, unused_since)
+    }
+
+    fn reclaim(&self) -> Result<bool, StoreError> {
+        self.inner.reclaim()
+    }
+
     fn cache(&self, bodies: &[Bytes], bytes_max: u64) -> Result<(), StoreError> {
         self.inner.cache(bodies, bytes_max)
     }

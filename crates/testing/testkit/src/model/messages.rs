@@ -164,6 +164,7 @@ impl AccountModel {
         self.modseq = if changed.is_empty() { next - 1 } else { next };
         Ok(Reply::Stored(Stored {
             modseq,
+            previous: ModSeq::ZERO,
             changed: uid_set(changed),
             modified: uid_set(modified),
             missing,

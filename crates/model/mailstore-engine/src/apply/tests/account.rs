@@ -36,7 +36,10 @@ fn retry_gets_recorded_reply() {
         created: START,
     };
     entry.request = Some(request(20));
-    let first = fixture.apply(&entry).reply;
+    let mut first = fixture.apply(&entry).reply;
+    if let Ok(Reply::Stored(stored)) = &mut first {
+        assert_eq!(std::mem::replace(&mut stored.previous, ModSeq::ZERO), ModSeq(2));
+    }
     let before = fixture.find("INBOX");
     assert_eq!(fixture.apply(&entry).reply, first);
     assert_eq!(fixture.find("INBOX"), before);

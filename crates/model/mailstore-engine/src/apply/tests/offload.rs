@@ -30,6 +30,7 @@ fn commit(number: u8, bodies: &[u8], replaces: &[u8], returned: &[u8]) -> PackCo
         summary_bytes: 20,
     };
     PackCommand::Commit(Box::new(PackCommit {
+        is_rewrite: false,
         id: id(number),
         contents: PackContents {
             key: PackKey([number; 32]),

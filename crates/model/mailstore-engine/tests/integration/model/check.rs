@@ -457,6 +457,7 @@ fn without_states(outcome: Outcome) -> Outcome {
     match outcome {
         Ok(Reply::Stored(stored)) => Ok(Reply::Stored(Stored {
             states: Vec::new(),
+            previous: ModSeq::ZERO,
             ..stored
         })),
         other => other,

@@ -159,17 +159,20 @@ fn pack_command() -> impl Strategy<Value = PackCommand> {
             summaries,
             bodies,
         });
-    let commit = (id(), contents, vec(id(), 0..3), vec(blob(), 0..3));
+    let commit = (id(), contents, vec(id(), 0..3), vec(blob(), 0..3), any::<bool>());
     prop_oneof![
         id().prop_map(PackCommand::Begin),
         id().prop_map(PackCommand::Abandon),
         id().prop_map(PackCommand::Forget),
+        vec(blob(), 0..3).prop_map(PackCommand::Return),
+        (id(), any::<bool>()).prop_map(|(id, is_damaged)| PackCommand::Report { id, is_damaged }),
         commit.prop_map(
-            |(id, contents, replaces, returned)| PackCommand::Commit(Box::new(PackCommit {
+            |(id, contents, replaces, returned, is_rewrite)| PackCommand::Commit(Box::new(PackCommit {
                 id,
                 contents,
                 replaces,
                 returned,
+                is_rewrite,
             }))
         ),
     ]

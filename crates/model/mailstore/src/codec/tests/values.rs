@@ -487,10 +487,11 @@ pub fn reply() -> impl Strategy<Value = Reply> {
             quota_reached,
         })
     });
-    let stored = (modseq(), uid_set(), uid_set(), uid_set(), states());
-    let stored = stored.prop_map(|(modseq, changed, modified, missing, states)| {
+    let stored = (modseq(), modseq(), uid_set(), uid_set(), uid_set(), states());
+    let stored = stored.prop_map(|(modseq, previous, changed, modified, missing, states)| {
         Reply::Stored(Stored {
             modseq,
+            previous,
             changed,
             modified,
             missing,

@@ -12,6 +12,7 @@ use super::{FetchJob, content, write};
 use crate::cache::snapshot::Snapshot;
 use crate::completion::Failure;
 use crate::connection::Connection;
+use crate::session::selected::merged;
 use crate::status;
 
 /// Sends the requested items of each new message, after EXISTS. A storage failure defers them and never fails a
@@ -49,15 +50,34 @@ pub(in crate::commands) async fn describe(
     // A notification does not count as reading the message.
     plan.sets_seen = false;
     // RFC 7162 §3.2.4, RFC 9051 §7.5.2.
-    plan.uid |= (enabled.qresync || enabled.rev2) && !enabled.uid_only;
+    plan.uid |= (enabled.condstore || enabled.rev2) && !enabled.uid_only;
     // RFC 7162 §3.2: once CONDSTORE is enabled, unsolicited responses include MODSEQ.
     plan.modseq |= enabled.condstore;
-    let view = plan.needs_view().then(|| Snapshot::new(new)).flatten();
-    let job = FetchJob::new(plan, view.map(Arc::new));
+    let selected = connection.selected()?;
+    let view = match plan.needs_view() {
+        // They have waited, and the client may have newer flags.
+        true if selected.resume_point.is_past(new.mailbox.highest_modseq) => {
+            let store = connection.store()?;
+            Some(
+                connection
+                    .services
+                    .views
+                    .refresh(&store, selected.mailbox)
+                    .await?,
+            )
+        }
+        true => Snapshot::new(new).map(Arc::new),
+        false => None,
+    };
+    let mut job = FetchJob::begin(connection, plan, view)?;
     let uids: UidSet = new.changed.iter().map(|state| state.uid).collect();
+    if job.plan.flags {
+        let just_reported = &mut connection.selected_mut()?.just_reported;
+        *just_reported = merged(just_reported, &uids);
+    }
     if job.plan.needs_record() {
         // An unreadable message is omitted; the client already knows that it exists.
-        content::fetch(connection, &job, &uids).await.map(drop)
+        content::fetch(connection, &mut job, &uids).await.map(drop)
     } else {
         write::states(connection, &job, &uids).await
     }

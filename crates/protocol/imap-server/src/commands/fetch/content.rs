@@ -1,36 +1,43 @@
 //! The part of FETCH that reads immutable data: message records, summaries and content.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use futures::StreamExt;
 use imap_wire::response::FetchWriter;
-use mail_message::SummaryRef;
+use imap_wire::types::SeqNum;
+use mail_message::{Span, SummaryRef};
 use mailstore::message::MessageRecord;
 use mailstore::ports::content::extend_without_nul;
 use mailstore::query::{ContentChunk, ContentTicket, FetchedMessage, MessageParts};
 use mailstore::{StoreError, Uid, UidSet};
+use smallvec::SmallVec;
 
 use super::FetchJob;
 use super::decoded::{self, EncodedBody};
 use super::pieces::{self, Piece};
 use super::plan::SectionItem;
-use super::reader::{ContentReader, Readable};
+use super::reader::{ContentReader, Extent, Readable};
 use super::write::{self, Shown};
 use crate::completion::{Disconnect, Failure};
 use crate::connection::Connection;
 use crate::convert;
 use crate::session::decode_position::LastSlice;
-use crate::session::report::{self, FlagNames};
+use crate::session::report;
 use crate::status;
+
+/// How much content is read ahead of a commit that sets `\Seen`. A larger message gets the flag after it was sent.
+const WINDOW_BYTES_MAX: usize = 256 * 1024;
 
 /// Outcome counts for a FETCH's messages. Expunged messages are omitted and not counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FetchCounts {
     pub(super) sent: u64,
-    /// Messages that exist but that no replica can currently read. They are omitted: partial content is never presented
-    /// as complete (docs/internals/invariants.md, 11).
-    pub(super) unreadable: u64,
+    /// Messages that cannot be read at present. They are omitted: partial content is never presented as complete
+    /// (docs/internals/invariants.md, 11).
+    pub(super) unavailable: u64,
+    /// Messages whose content is lost, and which are omitted too.
+    pub(super) lost: u64,
+    /// Messages whose content is lost, and whose text was sent as NIL.
+    pub(super) without_text: u64,
     /// Messages with a part in an unknown transfer encoding.
     pub(super) undecodable: u64,
 }
@@ -38,7 +45,7 @@ pub(super) struct FetchCounts {
 /// Sends the responses to a FETCH.
 pub(super) async fn fetch(
     connection: &mut Connection,
-    job: &FetchJob,
+    job: &mut FetchJob,
     uids: &UidSet,
 ) -> Result<FetchCounts, Failure> {
     let store = connection.store()?;
@@ -76,94 +83,139 @@ pub(super) async fn fetch(
 
 /// A message about to be sent.
 struct Message<'a> {
+    number: SeqNum,
     record: &'a MessageRecord,
     /// `None` if not needed or unavailable.
     summary: Option<SummaryRef<'a>>,
-    /// `None` if the summary needed to locate them is unavailable.
-    pieces: Option<Vec<Piece>>,
+    /// Whether it has the summary that its response needs. If not, `pieces` only serve to learn whether it is lost.
+    is_described: bool,
+    pieces: Vec<Piece>,
 }
 
 /// Sends a batch of messages, requesting all of its content in one call.
 async fn write_batch(
     connection: &mut Connection,
-    job: &FetchJob,
+    job: &mut FetchJob,
     batch: Vec<FetchedMessage>,
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
     let summaries = batch.iter().filter_map(|fetched| fetched.summary.as_ref());
     let bytes = size_of_val(&*batch) + summaries.map(Bytes::len).sum::<usize>();
-    connection.client.transport.set_pending_bytes(bytes);
+    let window_bytes = if job.marking.is_needed() {
+        WINDOW_BYTES_MAX
+    } else {
+        0
+    };
+    connection
+        .client
+        .transport
+        .set_pending_bytes(bytes + window_bytes);
     let selected = connection.selected()?;
-    let (sequence, recent) = (Arc::clone(selected.sequence()), selected.recent().clone());
-    let mailbox = selected.mailbox;
-    let enabled = connection.session.enabled;
-    let names = job
-        .view
-        .as_ref()
-        .map(|view| report::flag_names(view.mailbox(), &recent, enabled));
-    let ticket = ContentTicket::of(&batch);
-    let last_slice = selected.last_slice;
-    let messages: Vec<Message<'_>> = batch
+    let mut walk = selected.sequence().walk();
+    let mut messages = Vec::with_capacity(batch.len());
+    for fetched in &batch {
+        let uid = fetched.record.uid;
+        let is_gone = job.view.is_some() && job.state(uid).0.is_none();
+        if let Some(number) = walk.number(uid).and_then(convert::wire_seq).filter(|_| !is_gone) {
+            let message = prepare(job, (number, fetched), selected.last_slice);
+            match message.pieces.contains(&Piece::Undecodable) {
+                true => counts.undecodable += 1,
+                false => messages.push(message),
+            }
+        }
+    }
+    let ranges = messages
         .iter()
-        .map(|fetched| prepare(job, fetched, last_slice))
-        .collect();
-    let ranges = messages.iter().flat_map(|message| {
-        let pieces = message.pieces.as_deref().unwrap_or_default();
-        pieces::ranges(message.record.uid, pieces)
-    });
-    let mut reader = ContentReader::new(connection.store()?, (mailbox, ticket), ranges.collect());
-    let mut walk = sequence.walk();
-    for message in &messages {
-        let number = walk.number(message.record.uid).and_then(convert::wire_seq);
-        let shown = shown(job, message.record, names, enabled.condstore);
-        let gone = names.is_some() && shown.is_none();
-        let (Some(pieces), Some(number), false) = (&message.pieces, number, gone) else {
-            reader.skip(message.pieces.as_deref().unwrap_or_default()).await?;
-            counts.unreadable += u64::from(message.pieces.is_none() && !gone);
-            continue;
+        .flat_map(|message| pieces::ranges(message.record.uid, &message.pieces));
+    let source = (selected.mailbox, ContentTicket::of(&batch));
+    let mut reader = ContentReader::new(connection.store()?, source, ranges.collect());
+    let mut rest = messages.as_slice();
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fitting = rest.iter().take_while(|message| {
+            bytes += pieces::bytes_read(&message.pieces).max(1);
+            bytes <= window_bytes
+        });
+        let (length, extent) = match fitting.count() {
+            0 => (1, Extent::FirstChunk),
+            length => (length, Extent::Whole),
         };
-        if pieces.contains(&Piece::Undecodable) {
-            reader.skip(pieces).await?;
-            counts.undecodable += 1;
-            continue;
-        }
-        match connection
-            .client
-            .transport
-            .unless_reset(reader.probe(pieces))
-            .await??
-        {
-            Readable::Gone => {}
-            Readable::Damaged => {
-                status::log(&StoreError::ContentUnavailable);
-                counts.unreadable += 1;
-            }
-            Readable::Yes => {
-                let writer = report::begin_fetch((number, message.record.uid), enabled, connection.out());
-                write_message(connection, job, writer, message, (shown, &mut reader)).await?;
-                counts.sent += 1;
-            }
-        }
+        let (window, later) = rest.split_at(length);
+        write_window(connection, job, (window, extent), &mut reader, counts).await?;
+        rest = later;
     }
     Ok(())
 }
 
+/// Reads ahead in some messages, sets `\Seen` on those that are in memory, and sends the readable ones.
+async fn write_window(
+    connection: &mut Connection,
+    job: &mut FetchJob,
+    (messages, extent): (&[Message<'_>], Extent),
+    reader: &mut ContentReader,
+    counts: &mut FetchCounts,
+) -> Result<(), Failure> {
+    let (mut found, mut loaded) = (SmallVec::<[Readable; 4]>::new(), UidSet::new());
+    for message in messages {
+        let load = reader.load(&message.pieces, extent);
+        let readable = connection.client.transport.unless_reset(load).await??;
+        if readable == Readable::Yes && message.is_described && extent == Extent::Whole {
+            loaded.insert(message.record.uid);
+        }
+        found.push(readable);
+    }
+    job.marking.mark(connection, &loaded).await?;
+    for (message, readable) in messages.iter().zip(found) {
+        match (readable, message.is_described) {
+            (Readable::Gone, _) => {}
+            (Readable::Later, _) => counts.unavailable += 1,
+            // fetchmail has begun the message by now, and never gets past it otherwise (docs/internals/client-expectations.md, 27).
+            (Readable::Lost, true) if job.plan.is_text_only() => {
+                write_message(connection, job, message, &[Piece::Absent], reader).await?;
+                counts.without_text += 1;
+            }
+            (Readable::Lost, _) => counts.lost += 1,
+            (Readable::Yes, false) => {
+                reader.skip(&message.pieces).await?;
+                counts.unavailable += 1;
+            }
+            (Readable::Yes, true) => {
+                write_message(connection, job, message, &message.pieces, reader).await?;
+                if extent == Extent::FirstChunk {
+                    job.marking.record_streamed(message.record.uid);
+                }
+                counts.sent += 1;
+            }
+        }
+    }
+    job.marking.record_reported(connection.selected_mut()?);
+    Ok(())
+}
+
 /// Locates a message's sections. A missing summary fails only that message.
-fn prepare<'a>(job: &FetchJob, fetched: &'a FetchedMessage, last_slice: Option<LastSlice>) -> Message<'a> {
+fn prepare<'a>(
+    job: &FetchJob,
+    (number, fetched): (SeqNum, &'a FetchedMessage),
+    last_slice: Option<LastSlice>,
+) -> Message<'a> {
     let record = &fetched.record;
     let summary = match summary(job, fetched).inspect_err(status::log) {
         Err(_) if !job.plan.fails_without_summary() => Ok(None),
         summary => summary,
     };
-    let pieces = summary.as_ref().ok();
-    let mut pieces = pieces.map(|summary| pieces::pieces(&job.plan, record.size, *summary));
+    let mut pieces = match summary {
+        Ok(summary) => pieces::pieces(&job.plan, record.size, summary),
+        Err(_) => vec![Piece::Content(Span::new(0, 1))],
+    };
     if let Some(slice) = last_slice.filter(|slice| slice.uid == record.uid) {
-        for piece in pieces.iter_mut().flatten() {
+        for piece in &mut pieces {
             resume(piece, &slice);
         }
     }
     Message {
+        number,
         record,
+        is_described: summary.is_ok(),
         summary: summary.ok().flatten(),
         pieces,
     }
@@ -197,33 +249,39 @@ pub(super) fn read_summary(fetched: &FetchedMessage) -> Result<SummaryRef<'_>, S
         .map_err(|error| StoreError::Internal(format!("failed to parse message summary: {error}")))
 }
 
-fn shown<'a>(
+/// Appends the start of a message's response, up to its sections.
+fn write_head(
+    connection: &mut Connection,
     job: &FetchJob,
-    record: &MessageRecord,
-    names: Option<FlagNames<'a>>,
-    condstore: bool,
-) -> Option<Shown<'a>> {
-    let (state, changed) = job.state(record.uid);
-    Some(Shown {
-        state: state?,
-        names: names?,
+    message: &Message<'_>,
+) -> Result<FetchWriter, Failure> {
+    let (uid, enabled) = (message.record.uid, connection.session.enabled);
+    let (state, changed) = job.state(uid);
+    let is_recent = connection.selected()?.recent().contains(uid);
+    let recent = UidSet::from_iter(is_recent.then_some(uid));
+    let shown = state.zip(job.view.as_ref()).map(|(state, view)| Shown {
+        state,
+        names: report::flag_names(view.mailbox(), &recent, enabled),
         changed,
-        condstore,
-    })
+        condstore: enabled.condstore,
+        needs_uid: enabled.condstore && !enabled.uid_only,
+    });
+    let out = connection.out();
+    let mut writer = report::begin_fetch((message.number, uid), enabled, out);
+    write::head(&mut writer, &job.plan, message.record, shown.as_ref(), out);
+    write::summary(&mut writer, &job.plan, (message.record, message.summary), out);
+    Ok(writer)
 }
 
 async fn write_message(
     connection: &mut Connection,
     job: &FetchJob,
-    mut writer: FetchWriter,
     message: &Message<'_>,
-    (shown, reader): (Option<Shown<'_>>, &mut ContentReader),
+    pieces: &[Piece],
+    reader: &mut ContentReader,
 ) -> Result<(), Failure> {
-    let out = connection.out();
-    write::head(&mut writer, &job.plan, message.record, shown.as_ref(), out);
-    let summary = message.summary;
-    write::summary(&mut writer, &job.plan, (message.record, summary), out);
-    for (item, piece) in job.plan.sections.iter().zip(message.pieces.iter().flatten()) {
+    let (mut writer, summary) = (write_head(connection, job, message)?, message.summary);
+    for (item, piece) in job.plan.sections.iter().zip(pieces) {
         let header = summary.and_then(|summary| summary.header()).unwrap_or_default();
         match piece {
             Piece::Absent => writer.no_body(connection.out(), write::body_name(&item.label)),

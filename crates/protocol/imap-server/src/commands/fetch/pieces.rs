@@ -55,6 +55,12 @@ pub(super) fn readings(pieces: &[Piece]) -> usize {
         .sum()
 }
 
+/// Returns how many bytes these pieces read.
+pub(super) fn bytes_read(pieces: &[Piece]) -> usize {
+    let reads = pieces.iter().filter_map(Piece::read);
+    reads.map(|(span, times)| span.len() as usize * times).sum()
+}
+
 /// Locates the sections of a message of this size using its summary. Without a summary every section is the whole
 /// message; see [`Plan::needs_summary`].
 pub(crate) fn pieces(plan: &Plan, size: u32, summary: Option<SummaryRef<'_>>) -> Vec<Piece> {
@@ -86,12 +92,17 @@ fn stored(item: &SectionItem, span: Span) -> Piece {
     }
 }
 
-/// Returns a part without its transfer encoding, or its size. The whole message and composite parts are never encoded
-/// (RFC 2045 §6.4).
+/// Returns a part without its transfer encoding, or its size. The whole message and multiparts are never encoded
+/// (RFC 2045 §6.4); attached messages sometimes are.
 fn decoded(item: &SectionItem, body: Span, summary: SummaryRef<'_>) -> Piece {
     let part = summary.part(&item.path);
-    let leaf = part.filter(|part| !item.path.is_empty() && part.kind() == PartKind::Leaf);
-    let encoding = leaf.map_or(TransferEncoding::Identity, |leaf| leaf.encoding());
+    let encoded = part.filter(|part| match part.kind() {
+        _ if item.path.is_empty() => false,
+        PartKind::Leaf => true,
+        PartKind::Message => part.encoding() != TransferEncoding::Unknown,
+        PartKind::Multipart => false,
+    });
+    let encoding = encoded.map_or(TransferEncoding::Identity, |part| part.encoding());
     let wanted = item.partial_of(Span::new(0, body.len()));
     match encoding {
         TransferEncoding::Unknown => Piece::Undecodable,

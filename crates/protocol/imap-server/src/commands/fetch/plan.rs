@@ -98,6 +98,11 @@ impl Plan {
         self.envelope || self.body || self.body_structure || in_parts || preview || self.reports_thread()
     }
 
+    /// Returns whether the only section is the text of the message, without its header.
+    pub(crate) fn is_text_only(&self) -> bool {
+        matches!(&self.sections[..], [item] if item.path.is_empty() && item.part == Part::Text && item.partial.is_none())
+    }
+
     /// Returns whether the command requests too many slices of decoded parts.
     pub(crate) fn has_too_many_slices(&self) -> bool {
         let is_slice = |item: &&SectionItem| matches!(item.label, Label::Binary(_, Some(_)));

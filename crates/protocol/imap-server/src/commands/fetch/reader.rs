@@ -8,12 +8,13 @@ use futures::StreamExt;
 use mail_message::Span;
 use mailstore::ports::{BoxStream, Caller};
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket};
-use mailstore::{MailboxId, StoreError};
+use mailstore::{MailboxId, Rejection, StoreError};
 use tokio::time::Instant;
 
 use super::pieces::{self, Piece};
 use crate::account_store::AccountStore;
 use crate::commands::urlauth::SignedUrl;
+use crate::status;
 
 /// Maximum bytes to read and discard, which is faster than a new request.
 const DISCARD_BYTES_MAX: u32 = 256 * 1024;
@@ -26,8 +27,18 @@ pub(super) enum Readable {
     Yes,
     /// It has been expunged.
     Gone,
-    /// It exists, but no replica can currently read it.
-    Damaged,
+    /// It cannot be read at present.
+    Later,
+    /// It exists, but no copy of its content does.
+    Lost,
+}
+
+/// How much of a message is read before its response begins.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Extent {
+    FirstChunk,
+    /// The caller has bounded its size.
+    Whole,
 }
 
 /// Reads ranges sequentially.
@@ -43,8 +54,8 @@ pub(super) struct ContentReader {
     stream: Option<BoxStream<Result<ContentChunk, StoreError>>>,
     /// The caller that opened the stream.
     caller: Arc<Caller>,
-    /// A chunk that was peeked at but not consumed.
-    peeked: Option<ContentChunk>,
+    /// Chunks that have arrived but are not consumed.
+    loaded: VecDeque<ContentChunk>,
 }
 
 impl ContentReader {
@@ -61,7 +72,7 @@ impl ContentReader {
             url: None,
             rest: ranges.into(),
             stream: None,
-            peeked: None,
+            loaded: VecDeque::new(),
         }
     }
 
@@ -73,30 +84,40 @@ impl ContentReader {
         }
     }
 
-    /// Checks whether the message of the next pieces is readable, and skips its pieces if not.
-    pub(super) async fn probe(&mut self, pieces: &[Piece]) -> Result<Readable, StoreError> {
-        let ranges = pieces::readings(pieces);
-        if ranges == 0 {
-            return Ok(Readable::Yes);
-        }
-        match self.receive().await {
-            Ok(chunk) => {
-                let gone = chunk.missing;
-                self.peeked = Some(chunk);
-                if !gone {
-                    return Ok(Readable::Yes);
+    /// Reads ahead in the message of the next pieces, and skips them if it is not readable. Earlier messages must be consumed, or
+    /// loaded whole.
+    pub(super) async fn load(&mut self, pieces: &[Piece], extent: Extent) -> Result<Readable, StoreError> {
+        let (mut ranges, earlier) = (pieces::readings(pieces), self.loaded.len());
+        let mut readable = Readable::Yes;
+        while ranges > 0 {
+            let chunk = match self.read().await {
+                Ok(chunk) => chunk,
+                Err(error) => {
+                    readable = match error {
+                        StoreError::ContentUnavailable | StoreError::OffloadUnavailable => Readable::Later,
+                        StoreError::Rejected(Rejection::ContentLost) => Readable::Lost,
+                        error => return Err(error),
+                    };
+                    status::log(&error);
+                    // The stream ended at this message, so the remaining ranges need a new request.
+                    self.stream = None;
+                    self.rest.drain(..ranges.min(self.rest.len()));
+                    break;
                 }
-                self.skip(pieces).await?;
-                Ok(Readable::Gone)
+            };
+            ranges -= usize::from(chunk.last);
+            if chunk.missing {
+                readable = Readable::Gone;
             }
-            Err(StoreError::ContentUnavailable) => {
-                // The stream ended at this message, so the remaining ranges need a new request.
-                self.stream = None;
-                self.rest.drain(..ranges.min(self.rest.len()));
-                Ok(Readable::Damaged)
+            self.loaded.push_back(chunk);
+            if readable == Readable::Yes && extent == Extent::FirstChunk {
+                break;
             }
-            Err(error) => Err(error),
         }
+        if readable != Readable::Yes {
+            self.loaded.truncate(earlier);
+        }
+        Ok(readable)
     }
 
     /// Skips the ranges of these pieces.
@@ -127,7 +148,7 @@ impl ContentReader {
     /// Abandons the rest of the current range, whose last chunk has not arrived yet.
     pub(super) async fn abandon_range(&mut self) -> Result<(), StoreError> {
         let left = self.rest.front().map_or(0, |range| range.length);
-        if left <= DISCARD_BYTES_MAX {
+        if left <= DISCARD_BYTES_MAX || !self.loaded.is_empty() {
             while !self.receive().await?.last {}
         } else {
             // The remaining ranges need a new request.
@@ -137,7 +158,7 @@ impl ContentReader {
         Ok(())
     }
 
-    /// Returns the next chunk of the current range. A message that has gone since its probe is an error, not an empty range.
+    /// Returns the next chunk of the current range. A message that has gone since it was loaded is an error, not an empty range.
     pub(super) async fn next(&mut self) -> Result<ContentChunk, StoreError> {
         let chunk = self.receive().await?;
         match chunk.missing {
@@ -147,9 +168,13 @@ impl ContentReader {
     }
 
     async fn receive(&mut self) -> Result<ContentChunk, StoreError> {
-        if let Some(chunk) = self.peeked.take() {
-            return Ok(chunk);
+        match self.loaded.pop_front() {
+            Some(chunk) => Ok(chunk),
+            None => self.read().await,
         }
+    }
+
+    async fn read(&mut self) -> Result<ContentChunk, StoreError> {
         loop {
             let stream = match &mut self.stream {
                 Some(stream) => stream,

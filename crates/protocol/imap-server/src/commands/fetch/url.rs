@@ -14,7 +14,7 @@ use super::content::{abort_response, read_summary, stream};
 use super::decoded;
 use super::pieces::{self, Piece};
 use super::plan::{Plan, SectionItem};
-use super::reader::{ContentReader, Readable};
+use super::reader::{ContentReader, Extent, Readable};
 use crate::commands::urlauth::AuthorizedMessage;
 use crate::completion::Failure;
 use crate::connection::Connection;
@@ -50,7 +50,7 @@ pub(in crate::commands) async fn send_url(
     let sends_content = fetched.content.is_some() || !fetched.structure;
     let mut reader = reader(authorized, &found);
     // Once the response has begun, it can only be completed or aborted.
-    if sends_content && reader.probe(&found).await? != Readable::Yes {
+    if sends_content && reader.load(&found, Extent::FirstChunk).await? != Readable::Yes {
         return Err(StoreError::ContentUnavailable.into());
     }
     let mut writer = UrlFetchWriter::begin(connection.out(), &fetched.url);

@@ -80,6 +80,8 @@ pub(super) struct Shown<'a> {
     pub(super) changed: bool,
     /// The client has enabled CONDSTORE.
     pub(super) condstore: bool,
+    /// A change must name the UID (RFC 7162 §3.2.4), and the response does not begin with it.
+    pub(super) needs_uid: bool,
 }
 
 impl<'a> Shown<'a> {
@@ -89,6 +91,7 @@ impl<'a> Shown<'a> {
             names,
             changed: false,
             condstore: false,
+            needs_uid: false,
         }
     }
 }
@@ -111,7 +114,7 @@ pub(super) fn head(
     shown: Option<&Shown<'_>>,
     out: &mut Vec<u8>,
 ) {
-    if plan.uid {
+    if plan.uid || shown.is_some_and(|shown| shown.changed && shown.needs_uid) {
         writer.uid(out, convert::wire_uid(record.uid));
     }
     if let Some(shown) = shown {

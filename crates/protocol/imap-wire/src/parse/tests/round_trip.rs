@@ -56,7 +56,19 @@ proptest! {
         let mut bytes = Vec::new();
         expected.encode(&mut bytes, names);
         let shown = String::from_utf8_lossy(&bytes).into_owned();
-        prop_assert_eq!(command(&bytes, options(names)), Ok(expected), "{}", shown);
+        let mut parsed = command(&bytes, options(names));
+        // UTF-8 is not declared, so invalid text is taken for Latin-1.
+        if let Ok(
+            CommandBody::Search(search)
+            | CommandBody::ESearch(MultiSearch { search, .. })
+            | CommandBody::Filter(Filter { search, .. }),
+        ) = parsed.as_mut().map(|parsed| &mut parsed.body)
+            && !shown.contains(" CHARSET ")
+            && str::from_utf8(&bytes).is_err()
+        {
+            search.charset = Charset::Utf8;
+        }
+        prop_assert_eq!(parsed, Ok(expected), "{}", shown);
         // The framer returns the same bytes and requests no continuation, since no literal is synchronising.
         let mut framer = Framer::new(Limits::after_login(), options(names));
         let mut input = bytes.as_slice();

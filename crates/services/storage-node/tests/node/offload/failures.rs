@@ -46,18 +46,35 @@ async fn only_reads_of_old_mail_fail_and_they_fail_promptly() {
         }
         assert_eq!(site.bucket.reads(), reads);
         for (command, seconds) in [
-            ("FETCH 1 BODY[]", 6),
+            // The leader tries first, then all replicas.
+            ("FETCH 1 BODY[]", 11),
             ("SEARCH BODY text", 6),
             ("FETCH 3 BODY[1]<9.9>", 6),
-            ("FETCH 1:* BODY[]", 1),
+            ("FETCH 2 BODY[]", 7),
+            ("FETCH 1:* BODY[]", 2),
         ] {
             let responses = within(seconds, client.run(command)).await;
+            let failure = if command.starts_with("FETCH") {
+                "* BYE"
+            } else {
+                "tag NO"
+            };
+            let last = responses.lines().last().unwrap_or_default();
             assert!(
-                responses.starts_with("tag NO [UNAVAILABLE]"),
+                last.starts_with(&format!("{failure} [UNAVAILABLE]")),
                 "{command}: {responses}"
             );
+            assert_eq!(
+                responses.contains("* 7 FETCH"),
+                command.contains("1:*"),
+                "{responses}"
+            );
+            client = site.imap().await;
         }
-        assert_eq!(site.bucket.reads(), reads + 3);
+        assert!(
+            site.bucket.reads() <= reads + 3 * 3,
+            "each node gives up after three"
+        );
         for running in nodes(&site.world) {
             assert_eq!(running.node.reconcile_content().await.missing, 0);
         }
@@ -68,7 +85,7 @@ async fn only_reads_of_old_mail_fail_and_they_fail_promptly() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_missing_or_damaged_object_is_never_served_and_is_no_loss() {
+async fn a_missing_or_damaged_object_is_never_served() {
     let site = Site::new(1).await.offloaded().await;
     let name = site.bucket.writes()[0];
     let object = site.bucket.object(name).expect("an object");
@@ -81,7 +98,11 @@ async fn a_missing_or_damaged_object_is_never_served_and_is_no_loss() {
         Some(altered.into()),
     ] {
         site.bucket.replace(name, damaged);
-        assert_eq!(site.range(1, 0, 10).await, Err(StoreError::OffloadUnavailable));
+        // There is no backup.
+        assert_eq!(
+            site.range(1, 0, 10).await,
+            Err(mailstore::Rejection::ContentLost.into())
+        );
     }
     assert!(site.range(2, 0, u32::MAX).await == Ok(site.messages[1].clone()));
     site.bucket.replace(name, Some(object));
@@ -114,7 +135,7 @@ async fn nothing_is_offloaded_to_a_bucket_that_is_down_or_is_another() {
 
 #[tokio::test(start_paused = true)]
 async fn lost_summaries_come_from_a_replica_or_else_from_the_bodies() {
-    for (machines, requests) in [(3, 0), (1, 2)] {
+    for (machines, requests) in [(3, 0), (1, 5)] {
         let site = Site::new(machines).await;
         let listed = site.list().await;
         let mut site = site.offloaded().await;
@@ -155,10 +176,13 @@ async fn only_one_read_waits_for_a_bucket_that_keeps_stalling() {
         assert_eq!(site.range(1, 0, 10).await, Err(StoreError::OffloadUnavailable));
     }
     tokio::time::sleep(Duration::from_secs(6)).await;
-    let reads = site.bucket.reads();
-    let both = tokio::join!(site.range(1, 0, 10), site.range(6, 0, 10));
-    assert!(both.0.is_err() && both.1.is_err());
-    assert_eq!(site.bucket.reads(), reads + 1);
+    let timed = async |number| {
+        let began = tokio::time::Instant::now();
+        assert!(site.range(number, 0, 10).await.is_err());
+        began.elapsed().as_secs()
+    };
+    let (one, other) = tokio::join!(timed(1), timed(6));
+    assert_eq!(one + other, 1);
 }
 
 #[tokio::test(start_paused = true)]

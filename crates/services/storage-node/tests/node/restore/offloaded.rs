@@ -118,6 +118,6 @@ async fn a_purged_account_that_had_packs_is_restored_with_its_mail() {
     let (new, request) = (old.replace().await, account_to(AccountSelector::Id(id), None));
     assert_eq!(new.stored_by(request.clone()).await, 1);
     // Its ID is in use until its objects are deleted.
-    let refused = old.restore(request).await;
-    assert!(refused.is_err(), "{refused:?}");
+    assert_eq!(old.stored_by(request).await, 1);
+    assert!(old.holder(DEMO).await.is_some_and(|holder| holder != id));
 }

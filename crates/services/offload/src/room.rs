@@ -1,0 +1,212 @@
+//! Frees a disk that is close to its reserve, without waiting for the daily run and the daily sweep.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use mailstore::ports::Administration;
+use mailstore::ports::offload::{OffloadProgress, OffloadTask};
+use mailstore::{BlobId, GroupId, StoreError};
+use mailstore_engine::read;
+use replicas::is_not_here;
+use tokio::time::{Instant, sleep};
+use topology::OffloadPhase;
+
+use crate::offloader::Offloader;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// An offloaded body stays at least this long after it was stored, for the entry that follows a new upload of it.
+const GRACE_MAX: Duration = Duration::from_secs(30);
+/// A round that frees nothing is repeated after this time, or after ten times its scans if that is longer.
+const PAUSE_MIN: Duration = Duration::from_secs(60);
+/// Less than this is not progress, but the coming and going of log files.
+const PROGRESS_BYTES_MIN: u64 = 16 * 1024 * 1024;
+/// Older packs have been through a sweep.
+const SWEPT_AFTER: Duration = Duration::from_hours(48);
+/// Number of accounts, and of blob IDs, that are in memory at once.
+const PAGE_ACCOUNTS: usize = 256;
+const BLOBS_MAX: usize = 500_000;
+
+impl Offloader {
+    /// Returns why offloading frees no more of this node's disk, if that is short of space.
+    #[must_use]
+    pub fn stalled_by(&self) -> Option<String> {
+        self.state.lock().stalled_by.clone()
+    }
+
+    /// Returns a replica of a group whose disk is close to its reserve.
+    pub(crate) async fn short_replica(&self, group: GroupId) -> Result<Option<String>, StoreError> {
+        let mut nodes = self
+            .store
+            .router()?
+            .bucket_access(Some(group), false)
+            .await
+            .into_iter();
+        let short = nodes.find(|(_, access)| access.as_ref().is_ok_and(|access| !access.has_room));
+        Ok(short.map(|(node, _)| node))
+    }
+
+    /// Makes room whenever this node lacks it. Never returns.
+    pub(crate) async fn keep_room(&self) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let claim = self.known_claim();
+            if self.has_room() || claim.found.is_none() || claim.phase != OffloadPhase::Offloading {
+                self.state.lock().stalled_by = None;
+                continue;
+            }
+            tracing::info!("the disk is close to its reserve; offloading old mail now");
+            let (began, free_bytes) = (Instant::now(), self.store.content_store().usage().free_bytes);
+            let run = self.run_everywhere().await;
+            let pause = PAUSE_MIN.max(began.elapsed() * 10);
+            if run.offloaded > 0 {
+                self.state.lock().stalled_by = None;
+            }
+            let grace = self.blob_grace.min(GRACE_MAX);
+            let mut released = self.release(grace).await;
+            // Blob times are whole seconds.
+            if !self.await_room(grace + POLL_INTERVAL).await {
+                released += self.release(grace).await;
+            }
+            let is_freeing = self.has_room()
+                || self.store.content_store().usage().free_bytes > free_bytes + PROGRESS_BYTES_MIN;
+            if is_freeing || run.offloaded + released > 0 {
+                self.state.lock().stalled_by = None;
+                continue;
+            }
+            let cause = match run.failures.into_iter().next() {
+                Some(failure) => format!("offloading fails: {failure}"),
+                None => "no more mail is old enough to be offloaded".to_owned(),
+            };
+            tracing::warn!(cause, "failed to free disk space by offloading");
+            self.state.lock().stalled_by = Some(cause);
+            self.await_room(pause).await;
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.store.content_store().usage().has_room()
+    }
+
+    /// Waits at most so long for room, and returns whether there is.
+    async fn await_room(&self, limit: Duration) -> bool {
+        let end = Instant::now() + limit;
+        while !self.has_room() && Instant::now() < end {
+            sleep(POLL_INTERVAL).await;
+        }
+        self.has_room()
+    }
+
+    /// Lets all leaders do their daily work, since most of this node's groups have another.
+    async fn run_everywhere(&self) -> OffloadProgress {
+        let mut last = OffloadProgress::default();
+        let run = async {
+            let mut steps = self.store.router()?.offload(OffloadTask::Run).await?;
+            while let Some(step) = steps.try_next().await? {
+                last = step;
+            }
+            Ok::<_, StoreError>(())
+        };
+        if let Err(error) = run.await {
+            last.fail(error.to_string());
+        }
+        last
+    }
+
+    /// Removes this node's copies of offloaded bodies, compacts, and returns how many.
+    async fn release(&self, grace: Duration) -> u64 {
+        let mut released = 0;
+        for group in self.store.replication().groups() {
+            match self.release_in(group, grace).await {
+                Ok(count) => released += count,
+                Err(error) => {
+                    tracing::warn!(group = group.0, %error, "failed to remove the local copies of offloaded mail; will retry")
+                }
+            }
+        }
+        if released > 0 {
+            tracing::info!(released, "removed local copies of offloaded mail");
+        }
+        loop {
+            let store = self.store.clone();
+            match self
+                .store
+                .content_pool()
+                .run(move || store.content_store().reclaim())
+                .await
+                .flatten()
+            {
+                Ok(true) => {}
+                Ok(false) => return released,
+                Err(error) => {
+                    tracing::warn!(%error, "failed to compact blobs; will retry");
+                    return released;
+                }
+            }
+        }
+    }
+
+    async fn release_in(&self, group: GroupId, grace: Duration) -> Result<u64, StoreError> {
+        let since = self.store.steady_now().before(self.blob_grace + SWEPT_AFTER);
+        let (mut offloaded, mut after, mut released) = (BTreeSet::new(), None, 0);
+        loop {
+            let accounts = self
+                .store
+                .replication()
+                .accounts(group, after, PAGE_ACCOUNTS)
+                .await?;
+            for account in &accounts {
+                match self
+                    .query((group, *account), move |rows| read::offloaded_since(rows, since))
+                    .await
+                {
+                    Err(error) if is_not_here(&error) => {}
+                    blobs => offloaded.extend(blobs?),
+                }
+            }
+            let is_last = accounts.len() < PAGE_ACCOUNTS;
+            if offloaded.len() >= BLOBS_MAX || (is_last && !offloaded.is_empty()) {
+                released += self.remove(group, std::mem::take(&mut offloaded), grace).await?;
+            }
+            if is_last {
+                return Ok(released);
+            }
+            after = accounts.last().copied();
+        }
+    }
+
+    /// Removes those of some bodies that no account of the group needs here. Another may have the same one, outside a pack.
+    async fn remove(
+        &self,
+        group: GroupId,
+        mut offloaded: BTreeSet<BlobId>,
+        grace: Duration,
+    ) -> Result<u64, StoreError> {
+        let (mut after, mut released) = (None, 0);
+        loop {
+            // Taken before the rows are read: they do not reference content stored after this time.
+            let unused_since = self.store.steady_now().before(grace);
+            let named = self
+                .store
+                .replication()
+                .referenced_blobs(group, after, BLOBS_MAX)
+                .await?;
+            after = named.range_end();
+            let store = self.store.clone();
+            let release = move || {
+                (
+                    store
+                        .content_store()
+                        .release(group, &named, &offloaded, unused_since),
+                    offloaded,
+                )
+            };
+            let count;
+            (count, offloaded) = self.store.content_pool().run(release).await?;
+            released += count?;
+            if after.is_none() {
+                return Ok(released);
+            }
+        }
+    }
+}
