@@ -13,6 +13,7 @@ mod getmail;
 mod haproxy;
 mod identity;
 mod issuer;
+mod libraries;
 mod logins;
 mod mbsync;
 mod mpop;

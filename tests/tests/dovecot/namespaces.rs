@@ -101,6 +101,36 @@ fn inbox_below_the_prefix_is_the_inbox() {
 }
 
 #[test]
+fn inbox_in_another_spelling_is_a_folder_and_hides_no_imported_one() {
+    let server = start("INBOX.", ".");
+    let mut client = Imap::login(server.access());
+    client.ok("CREATE INBOX.INBOX.Old");
+    client.append_all("INBOX.INBOX.Old", &[mail::message("Imported", "text")]);
+    client.append_to_inbox(&mail::message("New", "text"));
+    for name in ["INBOX.Inbox", "INBOX.Inbox.Domains", "INBOX.Inbox.Old.Child"] {
+        client.ok(format!("CREATE {name}"));
+    }
+    client.ok("SUBSCRIBE INBOX.Inbox.Old");
+    client.ok("SELECT INBOX");
+    let script = r#"require ["fileinto", "mailbox"]; fileinto "INBOX.Inbox.Domains"; fileinto :create "INBOX.Inbox.Old.Filed"; keep;"#;
+    client.ok(format!("FILTER SIEVE SCRIPT {script:?} ALL"));
+    let names = [
+        "INBOX.Inbox",
+        "INBOX.Inbox.Domains",
+        "INBOX.Inbox.Old",
+        "INBOX.INBOX.Old.Filed",
+    ];
+    assert_eq!(names.map(|name| client.count(name)), [0, 1, 1, 1]);
+    for (command, name) in [
+        ("LSUB \"\" *Old", "INBOX.INBOX.Old"),
+        ("LIST \"\" *Domains", "INBOX.Inbox.Domains"),
+    ] {
+        let lines = client.ok(command).lines();
+        assert!(matches!(&lines[..], [line] if line.contains(name)), "{lines:?}");
+    }
+}
+
+#[test]
 fn commands_responses_and_scripts_use_the_style() {
     for (prefix, separator) in [("INBOX.", "."), ("mail/", "/"), ("", ".")] {
         let server = start(prefix, separator);

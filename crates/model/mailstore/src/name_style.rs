@@ -116,10 +116,27 @@ impl NameStyle {
         }
     }
 
-    /// Returns the mailbox that a name such as `INBOX.Inbox.Old` stands for if none is spelled so: earlier versions and imports
-    /// have stored it below INBOX.
+    /// Returns the names whose existence [`resolve`](Self::resolve) depends on, in the order of their precedence. Most names have none.
     #[must_use]
-    pub fn fallback(&self, name: &MailboxName) -> Option<MailboxName> {
+    pub fn candidates(&self, name: &MailboxName) -> Vec<MailboxName> {
+        let mut candidates = Vec::new();
+        let mut level = name.clone();
+        while let (Some(below_inbox), Some(parent)) = (self.below_inbox(&level), level.parent()) {
+            candidates.extend([std::mem::replace(&mut level, parent), below_inbox]);
+        }
+        candidates
+    }
+
+    /// Returns the mailbox that a parsed name stands for. Earlier versions and imports have stored one such as `INBOX.Inbox.Old`
+    /// below INBOX, where it and its children stay.
+    #[must_use]
+    pub fn resolve(&self, name: MailboxName, exists: impl Fn(&MailboxName) -> bool) -> MailboxName {
+        let nearest = self.candidates(&name).into_iter().find(exists);
+        let is_below_inbox = nearest.is_some_and(|nearest| nearest.is_below(&MailboxName::inbox()));
+        self.below_inbox(&name).filter(|_| is_below_inbox).unwrap_or(name)
+    }
+
+    fn below_inbox(&self, name: &MailboxName) -> Option<MailboxName> {
         let unescaped = unescape_inbox(name.as_str()).filter(|_| !self.prefix.is_empty())?;
         MailboxName::parse(&unescaped).ok()
     }
@@ -243,10 +260,18 @@ mod tests {
     #[test]
     fn inbox_below_the_prefix_keeps_its_spelling() {
         let [courier, ..] = styles();
-        for (text, fallback) in [("INBOX.Inbox.Domains", "INBOX/Domains"), ("INBOX.inbox", "INBOX")] {
-            let name = courier.parse(text).unwrap().unwrap();
-            assert_eq!(courier.show(name.as_str()), text);
-            assert_eq!(courier.fallback(&name), MailboxName::parse(fallback).ok());
+        let imported = |name: &MailboxName| {
+            ["INBOX", "INBOX/Old", "INBOX/Both", "\u{ff29}nbox/Both"].contains(&name.as_str())
+        };
+        for (text, shown) in [
+            ("INBOX.inbox", "INBOX.inbox"),
+            ("INBOX.Inbox.Domains", "INBOX.Inbox.Domains"),
+            ("INBOX.Inbox.Both.New", "INBOX.Inbox.Both.New"),
+            ("INBOX.Inbox.Old", "INBOX.INBOX.Old"),
+            ("INBOX.Inbox.Old.New", "INBOX.INBOX.Old.New"),
+        ] {
+            let name = courier.resolve(courier.parse(text).unwrap().unwrap(), imported);
+            assert_eq!(courier.show(name.as_str()), shown);
         }
     }
 

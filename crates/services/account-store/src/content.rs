@@ -1,14 +1,14 @@
 //! Access to an account's content for queries that read both rows and content.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use mail_message::entity::fields_named;
 use mail_message::{Summary, SummaryRef};
 use mailstore::chunks::CHUNK_BYTES;
-use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError};
 use parking_lot::Mutex;
 
 use crate::offloaded::Fetched;
@@ -32,7 +32,7 @@ impl AccountStore {
         self.read_until_complete(false, owner, read).await
     }
 
-    /// Like [`with_content`](Self::with_content), but on the search pool.
+    /// Like [`with_content`](Self::with_content), but on the search pool. A lost body reads as empty, so that the rest of its mailbox can be searched.
     ///
     /// # Errors
     /// As [`with_content`](Self::with_content).
@@ -54,28 +54,30 @@ impl AccountStore {
         T: Send + 'static,
         R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
     {
-        let mut tried = BTreeMap::new();
+        let mut tried = Attempts::default();
         loop {
-            let (content, call) = (GroupContent::new(self, owner), read.clone());
+            let (mut content, call) = (GroupContent::new(self, owner), read.clone());
+            content.lost = Arc::clone(&tried.lost);
             let work = move || (call(&content), content.missing.into_inner());
             let (result, missing) = match is_search {
                 true => self.search_pool().run(owner.1, work).await?,
                 false => self.content_pool().run(work).await?,
             };
-            if !self.fetch_all(owner, missing, &mut tried).await? {
+            if !self.fetch_all(is_search, owner, missing, &mut tried).await? {
                 return result;
             }
         }
     }
 
-    /// Fetches the missing blobs that are not in `tried`. Returns whether any was fetched.
+    /// Fetches the missing blobs that have not been tried. Returns whether any was fetched or found to be lost.
     async fn fetch_all(
         &self,
+        is_search: bool,
         owner: (GroupId, AccountId),
         missing: Missing,
-        tried: &mut BTreeMap<BlobId, Option<Fetched>>,
+        Attempts { tried, lost }: &mut Attempts,
     ) -> Result<bool, StoreError> {
-        let (mut is_any_fetched, mut repaired) = (false, Vec::new());
+        let (mut has_progressed, mut repaired) = (false, Vec::new());
         for (blob, summaries) in missing {
             if let Some(summaries) = summaries {
                 if let Entry::Vacant(untried) = tried.entry(summaries) {
@@ -94,17 +96,25 @@ impl AccountStore {
                 Some(_) => continue,
                 None => {}
             }
-            let fetched = match self.fetch_missing(owner, blob).await {
+            let mut fetched = self.fetch_missing(owner, blob).await;
+            if is_search {
+                fetched = self.examined((owner, blob), fetched).await;
+            }
+            let fetched = match fetched {
+                Err(StoreError::Rejected(Rejection::ContentLost)) => {
+                    has_progressed |= Arc::make_mut(lost).insert(blob);
+                    None
+                }
                 Err(error @ StoreError::ContentUnavailable) => {
                     tracing::error!(group = owner.0.0, %blob, %error, "failed to fetch missing content from any replica");
                     None
                 }
                 fetched => Some(fetched?),
             };
-            is_any_fetched |= fetched.is_some();
+            has_progressed |= fetched.is_some();
             tried.insert(blob, fetched);
         }
-        Ok(is_any_fetched || !repaired.is_empty())
+        Ok(has_progressed || !repaired.is_empty())
     }
 
     /// Returns a byte range of a blob, truncated at its end. Fetches the blob if it is missing here.
@@ -134,12 +144,21 @@ pub trait ContentReader {
 /// Missing bodies. If only a summary was wanted, the blob of its pack's summaries would do instead.
 type Missing = BTreeMap<BlobId, Option<BlobId>>;
 
+/// What a query has tried to fetch.
+#[derive(Default)]
+struct Attempts {
+    tried: BTreeMap<BlobId, Option<Fetched>>,
+    lost: Arc<BTreeSet<BlobId>>,
+}
+
 /// A reader of one account's content in a group, which records which blobs are missing.
 pub struct GroupContent {
     store: AccountStore,
     group: GroupId,
     account: AccountId,
     missing: Mutex<Missing>,
+    /// The bodies that read as empty.
+    lost: Arc<BTreeSet<BlobId>>,
     /// Whether a client is waiting, and may request the same content again.
     is_interactive: bool,
     /// Read at the first miss.
@@ -155,6 +174,7 @@ impl GroupContent {
             group,
             account,
             missing: Mutex::default(),
+            lost: Arc::default(),
             is_interactive: true,
             packs: OnceLock::new(),
             window: Mutex::default(),
@@ -192,16 +212,17 @@ impl GroupContent {
         let packs = self
             .packs
             .get_or_init(|| self.store.pack_map((self.group, self.account)).ok());
-        let Some(place) = packs.as_ref().and_then(|packs| packs.find(blob)) else {
-            return self.track_missing((blob, None), local);
+        let place = packs.as_ref().and_then(|packs| packs.find(blob));
+        let summaries = match place.map(|place| (place, self.packed_summary(place))) {
+            Some((_, Ok(summary))) if SummaryRef::parse(&summary).is_ok() => return Ok(summary),
+            Some((place, Err(StoreError::ContentUnavailable))) => Some(place.pack.1.summaries),
+            Some((_, Err(error))) => return Err(error),
+            Some((_, Ok(_))) | None => None,
         };
-        let summaries = match self.packed_summary(place) {
-            Ok(summary) if SummaryRef::parse(&summary).is_ok() => return Ok(summary),
-            Ok(_) => None,
-            Err(StoreError::ContentUnavailable) => Some(place.pack.1.summaries),
-            Err(error) => return Err(error),
+        let message = match place {
+            Some(_) => self.store.content_store().read(self.group, blob, 0, u32::MAX),
+            None => local,
         };
-        let message = self.store.content_store().read(self.group, blob, 0, u32::MAX);
         let summary = Summary::of(&self.track_missing((blob, summaries), message)?);
         let summary =
             summary.map_err(|error| StoreError::Internal(format!("failed to summarize message: {error}")))?;
@@ -236,6 +257,9 @@ impl GroupContent {
         read: Result<Bytes, StoreError>,
     ) -> Result<Bytes, StoreError> {
         if read == Err(StoreError::ContentUnavailable) {
+            if self.lost.contains(&blob) {
+                return Ok(Bytes::new());
+            }
             self.missing.lock().insert(blob, summaries);
         }
         read

@@ -14,6 +14,7 @@ use topology::{FeatureLevel, SlotMap};
 use crate::authorise::RemoteParties;
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
+use crate::losses::Losses;
 use crate::offloaded::Recalls;
 use crate::options::StoreOptions;
 use crate::pack_map::PackMaps;
@@ -63,6 +64,7 @@ struct Inner {
     remote_parties: RemoteParties,
     pack_maps: PackMaps,
     recalls: Recalls,
+    losses: Losses,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<Router>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -103,6 +105,7 @@ impl AccountStore {
             remote_parties: RemoteParties::default(),
             pack_maps: PackMaps::default(),
             recalls: Recalls::default(),
+            losses: Losses::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
@@ -129,6 +132,12 @@ impl AccountStore {
 
     pub(crate) fn recalls(&self) -> &Recalls {
         &self.inner.recalls
+    }
+
+    /// Returns the bodies that readers could not get.
+    #[must_use]
+    pub fn losses(&self) -> &Losses {
+        &self.inner.losses
     }
 
     /// Returns the source of time and randomness.

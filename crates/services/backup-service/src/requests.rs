@@ -141,7 +141,8 @@ fn shortfall(progress: &Progress) -> Option<String> {
 /// Describes this many bodies that could not be saved, if there are any.
 pub(crate) fn lacking_bodies(count: u64) -> Option<String> {
     let messages = counted(count, "message");
-    (count > 0).then(|| format!("everything was saved except {messages} that no reachable replica has"))
+    (count > 0)
+        .then(|| format!("everything was saved except {messages} that no reachable replica or bucket has"))
 }
 
 fn snapshot_progress(progress: &Progress) -> BackupProgress {

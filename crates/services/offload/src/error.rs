@@ -44,8 +44,14 @@ pub enum OffloadError {
     /// A node is too full to take mail back.
     #[error("the disk of {0} is close to its reserve; add space or nodes, then repeat the recall")]
     NoRoom(String),
+    /// This node is short of space, and imports are refused.
+    #[error("the disk is close to its reserve, and {0}")]
+    Stalled(String),
     /// The object of a pack does not hold what its row says.
-    #[error("the object of pack {1} of account {0} is missing or damaged, and the backup cannot replace it")]
+    #[error(
+        "the object of pack {1} of account {0} is missing or damaged, and the backup cannot replace it; `facteur offload verify` \
+         names the messages, which must be uploaded again or deleted"
+    )]
     Damaged(AccountId, PackId),
     /// Reading or changing an account has failed.
     #[error(transparent)]

@@ -1,6 +1,7 @@
 //! Replaces packs by a new one with their referenced bodies, from wherever each can still be read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use account_store::GroupContent;
 use bytes::Bytes;
@@ -18,9 +19,6 @@ use crate::write::{NewPack, Origin};
 
 /// The most bodies of one failing object that are requested singly after the last that this has saved.
 const SINGLE_FAILURES_MAX: usize = 16;
-
-/// Bodies that a new pack still needs, with their summaries.
-type Wanted = BTreeMap<BlobId, Bytes>;
 
 impl Offloader {
     /// Rewrites packs. One with an unreadable body stays live for that body alone, and is recorded as damaged.
@@ -49,7 +47,7 @@ impl Offloader {
         outcome
     }
 
-    /// Adds the referenced bodies of another pack, and returns those that are nowhere.
+    /// Adds the referenced bodies of another pack, and returns those that are nowhere. They keep their order, on which reading ahead depends.
     async fn add_kept(
         &self,
         owner: Owner,
@@ -65,51 +63,68 @@ impl Offloader {
                 .map(|blob| Ok((*blob, content.current_summary(*blob)?)))
                 .collect()
         };
-        let mut wanted: Wanted = self.store.with_content(owner, summaries).await?;
+        let summaries: Vec<(BlobId, Bytes)> = self.store.with_content(owner, summaries).await?;
         let frames = self.read_frames(owner, old.id, &old.contents).await?;
+        // Unpacked twice, because all bodies together can be much larger than their object.
+        let old = Arc::new(old);
+        let (first, first_frames) = (Arc::clone(&old), frames.clone());
+        let check = move || intact(&first, first_frames).map(|(blob, _)| blob).collect();
+        let in_object: BTreeSet<BlobId> = self.store.content_pool().run(check).await?;
+        let absent = old.kept.iter().filter(|blob| !in_object.contains(blob));
+        let gathered = self.gather(owner, absent.copied().collect()).await;
         let add = move || {
-            let intact = open((old.id, &old.contents.key), (0, &old.contents.bodies), frames).flatten();
-            add_wanted(&mut pack, &mut wanted, intact.map(|(_, body)| body));
-            (pack, wanted)
-        };
-        let (mut pack, mut wanted) = self.store.content_pool().run(add).await?;
-        for blob in Vec::from_iter(wanted.keys().copied()) {
-            let count = pack.len();
-            if self.store.content_store().has(owner.0, blob) {
-                pack = self.add_local(owner, pack, blob).await?;
+            let (mut unpacked, mut lacking) = (intact(&old, frames), BTreeSet::new());
+            for (blob, summary) in summaries {
+                let body = match in_object.contains(&blob) {
+                    true => unpacked.find(|(found, _)| *found == blob).map(|(_, body)| body),
+                    false => gathered
+                        .get(&blob)
+                        .filter(|body| BlobId::of(body) == blob)
+                        .cloned(),
+                };
+                match body {
+                    Some(body) => pack.add(blob, &body, &summary),
+                    None => drop(lacking.insert(blob)),
+                }
             }
-            if pack.len() > count {
-                wanted.remove(&blob);
-            }
-        }
-        let bodies = self.gather(owner, wanted.keys().copied().collect()).await;
-        let add = move || {
-            add_wanted(&mut pack, &mut wanted, bodies.into_iter());
-            (pack, wanted.into_keys().collect())
+            (pack, lacking)
         };
         Ok(self.store.content_pool().run(add).await?)
     }
 
-    /// Returns what the backup or another replica has of some bodies, and what their object yields if each is requested alone.
-    async fn gather(&self, owner: Owner, blobs: Vec<BlobId>) -> Vec<Bytes> {
+    async fn read_local(&self, owner: Owner, blob: BlobId) -> Option<Bytes> {
+        self.store.content_store().has(owner.0, blob).then_some(())?;
+        let read = move |content: &GroupContent| content.read_as_stored(blob);
+        self.store.with_content(owner, read).await.ok()
+    }
+
+    /// Returns what this node, the backup or another replica has of some bodies, and what their object yields if each is requested
+    /// alone.
+    async fn gather(&self, owner: Owner, wanted: Vec<BlobId>) -> BTreeMap<BlobId, Bytes> {
+        let (mut bodies, mut blobs) = (BTreeMap::new(), Vec::new());
+        for blob in wanted {
+            match self.read_local(owner, blob).await {
+                Some(body) => bodies.extend([(blob, body)]),
+                None => blobs.push(blob),
+            }
+        }
         if blobs.is_empty() {
-            return Vec::new();
+            return bodies;
         }
         let saved = self.backup.bodies(owner, &blobs).await.unwrap_or_else(|error| {
             tracing::error!(account = %owner.1, %error, "failed to read the backup to repair offloaded mail");
             vec![None; blobs.len()]
         });
-        let (mut bodies, mut failures) = (Vec::new(), 0);
+        let mut failures = 0;
         for (blob, mut body) in blobs.into_iter().zip(saved) {
             if body.is_none() && self.store.content_store().repair(owner.0, blob).await.is_ok() {
-                let read = move |content: &GroupContent| content.read_as_stored(blob);
-                body = self.store.with_content(owner, read).await.ok();
+                body = self.read_local(owner, blob).await;
             }
             if body.is_none() && failures < SINGLE_FAILURES_MAX {
                 body = self.store.read_offloaded(owner, blob).await.ok().flatten();
                 failures = if body.is_some() { 0 } else { failures + 1 };
             }
-            bodies.extend(body);
+            bodies.extend(body.map(|body| (blob, body)));
         }
         bodies
     }
@@ -139,11 +154,7 @@ impl Offloader {
     }
 }
 
-fn add_wanted(pack: &mut NewPack, wanted: &mut Wanted, bodies: impl Iterator<Item = Bytes>) {
-    for body in bodies {
-        let blob = BlobId::of(&body);
-        if let Some(summary) = wanted.remove(&blob) {
-            pack.add(blob, &body, &summary);
-        }
-    }
+/// Returns the undamaged bodies of an object, in order.
+fn intact(pack: &OldPack, frames: Bytes) -> impl Iterator<Item = (BlobId, Bytes)> {
+    open((pack.id, &pack.contents.key), (0, &pack.contents.bodies), frames).flatten()
 }

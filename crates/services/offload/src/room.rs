@@ -19,6 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const GRACE_MAX: Duration = Duration::from_secs(30);
 /// A round that frees nothing is repeated after this time, or after ten times its scans if that is longer.
 const PAUSE_MIN: Duration = Duration::from_secs(60);
+/// The same for a round that fails, so that a repeated import is not told a cause that has been removed.
+const FAILURE_PAUSE_MIN: Duration = Duration::from_secs(3);
 /// Less than this is not progress, but the coming and going of log files.
 const PROGRESS_BYTES_MIN: u64 = 16 * 1024 * 1024;
 /// Older packs have been through a sweep.
@@ -26,6 +28,9 @@ const SWEPT_AFTER: Duration = Duration::from_hours(48);
 /// Number of accounts, and of blob IDs, that are in memory at once.
 const PAGE_ACCOUNTS: usize = 256;
 const BLOBS_MAX: usize = 500_000;
+
+const NOTHING_LEFT: &str = "no more mail can be offloaded: the rest is too new, in Trash or Junk, or less than \
+    `offload.pack_bytes_min` in its account";
 
 impl Offloader {
     /// Returns why offloading frees no more of this node's disk, if that is short of space.
@@ -55,33 +60,45 @@ impl Offloader {
                 self.state.lock().stalled_by = None;
                 continue;
             }
-            tracing::info!("the disk is close to its reserve; offloading old mail now");
-            let (began, free_bytes) = (Instant::now(), self.store.content_store().usage().free_bytes);
-            let run = self.run_everywhere().await;
-            let pause = PAUSE_MIN.max(began.elapsed() * 10);
-            if run.offloaded > 0 {
-                self.state.lock().stalled_by = None;
-            }
-            let grace = self.blob_grace.min(GRACE_MAX);
-            let mut released = self.release(grace).await;
-            // Blob times are whole seconds.
-            if !self.await_room(grace + POLL_INTERVAL).await {
-                released += self.release(grace).await;
-            }
-            let is_freeing = self.has_room()
-                || self.store.content_store().usage().free_bytes > free_bytes + PROGRESS_BYTES_MIN;
-            if is_freeing || run.offloaded + released > 0 {
-                self.state.lock().stalled_by = None;
-                continue;
-            }
-            let cause = match run.failures.into_iter().next() {
-                Some(failure) => format!("offloading fails: {failure}"),
-                None => "no more mail is old enough to be offloaded".to_owned(),
-            };
-            tracing::warn!(cause, "failed to free disk space by offloading");
-            self.state.lock().stalled_by = Some(cause);
+            let pause = self.make_room().await;
             self.await_room(pause).await;
         }
+    }
+
+    /// Offloads and releases what it can, and returns the pause before the next attempt.
+    async fn make_room(&self) -> Duration {
+        let (began, free_bytes) = (Instant::now(), self.store.content_store().usage().free_bytes);
+        let known_cause = self.stalled_by();
+        if known_cause.is_none() {
+            tracing::info!("the disk is close to its reserve; offloading old mail now");
+        }
+        let run = self.run_everywhere().await;
+        let (cause, pause_min) = match run.failures.first() {
+            Some(failure) => (format!("offloading fails: {failure}"), FAILURE_PAUSE_MIN),
+            None => (NOTHING_LEFT.to_owned(), PAUSE_MIN),
+        };
+        let is_unchanged = run.offloaded == 0 && known_cause.as_ref() == Some(&cause);
+        if run.offloaded > 0 || (run.failures.is_empty() && !is_unchanged) {
+            self.state.lock().stalled_by = None;
+        }
+        let grace = self.blob_grace.min(GRACE_MAX);
+        let mut released = self.release(grace).await;
+        let pause = pause_min.max(began.elapsed() * 10);
+        // Blob times are whole seconds.
+        if !is_unchanged && !self.await_room(grace + POLL_INTERVAL).await {
+            released += self.release(grace).await;
+        }
+        let is_freeing = self.has_room()
+            || self.store.content_store().usage().free_bytes > free_bytes + PROGRESS_BYTES_MIN;
+        if is_freeing || run.offloaded + released > 0 {
+            self.state.lock().stalled_by = None;
+            return Duration::ZERO;
+        }
+        if !is_unchanged {
+            tracing::warn!(cause, "failed to free disk space by offloading");
+        }
+        self.state.lock().stalled_by = Some(cause);
+        pause
     }
 
     fn has_room(&self) -> bool {

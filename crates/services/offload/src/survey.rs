@@ -77,7 +77,8 @@ impl Offloader {
             is_complete: known.len() == led.len(),
             problem: damaged
                 .map(|(account, pack)| OffloadError::Damaged(*account, *pack))
-                .or(failure),
+                .or(failure)
+                .or_else(|| state.stalled_by.clone().map(OffloadError::Stalled)),
             failures: state.failures,
         }
     }

@@ -99,12 +99,7 @@ impl Offloader {
     }
 
     /// Adds a body from the nodes, unless no replica has it.
-    pub(crate) async fn add_local(
-        &self,
-        owner: Owner,
-        mut pack: NewPack,
-        blob: BlobId,
-    ) -> Result<NewPack, StoreError> {
+    async fn add_local(&self, owner: Owner, mut pack: NewPack, blob: BlobId) -> Result<NewPack, StoreError> {
         let read =
             move |content: &GroupContent| Ok((content.read_as_stored(blob)?, content.current_summary(blob)?));
         let (body, summary) = match self.store.with_content(owner, read).await {

@@ -225,7 +225,7 @@ impl Mail for Node {
             account: caller.owner,
             mailbox,
         };
-        ranges::content(self.reader(), scope, ranges).await
+        ranges::content(self.store.clone(), scope, ranges).await
     }
 
     async fn content_by_ticket(
@@ -237,7 +237,7 @@ impl Mail for Node {
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
         let group = self.store.authorise(caller, Right::Session)?;
         self.store.check_ticket(caller, &ticket)?;
-        ranges::content_of(self.reader(), (group, caller.owner), &ticket, ranges)
+        ranges::content_of(self.store.clone(), (group, caller.owner), &ticket, ranges)
     }
 
     async fn sign_urlauth(&self, caller: &Caller, url: &UrlAuth) -> Result<Bytes, StoreError> {

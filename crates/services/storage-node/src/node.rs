@@ -25,7 +25,6 @@ use smarthost::Smarthost;
 use topology::SlotMap;
 
 use crate::events::NodeEvents;
-use crate::losses::Losses;
 use crate::maintenance_counters::MaintenanceCounters;
 use crate::options::NodeOptions;
 
@@ -70,7 +69,6 @@ pub struct Node {
     pub(crate) delivery: Arc<DeliveryService>,
     pub(crate) backups: NodeBackups,
     pub(crate) offloader: Option<Arc<Offloader>>,
-    pub(crate) losses: Arc<Losses>,
     pub(crate) queues_due: Arc<AllQueuesDue>,
     pub(crate) counters: Arc<MaintenanceCounters>,
     pub(crate) options: Arc<NodeOptions>,
@@ -123,7 +121,6 @@ impl Node {
             offloader,
             store,
             queues_due: parts.events.queues_due,
-            losses: Arc::default(),
             leftovers: Arc::default(),
             orphans: Arc::default(),
             counters: Arc::default(),

@@ -5,7 +5,6 @@ use mailstore::command::MailboxCommand;
 
 use crate::completion::{CommandResult, Completion};
 use crate::connection::Connection;
-use crate::convert;
 use crate::session::notify::own::OwnName;
 
 /// A name can be subscribed whether or not the mailbox exists, so a subscription survives deletion and re-creation
@@ -15,7 +14,7 @@ pub(super) async fn subscribe(
     mailbox: &MailboxName,
     subscribed: bool,
 ) -> CommandResult {
-    let name = convert::mailbox_name(mailbox, connection.name_style())?;
+    let name = connection.stored_name(mailbox).await?;
     let command = MailboxCommand::Subscribe {
         name: name.clone(),
         subscribed,

@@ -314,21 +314,24 @@ fn shared(location: MailboxLocation, mut access: MailboxAccess) -> Option<Shared
 }
 
 impl Connection {
+    /// Returns the stored form of a name from the client.
+    pub(crate) async fn stored_name(&self, mailbox: &wire::MailboxName) -> Result<MailboxName, Failure> {
+        let name = convert::mailbox_name(mailbox, self.name_style())?;
+        if self.name_style().candidates(&name).is_empty() {
+            return Ok(name);
+        }
+        let entries = &self.own_store()?.mailbox_tree().await?.entries;
+        let exists = |name: &MailboxName| {
+            entries
+                .iter()
+                .any(|entry| entry.name == *name && entry.mailbox.is_some())
+        };
+        Ok(self.name_style().resolve(name, exists))
+    }
+
     /// Resolves a mailbox name from the client to its location.
     pub(crate) async fn location(&self, mailbox: &wire::MailboxName) -> Result<MailboxLocation, Failure> {
-        let (own, name) = (
-            self.own_store()?,
-            convert::mailbox_name(mailbox, self.name_style())?,
-        );
-        if let Some(fallback) = self.name_style().fallback(&name) {
-            let exists = async |name| match own.access(Some(name)).await {
-                Err(StoreError::Rejected(_)) => Ok(false),
-                found => found.map(|_| true),
-            };
-            if !exists(&name).await? && exists(&fallback).await? {
-                return Ok(MailboxLocation::own(own, fallback));
-            }
-        }
+        let (own, name) = (self.own_store()?, self.stored_name(mailbox).await?);
         let shares = self.services.has_new_storage();
         let owner = split_owner(&name, &self.services.options).filter(|_| shares);
         let Some((owner, rest)) = owner else {

@@ -415,6 +415,7 @@ pub(super) fn chosen(outcome: &Outcome, style: &NameStyle) -> Vec<MailboxName> {
         Action::Redirect(_) | Action::Reject(_) => None,
     });
     let names = choices.filter_map(|choice| style.parse_in_script(&choice.name).ok());
-    let names = names.flat_map(|name| [style.fallback(&name), Some(name)]);
-    names.flatten().collect()
+    names
+        .flat_map(|name| style.candidates(&name).into_iter().chain([name]))
+        .collect()
 }

@@ -41,7 +41,7 @@ impl SieveFilter {
             return Ok(Destination::Own(found.clone()));
         }
         let unusable = |reason: &str| Ok(Destination::Unusable(reason.to_owned()));
-        let mut name = match context.name_style.parse_in_script(&choice.name) {
+        let mut name = match context.stored_name(&choice.name) {
             Ok(name) => name,
             Err(error) => return unusable(&error.to_string()),
         };

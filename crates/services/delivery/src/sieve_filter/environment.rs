@@ -12,7 +12,7 @@ use mailstore::domain::DomainName;
 use mailstore::flags::Keyword;
 use mailstore::forwarding::Forwarding;
 use mailstore::mailbox::{Mailbox, SpecialUse};
-use mailstore::name::MailboxName;
+use mailstore::name::{MailboxName, NameError};
 use mailstore::name_style::NameStyle;
 use mailstore::query::MailboxRef;
 use mailstore::subaddress::Delimiters;
@@ -142,6 +142,14 @@ impl ScriptEnvironment {
         sieve::evaluate(&scripts, &message, self, options)
     }
 
+    /// Returns the stored form of a name in a script.
+    pub(super) fn stored_name(&self, text: &str) -> Result<MailboxName, NameError> {
+        let exists = |name: &MailboxName| self.mailboxes.iter().any(|mailbox| mailbox.name == *name);
+        Ok(self
+            .name_style
+            .resolve(self.name_style.parse_in_script(text)?, exists))
+    }
+
     /// Returns the mailbox that a script asks for.
     pub(super) fn find(&self, which: WhichMailbox<'_>) -> Option<&KnownMailbox> {
         let mut mailboxes = self.mailboxes.iter();
@@ -153,19 +161,11 @@ impl ScriptEnvironment {
             WhichMailbox::WithUse(special_use) => (None, Some(special_use)),
             WhichMailbox::NamedWithUse(name, special_use) => (Some(name), Some(special_use)),
         };
-        let name = name
-            .map(|name| self.name_style.parse_in_script(name))
-            .transpose()
-            .ok()?;
+        let name = name.map(|name| self.stored_name(name)).transpose().ok()?;
         let special_use = match special_use {
             Some(special_use) => SpecialUse::named(special_use)?,
             None => SpecialUse::NONE,
         };
-        let is_missing = |name: &MailboxName| mailboxes.clone().all(|mailbox| mailbox.name != *name);
-        let name = name.map(|name| match self.name_style.fallback(&name) {
-            Some(fallback) if is_missing(&name) => fallback,
-            Some(_) | None => name,
-        });
         mailboxes.find(|mailbox| {
             name.as_ref().is_none_or(|name| mailbox.name == *name)
                 && mailbox.special_use.contains(special_use)

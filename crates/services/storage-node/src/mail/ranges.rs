@@ -6,17 +6,13 @@ use std::sync::Arc;
 use account_store::{AccountStore, Fetched};
 use bytes::Bytes;
 use consensus::CallCost;
-use futures::future::OptionFuture;
 use futures::{FutureExt, StreamExt};
 use mailstore::ids::{MailboxId, Uid};
 use mailstore::message::MessageRecord;
 use mailstore::ports::BoxStream;
 use mailstore::query::{ContentChunk, ContentRange, ContentTicket, TicketMessage};
-use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError, UidSet};
+use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
-
-use crate::losses::{Finding, Losses};
-use crate::node::Node;
 
 /// Size of one content chunk, and the approximate size of one read.
 const CHUNK_BYTES: u32 = 64 * 1024;
@@ -30,22 +26,6 @@ pub(super) struct MailboxScope {
     pub(super) group: GroupId,
     pub(super) account: AccountId,
     pub(super) mailbox: MailboxId,
-}
-
-/// What a read needs of its node.
-#[derive(Clone)]
-pub(super) struct Reader {
-    store: AccountStore,
-    losses: Arc<Losses>,
-}
-
-impl Node {
-    pub(super) fn reader(&self) -> Reader {
-        Reader {
-            store: self.store.clone(),
-            losses: Arc::clone(&self.losses),
-        }
-    }
 }
 
 /// The unread part of a content range, with its message.
@@ -66,11 +46,11 @@ struct Policy {
 
 /// Streams byte ranges of messages.
 pub(super) async fn content(
-    reader: Reader,
+    store: AccountStore,
     location: MailboxScope,
     ranges: Vec<ContentRange>,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-    let records = records(&reader.store, location, &ranges).await?;
+    let records = records(&store, location, &ranges).await?;
     let located = ranges
         .into_iter()
         .zip(0_u32..)
@@ -84,7 +64,7 @@ pub(super) async fn content(
         accepts_packed: false,
     };
     Ok(read_all(
-        reader,
+        store,
         (location.group, location.account),
         located.collect(),
         policy,
@@ -96,7 +76,7 @@ pub(super) async fn content(
 /// # Errors
 /// [`StoreError::Unauthorized`] if the ticket does not cover a requested message.
 pub(super) fn content_of(
-    reader: Reader,
+    store: AccountStore,
     owner: (GroupId, AccountId),
     ticket: &ContentTicket,
     ranges: Vec<ContentRange>,
@@ -122,7 +102,7 @@ pub(super) fn content_of(
         },
         accepts_packed: ticket.accepts_packed,
     };
-    Ok(read_all(reader, owner, located, policy))
+    Ok(read_all(store, owner, located, policy))
 }
 
 async fn records(
@@ -153,7 +133,7 @@ enum OnMissing {
 
 /// Reads ranges in order, with read-ahead. The stream ends after the first error.
 fn read_all(
-    reader: Reader,
+    store: AccountStore,
     owner: (GroupId, AccountId),
     located: VecDeque<LocatedRange>,
     policy: Policy,
@@ -165,10 +145,10 @@ fn read_all(
         false => CallCost::Long,
     };
     let portions = futures::stream::iter(Portions(located));
-    let (first_reader, how) = (reader.clone(), (policy, effort));
+    let (first_store, how) = (store.clone(), (policy, effort));
     let ahead = portions.map(move |portion| {
         let parts = Arc::new(portion);
-        read_portion(first_reader.clone(), owner, Arc::clone(&parts), how).map(|chunks| (parts, chunks))
+        read_portion(first_store.clone(), owner, Arc::clone(&parts), how).map(|chunks| (parts, chunks))
     });
     let again = move |(parts, chunks): (Arc<Vec<Part>>, Vec<Result<ContentChunk, StoreError>>)| {
         // The previous portion may have fetched the same body since. An error within a message costs the client its connection.
@@ -176,9 +156,9 @@ fn read_all(
             .get(chunks.len().saturating_sub(1))
             .and_then(|part| part.message);
         let is_outdated = chunks.last() == Some(&Err(StoreError::OffloadUnavailable))
-            && failed.is_some_and(|message| reader.store.content_store().is_cached(message.blob));
+            && failed.is_some_and(|message| store.content_store().is_cached(message.blob));
         match is_outdated {
-            true => read_portion(reader.clone(), owner, parts, how)
+            true => read_portion(store.clone(), owner, parts, how)
                 .boxed()
                 .left_future(),
             false => std::future::ready(chunks).right_future(),
@@ -256,7 +236,7 @@ impl LocatedRange {
 
 /// Reads a portion, fetching missing content if the policy says so.
 async fn read_portion(
-    reader: Reader,
+    store: AccountStore,
     owner: (GroupId, AccountId),
     parts: Arc<Vec<Part>>,
     (policy, effort): (Policy, CallCost),
@@ -266,9 +246,9 @@ async fn read_portion(
     let mut fetched = None;
     loop {
         let at = chunks.len();
-        let (store, wanted) = (reader.store.clone(), Arc::clone(&parts));
-        let read = move || read_some(&store, owner.0, wanted.get(at..).unwrap_or_default(), policy);
-        let read = reader.store.content_pool().run_as(effort, read).await;
+        let (reader, wanted) = (store.clone(), Arc::clone(&parts));
+        let read = move || read_some(&reader, owner.0, wanted.get(at..).unwrap_or_default(), policy);
+        let read = store.content_pool().run_as(effort, read).await;
         let (more, failure) = read.unwrap_or_else(|error| (Vec::new(), Some(error)));
         chunks.extend(more.into_iter().map(Ok));
         let Some(failure) = failure else {
@@ -284,7 +264,7 @@ async fn read_portion(
                 Err(StoreError::OffloadUnavailable)
             }
             (Some(_), Some((at, _))) if at == chunks.len() => Err(failure),
-            (Some(message), _) => Box::pin(fetch(&reader, owner, message.blob, policy.on_missing)).await,
+            (Some(message), _) => Box::pin(fetch(&store, owner, message.blob, policy.on_missing)).await,
             (None, _) => Err(failure),
         };
         match outcome {
@@ -298,7 +278,7 @@ async fn read_portion(
 }
 
 async fn fetch(
-    Reader { store, losses }: &Reader,
+    store: &AccountStore,
     owner: (GroupId, AccountId),
     blob: BlobId,
     on_missing: OnMissing,
@@ -312,16 +292,7 @@ async fn fetch(
             fetched => fetched.map(|_| Fetched::FromBucket),
         },
     };
-    let may_be_lost = match &fetched {
-        Err(StoreError::ContentUnavailable) => true,
-        Err(StoreError::OffloadUnavailable) => leads && store.is_absent_from_bucket(blob),
-        Ok(_) | Err(_) => false,
-    };
-    match OptionFuture::from(may_be_lost.then(|| losses.finding(owner, blob))).await {
-        Some(Finding::Lost) => Err(Rejection::ContentLost.into()),
-        Some(Finding::Restored) => Ok(Fetched::FromReplica),
-        Some(Finding::Unknown) | None => fetched,
-    }
+    store.examined((owner, blob), fetched).await
 }
 
 /// Reads parts up to the first failure, and returns that error too.

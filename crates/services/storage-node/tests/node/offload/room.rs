@@ -104,9 +104,26 @@ async fn an_import_ends_with_the_cause_if_nothing_can_be_offloaded() {
     leave_free(&site.world, 4 * MIB);
     let error = import(&site, &noise(1, 100)).await.expect_err("no room");
     assert!(
-        error.to_string().contains("no more mail is old enough"),
+        error.to_string().contains("no more mail can be offloaded"),
         "{error}"
     );
+    let problem = offloader(site.leader()).stats().problem;
+    assert!(matches!(problem, Some(OffloadError::Stalled(_))), "{problem:?}");
     leave_free(&site.world, 9 * MIB);
     assert_eq!(import(&site, &noise(1, 100)).await, Ok(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_import_is_not_told_a_cause_that_was_removed() {
+    let site = site(Vec::new(), Duration::ZERO).await;
+    for number in 0..20 {
+        import(&site, &noise(number, 300_000)).await.expect("imported");
+    }
+    site.bucket.set_state(BucketState::Down);
+    leave_free(&site.world, 4 * MIB);
+    let error = import(&site, &noise(20, 100)).await.expect_err("no room");
+    assert!(error.to_string().contains("offloading fails"), "{error}");
+    site.bucket.set_state(BucketState::Instant);
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    import(&site, &noise(20, 100)).await.expect("resumed");
 }

@@ -14,7 +14,7 @@ use simulation::{BucketState, Random, SimBucket};
 use storage_node::OffloadError;
 
 use super::Site;
-use crate::offload::{empty_caches, noise, offload_all};
+use crate::offload::{Imap, empty_caches, noise, offload_all};
 use crate::support::{DEMO, inbox, mailbox_id, no_flags, uid};
 
 const LOST: StoreError = StoreError::Rejected(Rejection::ContentLost);
@@ -124,6 +124,18 @@ impl Archive {
         failed
     }
 
+    /// Returns the responses to searches that read bodies and summaries.
+    async fn searches(&self) -> [String; 2] {
+        let mut client = Imap::connect(&self.site.world, DEMO).await;
+        client.run("SELECT INBOX").await;
+        let first_line = |text: String| text.lines().next().unwrap_or_default().to_owned();
+        [
+            client.run("SEARCH HEADER Subject \"\"").await,
+            client.run("SORT (SUBJECT) UTF-8 NOT BODY absent-word").await,
+        ]
+        .map(first_line)
+    }
+
     fn problem(&self) -> Option<OffloadError> {
         self.site
             .world
@@ -148,6 +160,8 @@ async fn one_lost_body_is_named_and_the_others_return() {
     let all = Vec::from_iter((1..=5).map(|number| (number, StoreError::OffloadUnavailable)));
     assert_eq!(archive.unreadable().await, all, "the bucket may be the wrong one");
 
+    assert!(archive.searches().await[1].contains("NO [UNAVAILABLE]"));
+
     archive.run(OffloadTask::TakeOver).await;
     let failures = archive.run(OffloadTask::Verify).await.failures;
     assert!(
@@ -156,6 +170,7 @@ async fn one_lost_body_is_named_and_the_others_return() {
     );
     tokio::time::sleep(Duration::from_secs(11)).await;
     assert_eq!(archive.unreadable().await, [(3, LOST)]);
+    assert_eq!(archive.searches().await[1], "* SORT 1 2 3 4 5");
     let written = archive.bucket.writes().len();
     archive.run(OffloadTask::Verify).await;
     assert_eq!(
@@ -177,6 +192,25 @@ async fn one_lost_body_is_named_and_the_others_return() {
         matches!(archive.problem(), Some(OffloadError::Damaged(..))),
         "{:?}",
         archive.problem()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repaired_pack_is_read_with_as_few_requests_as_before() {
+    let mut archive = Archive::new().await;
+    archive.add(100).await;
+    let (object, mut requests) = (archive.offload().await, Vec::new());
+    for _ in 0..2 {
+        tokio::time::sleep(Duration::from_secs(61)).await;
+        let before = archive.bucket.reads();
+        assert_eq!(archive.unreadable().await, []);
+        requests.push(archive.bucket.reads() - before);
+        archive.bucket.replace(object, None);
+        archive.run(OffloadTask::Verify).await;
+    }
+    assert!(
+        requests.iter().all(|count| (1..50).contains(count)),
+        "{requests:?}"
     );
 }
 
@@ -213,6 +247,7 @@ async fn a_body_that_no_replica_has_returns_from_the_backup_or_is_lost() {
     Archive::rot(&archive.add(1).await);
     crate::content::lose_content(archive.site.world.first_running());
     assert_eq!(archive.unreadable().await, [(2, LOST)]);
+    assert_eq!(archive.searches().await, ["* SEARCH 1", "* SORT 2 1"]);
     let running = archive.site.world.first_running();
     let has = |group| running.content.has(group, BlobId::of(&archive.messages[0]));
     assert!(running.replicas.groups().into_iter().any(has));
