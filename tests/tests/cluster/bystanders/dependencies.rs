@@ -29,7 +29,7 @@ pub fn offload_directory() -> Site {
     let mut readers = read_offloaded_mail(&site, &users);
     // Each timeout abandons a call.
     for reader in &mut readers {
-        reader.expect("a NO [UNAVAILABLE]");
+        reader.expect_bye("[UNAVAILABLE]");
     }
     site.holding(readers)
 }

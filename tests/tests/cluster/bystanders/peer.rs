@@ -118,6 +118,15 @@ impl Client {
         assert!(line.starts_with(start), "expected {start:?}, but got {line:?}");
     }
 
+    /// Skips other untagged responses. The server must then end the session with this response code.
+    pub fn expect_bye(&mut self, code: &str) {
+        let mut line = self.line();
+        while line.starts_with("* ") && !line.starts_with("* BYE") {
+            line = self.line();
+        }
+        assert!(line.starts_with(&format!("* BYE {code}")), "{line:?}");
+    }
+
     /// Returns whether the server has sent something.
     pub fn has_response(&self) -> bool {
         let stream = self.0.get_ref();

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use mailstore::command::MailboxCommand;
+use mailstore::mailbox::SpecialUse;
 use mailstore::ports::Administration;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::{BlobId, Rejection, StoreError};
@@ -15,7 +17,7 @@ use storage_node::OffloadError;
 
 use super::Site;
 use crate::offload::{Imap, empty_caches, noise, offload_all};
-use crate::support::{DEMO, inbox, mailbox_id, no_flags, uid};
+use crate::support::{DEMO, inbox, mailbox_id, name, no_flags, uid};
 
 const LOST: StoreError = StoreError::Rejected(Rejection::ContentLost);
 
@@ -212,6 +214,43 @@ async fn a_repaired_pack_is_read_with_as_few_requests_as_before() {
         requests.iter().all(|count| (1..50).contains(count)),
         "{requests:?}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_of_three_disks_waits_for_the_offloader() {
+    // A mailbox is restored in batches that are large for a simulated disk.
+    let mut archive = Archive::new().await;
+    let mailboxes = Vec::from_iter((0..140).map(|number| format!("Old-{number}")));
+    let mut session = archive.site.session(DEMO).await;
+    for (mailbox, number) in mailboxes.iter().zip(0..) {
+        let (name, special_use) = (name(mailbox), SpecialUse::NONE);
+        session
+            .mailbox(MailboxCommand::Create {
+                name: name.clone(),
+                special_use,
+            })
+            .await
+            .expect("created");
+        session
+            .append(&name, &noise(number, 200_000), no_flags())
+            .await
+            .expect("appended");
+    }
+    archive.site.back_up().await;
+
+    let (directory, bucket) = (Arc::clone(&archive.site.directory), SimBucket::new(2));
+    archive.site = Site::boot(2, directory, Some(&bucket), false).await;
+    bucket.set_state(BucketState::Instant);
+    // The new clock starts before the dates of the messages.
+    tokio::time::advance(Duration::from_mins(1)).await;
+    crate::space::leave_free(&archive.site.world, 7 << 20);
+    assert_eq!(archive.site.stored_by(super::all_accounts()).await, 140);
+    assert!(bucket.writes().len() > 3);
+    let session = archive.site.session(DEMO).await;
+    for (mailbox, number) in mailboxes.iter().zip(0..) {
+        let read = session.content(mailbox_id(&session, mailbox).await, uid(1)).await;
+        assert!(read == Ok(Some(noise(number, 200_000))), "{mailbox}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
