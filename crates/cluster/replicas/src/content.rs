@@ -173,7 +173,7 @@ pub trait Content: Send + Sync + 'static {
     /// Copies a blob from a replica of `from`, usually another group, and makes it durable on a quorum of this group.
     ///
     /// # Errors
-    /// As [`begin`](Self::begin), and [`StoreError::ContentUnavailable`] when no reachable replica of `from` has it.
+    /// As [`begin`](Self::begin), and [`StoreError::ContentUnavailable`] when every replica of `from` says that it lacks it.
     async fn adopt(&self, group: GroupId, blob: BlobId, from: GroupId) -> Result<(), StoreError>;
 
     /// Compares the stored blobs in the range of `named` with those that the group's rows reference. Deletes

@@ -2,13 +2,31 @@
 
 use mailstore::command::Subject;
 use mailstore::slots::SlotState;
-use mailstore::{BlobId, GroupId, Rejection, Slot, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, Rejection, Slot, StoreError};
 use mailstore_engine::read;
 use replicas::refusal;
 
 use crate::store::AccountStore;
 
 impl AccountStore {
+    /// Makes a message that was uploaded for an account readable here, also if the account has moved to another group since.
+    ///
+    /// # Errors
+    /// Those of a proposal, so that the caller is sent to the account's current leader.
+    pub async fn fetch_uploaded(
+        &self,
+        (group, account): (GroupId, AccountId),
+        blob: BlobId,
+    ) -> Result<(), StoreError> {
+        match self.content_store().has(group, blob) {
+            true => Ok(()),
+            false => {
+                self.ensure_replicated(group, &Subject::Account(account), vec![blob])
+                    .await
+            }
+        }
+    }
+
     /// Ensures that a quorum of the group's replicas has the content of new messages. It may have been stored by an
     /// earlier leader, or by the account's previous group, or be offloaded mail on which a script has run.
     ///

@@ -1,6 +1,12 @@
 //! Copies blobs between groups when accounts move.
 
-use futures::StreamExt;
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 use mailstore::{BlobId, GroupId, StoreError};
 use rpc::ContentRequest;
 
@@ -8,6 +14,9 @@ use super::StoredContent;
 use super::receive::{Pieces, verify_id};
 use super::repair::{FETCH_TIMEOUT, FetchFailure};
 use super::upload::UNKNOWN_SIZE;
+
+/// How long a source may take to answer before the others are asked. A node knows only of dead peers that share a group with it.
+const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl StoredContent {
     /// Fetches a blob for `group` from a node that has it in `from`, this node first. Falls back to the group's own
@@ -32,10 +41,8 @@ impl StoredContent {
             blob,
             accepts_packed: true,
         };
-        for source in 0.. {
-            let Some(chunks) = self.open_source(source, request).await else {
-                break;
-            };
+        let mut sources = pin!(self.sources(request));
+        while let Some(chunks) = sources.next().await {
             let stored = async { self.store_fetched(group, blob, chunks?).await };
             let stored = tokio::time::timeout(FETCH_TIMEOUT, stored).await;
             match stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
@@ -62,38 +69,40 @@ impl StoredContent {
             blob,
             accepts_packed: false,
         };
-        for source in 0.. {
-            let Some(chunks) = self.open_source(source, request).await else {
-                break;
-            };
-            let stored = async { self.replicate(group, blob, chunks?).await };
-            let stored = tokio::time::timeout(FETCH_TIMEOUT, stored).await;
-            match stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
-                Err(StoreError::ContentUnavailable) => {}
-                stored => return stored,
+        let mut failure = StoreError::ContentUnavailable;
+        let mut sources = pin!(self.sources(request));
+        while let Some(chunks) = sources.next().await {
+            // Another source cannot help if the group itself fails.
+            let has_source_failed = Arc::new(AtomicBool::new(chunks.is_err()));
+            let flag = Arc::clone(&has_source_failed);
+            let chunks =
+                chunks.map(|chunks| chunks.inspect_err(move |_| flag.store(true, Ordering::Relaxed)));
+            let stored = async { self.replicate(group, blob, chunks?.boxed()).await };
+            match tokio::time::timeout(FETCH_TIMEOUT, stored).await {
+                Ok(Err(StoreError::ContentUnavailable)) => {}
+                Ok(Err(error)) if has_source_failed.load(Ordering::Relaxed) => failure = error,
+                Ok(stored) => return stored,
+                Err(_) => failure = StoreError::OutcomeUnknown,
             }
         }
-        Err(StoreError::ContentUnavailable)
+        Err(failure)
     }
 
-    /// Streams another group's blob from the n-th source: zero is this node, the rest are its peers. `None` when there
-    /// are no more sources.
-    async fn open_source(
-        &self,
-        source: usize,
-        request: ContentRequest,
-    ) -> Option<Result<Pieces, StoreError>> {
-        let Some(other) = source.checked_sub(1) else {
-            return Some(self.stream(request));
-        };
-        let holder = self
-            .inner
-            .placement
-            .holders(request.group)
-            .into_iter()
-            .nth(other)?;
-        let fetched = tokio::time::timeout(FETCH_TIMEOUT, holder.fetch(request)).await;
-        Some(fetched.unwrap_or(Err(StoreError::OutcomeUnknown)))
+    /// Opens another group's blob on this node, and then on each of that group's nodes. Those that are slow to answer come last.
+    fn sources(&self, request: ContentRequest) -> impl Stream<Item = Result<Pieces, StoreError>> + Send {
+        let holders = self.inner.placement.holders(request.group).into_iter();
+        let queue: VecDeque<_> = holders.map(|holder| (holder, FIRST_ATTEMPT_TIMEOUT)).collect();
+        let remote = stream::unfold(queue, move |mut queue| async move {
+            loop {
+                let (holder, limit) = queue.pop_front()?;
+                let opened = tokio::time::timeout(limit, holder.fetch(request)).await;
+                match opened {
+                    Err(_) if limit < FETCH_TIMEOUT => queue.push_back((holder, FETCH_TIMEOUT)),
+                    opened => return Some((opened.unwrap_or(Err(StoreError::OutcomeUnknown)), queue)),
+                }
+            }
+        });
+        stream::iter([self.stream(request)]).chain(remote)
     }
 
     /// Stores unpacked pieces on a quorum of the group's replicas.

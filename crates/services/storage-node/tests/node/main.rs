@@ -14,6 +14,7 @@ mod cluster_changes;
 mod cluster_fixture;
 mod content;
 mod controller;
+mod crossing_groups;
 mod customer_model;
 mod customers;
 mod delivery;
