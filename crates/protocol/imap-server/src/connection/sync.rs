@@ -151,8 +151,8 @@ impl Connection {
         let selected = self.selected()?;
         check_identity(selected, &changes.mailbox)?;
         if selected.resume_point.is_past(changes.mailbox.highest_modseq) {
-            // Another session fetched them before this one's commit, whose hint follows.
-            return Ok(());
+            // They were fetched before this session's commit. Asking for the shared result again could return the same.
+            return Box::pin(self.sync_selected(expunges)).await.map(drop);
         }
         let update = MailboxUpdate::from_changes(selected, &changes);
         self.report_updates(update, expunges).await.map(drop)

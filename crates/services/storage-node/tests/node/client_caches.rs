@@ -74,6 +74,12 @@ async fn caches_converge() {
     }
 }
 
+/// With this seed, NOTIFY holds an expunge while the shared changes are older than the session's own commit.
+#[tokio::test(start_paused = true)]
+async fn notify_gets_past_outdated_shared_changes() {
+    assert_eq!(run(98, None).await, Ok(()));
+}
+
 #[tokio::test(start_paused = true)]
 async fn model_finds_a_missing_correction_and_an_overtaken_change() {
     for deafness in [Deafness::Corrections, Deafness::OvertakenChanges] {
