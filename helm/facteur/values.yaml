@@ -37,6 +37,12 @@ storage:
   # IDs of the storage nodes removed with `facteur node decommission`. An upgrade that would scale down any other node
   # is rejected.
   decommissioned: []
+  # Numbers of the storage pods that run no server, so that `facteur recover`, `repair` and `salvage` can run in them: 2
+  # for `node-2`. A change restarts no other pod, and rolling updates pause while any is listed.
+  stopped: []
+  # PersistentVolumeClaim for `facteur salvage`, mounted at /salvage. While it is set, rolling updates pause: delete the
+  # pod that is to mount it.
+  salvageClaim: ""
   # Volume size of each storage node, such as "100Gi". Immutable in the StatefulSet; docs/install/kubernetes.md describes volume
   # expansion.
   size: 20Gi

@@ -22,6 +22,11 @@
 {{- fail (printf "storage.decommissioned: node-%d was decommissioned and would be started again: delete its old volume with `kubectl delete pvc -n %s data-%s-%d` if it still exists, then remove the ID from the list, for example with --set-json 'storage.decommissioned=[]'" (int .) $.Release.Namespace (include "facteur.storageName" $) (int .)) -}}
 {{- end -}}
 {{- end -}}
+{{- range .Values.storage.stopped -}}
+{{- if gt (int .) $replicas -}}
+{{- fail (printf "storage.stopped: there is no pod %s-%d: list only numbers from 1 to %d" (include "facteur.storageName" $) (int .) $replicas) -}}
+{{- end -}}
+{{- end -}}
 {{- if and (gt $replicas 1) (not .Values.tls.clusterSecret) -}}
 {{- fail (printf "tls.clusterSecret: %d storage nodes need certificates: run %s, then add --set tls.clusterSecret=facteur-tls" $replicas (include "facteur.makeSecret" (list . "facteur-tls"))) -}}
 {{- end -}}
@@ -146,7 +151,7 @@
 {{- end -}}
 {{- end -}}
 {{- range $part.extraVolumes -}}
-{{- if regexMatch "^(data|tls|mail-tls|sieve|backup|offload|secret-[0-9]+)$" .name -}}
+{{- if or (regexMatch "^(data|tls|mail-tls|sieve|backup|offload|stopped-nodes|secret-[0-9]+)$" .name) (and $part.salvageClaim (eq .name "salvage")) -}}
 {{- fail (printf "%s.extraVolumes: the chart uses the name %s: choose another" $name .name) -}}
 {{- end -}}
 {{- end -}}
@@ -172,6 +177,7 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- include "facteur.guards.mode" (list $ .) -}}
 {{- include "facteur.guards.shrinking" (list $ .) -}}
+{{- include "facteur.guards.stopping" $ -}}
 {{- else -}}
 {{- include "facteur.guards.leftovers" . -}}
 {{- end -}}
@@ -201,6 +207,36 @@
 {{- range $id := untilStep (int $before.spec.replicas) (int $root.Values.storage.replicas) -1 -}}
 {{- if not (has $id $out) -}}
 {{- fail (printf "storage.replicas: node-%d would be stopped while it still holds replicas: run `kubectl exec -n %s %s-1 -- facteur node decommission node-%d --reuse-name`, then add it to storage.decommissioned" $id $root.Release.Namespace $before.metadata.name $id) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Stopping a ready node while another is down may cost a quorum. Without a quorum no pod is ready, so recovery is never
+     refused. Listing every node is a deliberate outage. */}}
+{{- define "facteur.guards.stopping" -}}
+{{- $stopped := list -}}
+{{- range .Values.storage.stopped }}{{ $stopped = append $stopped (int .) }}{{ end -}}
+{{- $all := untilStep 1 (add1 .Values.storage.replicas | int) 1 -}}
+{{- if and $stopped (lt (len (uniq $stopped)) (len $all)) -}}
+{{- /* A pod that is already listed stays ready until its kubelet updates the file. */ -}}
+{{- $listed := lookup "v1" "ConfigMap" .Release.Namespace (include "facteur.stoppedName" .) | dig "data" "nodes" "" | splitList "," -}}
+{{- $stopping := 0 -}}
+{{- $down := list -}}
+{{- range $id := $all -}}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "facteur.storageName" $) $id) -}}
+{{- $serves := false -}}
+{{- range dig "status" "conditions" list $pod -}}
+{{- if and (eq .type "Ready") (eq .status "True") }}{{ $serves = true }}{{ end -}}
+{{- end -}}
+{{- if or (not $serves) (has (toString $id) $listed) (dig "metadata" "deletionTimestamp" "" $pod) -}}
+{{- $down = append $down $id -}}
+{{- else if has $id $stopped -}}
+{{- $down = append $down $id -}}
+{{- $stopping = $id -}}
+{{- end -}}
+{{- end -}}
+{{- if and $stopping (gt (len $down) 1) -}}
+{{- fail (printf "storage.stopped: stopping node-%d may cost a quorum, because node-%s would be down too: stop one node at a time while all other pods are ready, or stop all mail service with --set 'storage.stopped={%s}'" $stopping (without $down $stopping | join " and node-") (join "," $all)) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -27,6 +27,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ include "facteur.fullname" . }}-storage
 {{- end -}}
 
+{{- define "facteur.stoppedName" -}}
+{{ include "facteur.fullname" . }}-stopped
+{{- end -}}
+
 {{/* The component that clients connect to: the proxies, or the standalone storage pod. */}}
 {{- define "facteur.frontComponent" -}}
 {{ if .Values.tls.clusterSecret }}proxy{{ else }}storage{{ end }}

@@ -9,9 +9,11 @@
 {{- end }}
 {{- $name := include "facteur.storageName" . }}
 {{- $claims := dict }}
-{{- range $volume := list "backup" "offload" }}
+{{- range $volume := list "backup" "offload" "salvage" }}
 {{- with get $.Values.storage (printf "%sClaim" $volume) }}{{ $_ := set $claims $volume . }}{{ end }}
 {{- end }}
+{{- /* A rolling update would replace a running pod while another is stopped, and mount the salvage claim in all. */}}
+{{- $strategy := or .Values.storage.stopped .Values.storage.salvageClaim | empty | ternary .Values.storage.updateStrategy "OnDelete" }}
 {{- $mountsMailSecret := and (include "facteur.mailSecret" .) (or (not $cluster) (include "facteur.hasApi" .)) }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -30,8 +32,8 @@ spec:
     start: 1
   minReadySeconds: {{ ternary 0 .Values.storage.minReadySeconds (eq (int .Values.storage.replicas) 1) }}
   updateStrategy:
-    type: {{ .Values.storage.updateStrategy }}
-    {{- if eq .Values.storage.updateStrategy "RollingUpdate" }}
+    type: {{ $strategy }}
+    {{- if eq $strategy "RollingUpdate" }}
     rollingUpdate:
       partition: {{ .Values.storage.partition }}
     {{- end }}
@@ -80,6 +82,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            - name: FACTEUR_STOPPED_NODES_FILE
+              value: /etc/facteur/stopped/nodes
             {{- if $cluster }}
             - name: FACTEUR_CLUSTER__ADVERTISE
               value: $(POD_NAME).{{ include "facteur.nodesService" . }}:7700
@@ -114,6 +118,9 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            - name: stopped-nodes
+              mountPath: /etc/facteur/stopped
+              readOnly: true
             {{- if $cluster }}
             - name: tls
               mountPath: /etc/facteur/tls
@@ -136,9 +143,12 @@ spec:
             - name: {{ $volume }}
               mountPath: /{{ $volume }}
             {{- end }}
-      {{- $files := or (include "facteur.extraVolumes" .Values.storage) .Values.sieveScripts $claims }}
-      {{- if or $cluster $mountsMailSecret $files }}
       volumes:
+        - name: stopped-nodes
+          configMap:
+            name: {{ include "facteur.stoppedName" . }}
+            # A rollback to an older chart deletes it before the pods are replaced.
+            optional: true
         {{- if $cluster }}
         - name: tls
           projected:
@@ -163,7 +173,6 @@ spec:
           persistentVolumeClaim:
             claimName: {{ $claim }}
         {{- end }}
-      {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

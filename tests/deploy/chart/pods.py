@@ -240,8 +240,15 @@ class Cluster:
             volumes.writable(folder, group)
         else:
             folder = self.folder / pod.box / volume["name"]
-            volumes.show(folder, volumes.files_of(volume, self.secrets), group)
+            volumes.show(folder, self.files_of(volume), group)
         return folder
+
+    def files_of(self, volume: Object) -> volumes.Files:
+        """The files that a volume takes from a ConfigMap or from Secrets."""
+        if "configMap" not in volume:
+            return volumes.files_of(volume, self.secrets)
+        data = self.manifests.one("ConfigMap", volume["configMap"]["name"])["data"]
+        return {key: text.encode() for key, text in data.items()}
 
     def change_secret(self, manifest: Object) -> None:
         """Updates a Secret, including its mounts in running pods."""

@@ -73,7 +73,8 @@ def test_storage_pods_mount_the_client_facing_secret(values: Values, secret: str
 
 def test_certificate_defaults_to_that_of_the_cluster_secret() -> None:
     spec = storage(render(merged(CLUSTER, API)))
-    required = spec["volumes"][0]["projected"]["sources"][0]["secret"]
+    [tls] = [each for each in spec["volumes"] if each["name"] == "tls"]
+    required = tls["projected"]["sources"][0]["secret"]
     assert {"server.pem", "server.key"} <= {item["path"] for item in required["items"]}
     assert "FACTEUR_TLS__CERT_FILE" not in variables(spec)
 

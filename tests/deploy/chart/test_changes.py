@@ -45,8 +45,16 @@ class Kubernetes(ThreadingHTTPServer):
             self.objects[f"{apps}/statefulsets/mail-facteur-storage"] = made
             for proxies in manifests.of_kind("Deployment"):
                 self.objects[f"{apps}/deployments/mail-facteur-proxy"] = proxies
+            self.objects[f"{core}/configmaps/mail-facteur-stopped"] = manifests.one("ConfigMap", "-stopped")
             claims = f"{core}/persistentvolumeclaims/data-mail-facteur-storage"
             self.objects |= {f"{claims}-{number}": claim for number in range(1, made["spec"]["replicas"] + 1)}
+
+    def run_pods(self, count: int, ready: list[int]) -> None:
+        """Serves this many storage pods, of which those with the given numbers are ready."""
+        for number in range(1, count + 1):
+            status = {"conditions": [{"type": "Ready", "status": str(number in ready)}]}
+            path = f"/api/v1/namespaces/{NAMESPACE}/pods/mail-facteur-storage-{number}"
+            self.objects[path] = {"kind": "Pod", "apiVersion": "v1", "status": status}
 
     def uninstall(self) -> None:
         """Removes everything but the volume."""
@@ -60,7 +68,7 @@ class Kubernetes(ThreadingHTTPServer):
         known: dict[str, Object] = {
             "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
             "/api": {"kind": "APIVersions", "versions": ["v1"]},
-            "/api/v1": resources("v1", "PersistentVolumeClaim", "ConfigMap", "Secret"),
+            "/api/v1": resources("v1", "PersistentVolumeClaim", "ConfigMap", "Secret", "Pod"),
             "/apis": {"kind": "APIGroupList", "groups": groups},
             "/apis/apps/v1": resources("apps/v1", "StatefulSet", "Deployment"),
         }
@@ -145,6 +153,42 @@ def test_unsafe_upgrade_is_rejected(kubernetes: Kubernetes, before: Values, afte
     with pytest.raises(helm_python.HelmError) as refused:
         upgrade(kubernetes, after)
     assert fix in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("ready", "before", "after"),
+    [
+        pytest.param([1, 2, 3], [], [2], id="one of a healthy cluster"),
+        pytest.param([1, 3], [], [2], id="the one that is down"),
+        pytest.param([1, 2, 3], [], [1, 2, 3], id="all"),
+        pytest.param([], [], [1, 2], id="without a quorum"),
+        pytest.param([], [1, 2, 3], [2, 3], id="starting the recovered node"),
+        pytest.param([1], [2, 3], [2, 3], id="unchanged"),
+        pytest.param([1], [2, 3], [], id="starting the others"),
+    ],
+)
+def test_nodes_can_be_stopped(kubernetes: Kubernetes, ready: list[int], before: list[int], after: list[int]) -> None:
+    kubernetes.install(replicas(3, stopped=before))
+    kubernetes.run_pods(3, ready)
+    upgrade(kubernetes, replicas(3, stopped=after))
+
+
+@pytest.mark.parametrize(
+    ("ready", "before", "after"),
+    [
+        pytest.param([1, 2, 3], [], [1, 2], id="two at once"),
+        pytest.param([2, 3], [], [2], id="another is down"),
+        pytest.param([2, 3], [1], [2], id="another has yet to start"),
+        pytest.param([1, 2, 3], [1], [2], id="another has yet to stop"),
+    ],
+)
+def test_stop_that_may_cost_a_quorum_is_rejected(
+    kubernetes: Kubernetes, ready: list[int], before: list[int], after: list[int]
+) -> None:
+    kubernetes.install(replicas(3, stopped=before))
+    kubernetes.run_pods(3, ready)
+    with pytest.raises(helm_python.HelmError, match="stopping node-2 may cost a quorum, because node-1 would be down"):
+        upgrade(kubernetes, replicas(3, stopped=after))
 
 
 def test_missing_secret_error_shows_how_to_create_it(kubernetes: Kubernetes) -> None:

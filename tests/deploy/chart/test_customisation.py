@@ -95,7 +95,7 @@ def test_values_of_an_older_chart_render_the_same(tmp_path: Path) -> None:
     """`helm upgrade --reuse-values` does not see the defaults of new values."""
     older = shutil.copytree(CHART, tmp_path / "facteur")
     defaults = yaml.safe_load((CHART / "values.yaml").read_text())
-    del defaults["podSecurity"]
+    del defaults["podSecurity"], defaults["storage"]["stopped"], defaults["storage"]["salvageClaim"]
     del defaults["monitoring"]["rules"]["exclude"], defaults["monitoring"]["rules"]["targetLabels"]
     for key in EXTRAS:
         del defaults["storage"][key], defaults["proxy"][key]

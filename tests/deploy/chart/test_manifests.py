@@ -465,7 +465,7 @@ def test_monitoring_objects_are_rendered_when_enabled(tmp_path: Path) -> None:
     dashboard = made.one("ConfigMap", "-some")
     assert dashboard["metadata"]["labels"]["grafana_dashboard"] == "1"
     assert dashboard["data"] == {"facteur-some.json": '{"a": "{{b}}"}'}
-    assert not render(SINGLE, chart).of_kind("ConfigMap")
+    assert [each["metadata"]["name"] for each in render(SINGLE, chart).of_kind("ConfigMap")] == ["mail-facteur-stopped"]
 
 
 def test_works_as_subchart(tmp_path: Path) -> None:
