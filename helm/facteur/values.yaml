@@ -34,8 +34,8 @@ storage:
   # Number of storage nodes that bootstrapped the cluster: 1 or 3. Immutable. 0 selects 1 for one replica and 3
   # otherwise, so set it to 1 when scaling up a standalone server.
   initialNodes: 0
-  # IDs of the storage nodes removed with `facteur node decommission`. An upgrade that would scale down any other node
-  # is rejected.
+  # Numbers of the storage pods that were removed with `facteur node decommission` or never joined: 5 for `node-5`,
+  # whatever its ID in `facteur cluster members`. An upgrade that would scale down any other pod is rejected.
   decommissioned: []
   # Numbers of the storage pods that run no server, so that `facteur recover`, `repair` and `salvage` can run in them: 2
   # for `node-2`. A change restarts no other pod, and rolling updates pause while any is listed.

@@ -19,7 +19,7 @@
 {{- /* A stale entry would let a later upgrade scale that node down while it holds mail. */ -}}
 {{- range .Values.storage.decommissioned -}}
 {{- if le (int .) $replicas -}}
-{{- fail (printf "storage.decommissioned: node-%d was decommissioned and would be started again: delete its old volume with `kubectl delete pvc -n %s data-%s-%d` if it still exists, then remove the ID from the list, for example with --set-json 'storage.decommissioned=[]'" (int .) $.Release.Namespace (include "facteur.storageName" $) (int .)) -}}
+{{- fail (printf "storage.decommissioned: node-%d was decommissioned and would be started again: delete its old volume with `kubectl delete pvc -n %s data-%s-%d` if it still exists, then remove its number from the list, for example with --set-json 'storage.decommissioned=[]'" (int .) $.Release.Namespace (include "facteur.storageName" $) (int .)) -}}
 {{- end -}}
 {{- end -}}
 {{- range .Values.storage.stopped -}}
@@ -206,7 +206,7 @@
 {{- range $root.Values.storage.decommissioned }}{{ $out = append $out (int .) }}{{ end -}}
 {{- range $id := untilStep (int $before.spec.replicas) (int $root.Values.storage.replicas) -1 -}}
 {{- if not (has $id $out) -}}
-{{- fail (printf "storage.replicas: node-%d would be stopped while it still holds replicas: run `kubectl exec -n %s %s-1 -- facteur node decommission node-%d --reuse-name`, then add it to storage.decommissioned" $id $root.Release.Namespace $before.metadata.name $id) -}}
+{{- fail (printf "storage.replicas: node-%d would be stopped while it may hold replicas: run `kubectl exec -n %s %s-1 -- facteur node decommission node-%d --reuse-name`; when that succeeds, or reports \"no such node\" because the pod never joined, add --set 'storage.decommissioned={%s}'" $id $root.Release.Namespace $before.metadata.name $id (append $out $id | join ",")) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
