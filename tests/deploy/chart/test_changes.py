@@ -211,6 +211,15 @@ def test_volume_records_initial_node_count(kubernetes: Kubernetes) -> None:
     upgrade(kubernetes, GREW)
 
 
+def test_first_installation_is_corrected_without_its_stateful_set(kubernetes: Kubernetes) -> None:
+    """The manual's remedy for pods that have never been ready, which a rolling update does not replace."""
+    kubernetes.install(merged(CLUSTER, {"image": {"tag": "typo"}}))
+    kubernetes.uninstall()
+    corrected = replicas(3, sharedMachines=True)
+    made = yaml.safe_load(upgrade(kubernetes, corrected)["facteur/templates/storage.yaml"])
+    assert made == render(corrected).one("StatefulSet")
+
+
 def test_reinstall_requires_all_nodes(kubernetes: Kubernetes) -> None:
     kubernetes.install(CLUSTER)
     kubernetes.uninstall()
