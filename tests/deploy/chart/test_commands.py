@@ -20,7 +20,7 @@ BEFORE: Values = {"tls": {"clusterSecret": "facteur-tls"}}
 
 def helm_commands() -> list[str]:
     """Every `helm install` and `helm upgrade` command in the pages."""
-    lines = [line for page in PAGES for line in (REPOSITORY / page).read_text().splitlines()]
+    lines = [line.strip() for page in PAGES for line in (REPOSITORY / page).read_text().splitlines()]
     return sorted({line for line in lines if re.match(r"helm (install|upgrade) ", line)})
 
 
@@ -28,6 +28,8 @@ def helm_commands() -> list[str]:
 def test_documented_commands_render(command: str) -> None:
     words = shlex.split(command)
     values: Values = BEFORE if "reuse-values" in command else {}
+    if "storage.stopped" in command:
+        values = CLUSTER
     for option, argument in pairwise(words):
         if option == "--set":
             values = merged(values, helm_python.parse_set_string(argument))
