@@ -57,6 +57,13 @@ impl Site {
             let ended = server.administer(&["offload", "run"], "");
             ended.text().starts_with("Offloaded 1 message").then_some(())
         });
+        client.ok("SELECT INBOX");
+        client.ok("SEARCH BODY new");
+        wait::until("the full-text index", || {
+            let shown = server.admin_ok(&["group", "show-text-index", "1", "--output", "json"]);
+            let shown: serde_json::Value = serde_json::from_str(&shown).ok()?;
+            (shown[0]["messages"] == 3).then_some(())
+        });
         // A node that is close to its reserve does not wait for the sweep.
         let free = Program::new("df")
             .arguments(["--output=avail", "--block-size=1M"])
@@ -67,7 +74,7 @@ impl Site {
             .last()
             .and_then(|free| free.parse().ok())
             .expect("a size");
-        for (reserve, is_short) in [(free * 5 / 6, true), (16, false)] {
+        for (reserve, is_short) in [(free * 3 / 4, true), (16, false)] {
             server.stop();
             server
                 .reconfigure(|options| options.set("storage", "reserve_bytes", &format!("\"{reserve}MiB\"")));
@@ -185,4 +192,16 @@ fn clients_get_past_a_lost_message() {
     client.ok("SELECT INBOX");
     let refused = client.run("FETCH 1:3 BODY[]").expect("a tagged response");
     assert!(format!("{refused:?}").contains("CORRUPTION"), "{refused:?}");
+}
+
+#[test]
+fn the_full_text_index_answers_without_the_bucket() {
+    let site = Site::new();
+    site.objects()
+        .iter()
+        .for_each(|object| fs::remove_file(object).expect("removed"));
+    let mut client = Imap::login(site.server.access());
+    client.ok("SELECT INBOX");
+    assert_eq!(client.ok("SEARCH BODY new").lines()[0], "* SEARCH 1 3");
+    assert!(client.run("FETCH 2 BODY[]").is_err(), "the message is readable");
 }

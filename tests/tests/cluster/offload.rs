@@ -1,10 +1,11 @@
 //! Old mail in S3 and in a directory, as an operator sets it up, repairs it and leaves it.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::damage::files;
 use cluster_tests::network::Party;
 use cluster_tests::s3::{Gateway, S3};
 use cluster_tests::server::ACCOUNTS;
@@ -46,15 +47,6 @@ fn to_directory(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
         .set("offload", "destination", &format!("{:?}", scratch.join("old")))
         .set("offload", "after", "\"0\"")
         .set("offload", "pack_bytes_min", "\"1B\"")
-}
-
-fn files(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory)
-        .expect("a directory")
-        .map(|entry| entry.expect("an entry").path());
-    entries
-        .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
-        .collect()
 }
 
 fn packs(scratch: &Scratch) -> Vec<PathBuf> {

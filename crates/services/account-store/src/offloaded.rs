@@ -7,7 +7,6 @@ mod read_ahead;
 mod requests;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -22,11 +21,9 @@ use topology::FeatureLevel;
 
 use crate::pack_map::Place;
 use crate::store::AccountStore;
-use read_ahead::{Flight, Pending, ReadAhead};
+use read_ahead::{Flight, ReadAhead};
 use requests::{REQUEST_TIME, ReadFailure, Requests};
 
-/// How long a reader waits for a body that is being read ahead, before it makes its own request. That would hardly be faster.
-const AHEAD_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Number of requests that read ahead at once.
 const AHEAD_REQUESTS_MAX: usize = 16;
 
@@ -209,16 +206,26 @@ impl AccountStore {
 
     async fn fill_cache(&self, account: AccountId, blob: BlobId, place: &Place) -> Result<(), StoreError> {
         let ahead = &self.recalls().ahead;
-        if let Some(Pending { mut ended, is_ahead }) = ahead.pending(account, place) {
-            // Another reader may be stalled by its client. The channel only ever closes.
-            let limit = if is_ahead { AHEAD_WAIT_MAX } else { REQUEST_TIME };
-            drop(timeout(limit, ended.changed()).await);
+        let is_cached = || self.content_store().is_cached(blob);
+        let mut pending = ahead.pending(account, place);
+        if let Some(mut other_reader) = pending.take_if(|pending| !pending.is_ahead) {
+            // It may be stalled by its client. The channel only ever closes.
+            drop(timeout(REQUEST_TIME, other_reader.ended.changed()).await);
         }
-        if self.content_store().is_cached(blob) {
+        if is_cached() {
             return Ok(());
         }
         let _flight = ahead.begin(account, place, self.cold_tier()?.cache_bytes);
-        let body = self.read_body(account, blob, place).await;
+        // A read-ahead may be queued behind others, so the reader asks too, and takes whichever arrives first.
+        let read_ahead = async {
+            drop(pending?.ended.changed().await);
+            is_cached().then_some(())
+        };
+        let body = tokio::select! {
+            biased;
+            Some(()) = read_ahead => return Ok(()),
+            body = self.read_body(account, blob, place) => body,
+        };
         self.cache(vec![body.map_err(|_| StoreError::OffloadUnavailable)?])
             .await
     }

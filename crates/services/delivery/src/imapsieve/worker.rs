@@ -35,6 +35,8 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// Number of attempts after which an unreadable message is skipped.
 const ATTEMPTS_MAX: u32 = 32;
+/// Likewise for an offloaded one, after about 25 seconds: the account's later events wait meanwhile.
+const OFFLOADED_ATTEMPTS_MAX: u32 = 8;
 
 impl ImapSieve {
     /// Runs scripts on queued events until the token is cancelled. The router looks up the users who caused them.
@@ -71,10 +73,7 @@ impl ImapSieve {
         while self.store.replication().leads(queue.group) {
             // The semaphore is never closed.
             let permit = permits.acquire().await;
-            let error = match self
-                .handle_next_event(router, queue, failures >= ATTEMPTS_MAX)
-                .await
-            {
+            let error = match self.handle_next_event(router, queue, failures).await {
                 Ok(Some(pause)) => {
                     drop(permit);
                     failures = 0;
@@ -95,12 +94,12 @@ impl ImapSieve {
     }
 
     /// Works on the oldest event of an account for one turn, and returns the pause before the next. Returns `None` if there is no
-    /// event, or the account is not active. With `give_up`, unreadable messages are skipped.
+    /// event, or the account is not active. After enough `failures`, unreadable messages are skipped.
     async fn handle_next_event(
         &self,
         router: &Router,
         queue: AccountQueue,
-        give_up: bool,
+        failures: u32,
     ) -> Result<Option<Duration>, StoreError> {
         let query = |rows: &dyn ReadRows| match read::is_active(rows)? {
             true => Ok(read::next_imapsieve_event(rows)?),
@@ -119,7 +118,9 @@ impl ImapSieve {
             store: &self.store,
             account: queue.account,
         };
-        let untouched = self.run_scripts_for_event(router, owner, &event, give_up).await?;
+        let untouched = self
+            .run_scripts_for_event(router, owner, &event, failures)
+            .await?;
         self.dequeue_messages(queue.account, event.number, untouched)
             .await?;
         Ok(Some(Duration::ZERO))
@@ -131,7 +132,7 @@ impl ImapSieve {
         router: &Router,
         owner: Owner<'_>,
         event: &ImapSieveEvent,
-        give_up: bool,
+        failures: u32,
     ) -> Result<UidSet, StoreError> {
         let Some(sieve) = self.filter.sieve() else {
             return Ok(event.uids.clone());
@@ -167,7 +168,7 @@ impl ImapSieve {
                 Ok((Outcome::Done, _)) => continue,
                 Ok((Outcome::Gone | Outcome::Untouched | Outcome::Aborted(_), _)) => {}
                 Ok((Outcome::Failed(fault), _)) => sieve.log_script_error(owner.account, &fault),
-                Err(error) if give_up && error.kind() == ErrorKind::Internal => {
+                Err(error) if gives_up(&error, failures) => {
                     tracing::warn!(
                         account = %owner.account, uid = uid.get(), %error,
                         "failed to run IMAPSIEVE scripts; skipping the message"
@@ -200,6 +201,13 @@ impl ImapSieve {
             .propose_for(Subject::Account(account), None, settle)
             .await
             .map(drop)
+    }
+}
+
+fn gives_up(error: &StoreError, failures: u32) -> bool {
+    match error {
+        StoreError::OffloadUnavailable => failures >= OFFLOADED_ATTEMPTS_MAX,
+        error => error.kind() == ErrorKind::Internal && failures >= ATTEMPTS_MAX,
     }
 }
 

@@ -326,7 +326,7 @@ async fn a_body_search_reads_ahead_and_works_with_any_cache() {
     let messages: Vec<_> = (1..=512)
         .map(|number| mail("old", &format!("text {number} end")))
         .collect();
-    for (cache_bytes, requests) in [(64 * MIB, 1..40), (8 * 1024, 100..513)] {
+    for (cache_bytes, requests) in [(64 * MIB, 1..50), (8 * 1024, 100..513)] {
         let adjust = |options: &mut MachineOptions| {
             options.node.offload.as_mut().expect("enabled").tier.cache_bytes = cache_bytes;
         };
