@@ -7,7 +7,8 @@ use anyhow::Result;
 use crate::{run, suites, test_build};
 
 /// The tests that replace one binary with the other.
-const TESTS: [&str; 2] = [
+const TESTS: [&str; 3] = [
+    "takeover::a_restore_takes_the_recovered_history_although_old_nodes_wrote_later",
     "upgrade::the_next_version_comes_and_goes_without_a_failed_command",
     "upgrade::each_version_refills_a_node_of_the_other",
 ];

@@ -329,6 +329,9 @@ pub struct RecoverArguments {
     /// Skip the confirmation prompt; the value must be this node's name, e.g. `node-3`
     #[arg(long, value_name = "NODE", conflicts_with = "yes")]
     pub confirm: Option<String>,
+    /// Recover even if the cluster still runs or was recovered elsewhere, which stops its nodes permanently
+    #[arg(long)]
+    pub force: bool,
     #[command(flatten)]
     pub consent: ConsentArguments,
 }

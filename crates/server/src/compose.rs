@@ -11,6 +11,7 @@ pub(crate) mod checks;
 pub mod clients;
 pub mod connections;
 mod external_auth;
+mod fencing;
 mod frontends;
 mod gauges;
 mod health;
@@ -20,6 +21,7 @@ pub(crate) mod listeners;
 mod maintenance;
 mod moved_nodes;
 mod mta_sockets;
+pub mod original;
 mod rspamd;
 pub mod server;
 pub mod static_topology;
@@ -91,7 +93,10 @@ impl ProcessContext {
         let certificates = Certificates::open(&settings, &data, topology.is_networked())?;
         let known = TopologyCache::default();
         let cached = known.clone();
-        let cluster = OwnCluster::new(move || cached.get().map(|topology| topology.cluster));
+        let cluster = OwnCluster::new(
+            move || cached.get().map(|known| (known.cluster, known.takeover)),
+            settings.server.roles.contains(&Role::Storage),
+        );
         Ok(Self {
             settings,
             data,

@@ -11,6 +11,7 @@ mod machine;
 pub mod options;
 pub mod probes;
 mod serve;
+mod stopped;
 
 pub use machine::Machine;
 pub use serve::{Build, Greeter, ServeOptions, UNOPTIMISED_WARNING, runtime, serve};

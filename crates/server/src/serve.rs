@@ -22,7 +22,7 @@ use crate::compose::ProcessContext;
 use crate::compose::addresses::Addresses;
 use crate::compose::checks::{CheckSettings, Launch};
 use crate::compose::server::Server;
-use crate::{compose, options};
+use crate::{compose, options, stopped};
 
 /// How long blocking threads may keep running after everything else has stopped.
 const BLOCKING_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -75,7 +75,11 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
     options::check(&settings)?;
     let runtime = runtime(&settings)?;
     let outcome = runtime.block_on(Box::pin(serve_with(inputs, settings)));
-    runtime.shutdown_timeout(BLOCKING_SHUTDOWN_TIMEOUT);
+    match outcome.is_ok() {
+        true => runtime.shutdown_timeout(BLOCKING_SHUTDOWN_TIMEOUT),
+        // Nothing was stopped in order. A task on a thread of its own panics if it uses a timer of a runtime that shuts down.
+        false => std::mem::forget(runtime),
+    }
     observability::flush_log();
     outcome
 }
@@ -163,6 +167,7 @@ async fn start(
     name: &NodeName,
     metrics: Option<Metrics>,
 ) -> Result<Server, Failure> {
+    stopped::wait_while_listed(&settings).await?;
     let marker = DataDirMarker::of(&settings, name.as_str());
     if let Some(marker) = &marker {
         marker.check()?;
@@ -204,6 +209,7 @@ async fn run_until_stopped(
 ) -> Result<(), Failure> {
     let (started, mut is_announced) = (server.started(), false);
     let log_files = Bulkhead::new(1);
+    let mut listed = Box::pin(stopped::until_listed(server.context().settings.clone()));
     loop {
         // All branches are cancel-safe: they wait on a token or receive from queues.
         let request = tokio::select! {
@@ -217,9 +223,11 @@ async fn run_until_stopped(
             failure = server.failed() => {
                 tracing::error!(reason = failure.lines().join("; "), "a component failed; exiting");
                 notify(State::Stopping);
+                server.abort();
                 return Err(failure);
             }
             request = signals.next() => request,
+            () = &mut listed => Request::Stop,
         };
         match request {
             Request::Stop => break,

@@ -253,6 +253,10 @@ class Cluster:
     def change_secret(self, manifest: Object) -> None:
         """Updates a Secret, including its mounts in running pods."""
         self.secrets.apply(manifest)
+        self.update_mounts()
+
+    def update_mounts(self) -> None:
+        """Shows the current Secrets and ConfigMaps to the running pods."""
         for pod in self.pods.values():
             for volume in pod.spec.get("volumes", []):
                 if "emptyDir" not in volume:

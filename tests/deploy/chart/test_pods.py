@@ -121,3 +121,20 @@ def test_standalone_server_grows_into_cluster(
     cluster.apply(render(merged(secured, {"storage": {"replicas": 3, "initialNodes": 1}})))
     server = Server(host, (tmp_path / "pki/ca.pem").read_text())
     assert set(writer.stored) <= set(server.numbers())
+
+
+def test_stopped_pod_stays_live_and_frees_its_volume(cluster: Cluster, chosen_image: Values) -> None:
+    name = "mail-facteur-storage-1"
+    cluster.apply(render(chosen_image))
+    add_account(cluster)
+    cluster.manifests = render(merged(chosen_image, {"storage": {"stopped": [1]}}))
+    template = cluster.pods[name].template
+    cluster.delete(name)
+    cluster.start(name, template)
+    pod = cluster.pods[name]
+    wait_until(lambda: "stopped" in (pod.probe_failure("readinessProbe") or ""), "the pod reports its state", 30)
+    assert pod.answers("livenessProbe")
+    assert ADDRESS in cluster.execute(name, "facteur", "salvage", "--to", "/data/salvaged")
+    cluster.manifests = render(chosen_image)
+    cluster.update_mounts()
+    cluster.wait_ready()

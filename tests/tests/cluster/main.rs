@@ -22,6 +22,7 @@ mod security;
 mod sending;
 mod sessions;
 mod slots;
+mod takeover;
 mod teams;
 mod text_index;
 mod three_nodes;

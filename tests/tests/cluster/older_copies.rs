@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use super::disaster::small;
 
 /// Stops a node, copies its data directory, and starts it again.
-fn take_snapshot(node: &mut Server) -> Scratch {
+pub(super) fn take_snapshot(node: &mut Server) -> Scratch {
     let snapshot = Scratch::new();
     node.stop();
     let copy = Program::new("cp").arguments(["-a"]);
@@ -18,31 +18,31 @@ fn take_snapshot(node: &mut Server) -> Scratch {
     snapshot
 }
 
-fn restore(node: &mut Server, snapshot: &Scratch) {
+pub(super) fn restore(node: &mut Server, snapshot: &Scratch) {
     node.kill();
     std::fs::remove_dir_all(node.data()).expect("removed");
     let copy = Program::new("cp").arguments(["-a"]);
     copy.arguments([snapshot.join("data"), node.data()]).succeed();
 }
 
-fn login(cluster: &Cluster) -> Imap {
+pub(super) fn login(cluster: &Cluster) -> Imap {
     let access = cluster.access();
     wait::until("a login", || Imap::try_login(access, &access.user).ok())
 }
 
-fn append(cluster: &Cluster, subject: &str, count: usize) -> Vec<Vec<u8>> {
+pub(super) fn append(cluster: &Cluster, subject: &str, count: usize) -> Vec<Vec<u8>> {
     let message = |number| mail::message(&format!("{subject}-{number}"), "text");
     let messages: Vec<_> = (0..count).map(message).collect();
     login(cluster).append_all("INBOX", &messages);
     messages
 }
 
-fn stored(cluster: &Cluster) -> Vec<Vec<u8>> {
+pub(super) fn stored(cluster: &Cluster) -> Vec<Vec<u8>> {
     let stored = login(cluster).dump("INBOX").into_iter();
     stored.map(|stored| stored.body).collect()
 }
 
-fn await_problem(node: &Server, text: &str) {
+pub(super) fn await_problem(node: &Server, text: &str) {
     wait::until(text, || {
         let doctor = node.administer(&["doctor"], "");
         let words = doctor.text().split_whitespace().collect::<Vec<_>>().join(" ");

@@ -125,7 +125,10 @@ pub(crate) fn explain_failure(
     let text = format!("nothing could be checked: {}", error.line());
     let command = host::pod().map_or_else(
         || "systemctl status facteur".to_owned(),
-        |pod| format!("kubectl logs {pod}"),
+        |pod| match host::namespace() {
+            Some(namespace) => format!("kubectl -n {namespace} logs {pod}"),
+            None => format!("kubectl logs {pod}"),
+        },
     );
     let problem = Problem::new(Check::Nodes, &text, Fix::new(advice, command));
     let state = |check| match check == Check::Nodes {

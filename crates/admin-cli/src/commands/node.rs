@@ -379,14 +379,16 @@ async fn await_empty(
     begun: &topology::CommandApplied,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
-    let mut progress = Progress::begin("replicas moved", console);
+    let (mut progress, mut reported) = (Progress::begin("replicas moved", console), None);
     loop {
         let snapshot = ClusterSnapshot::take(service).await?;
         if snapshot.topology.epoch >= begun.epoch {
             snapshot.check_leaving(id)?;
         }
-        let remaining = replicas_left(&snapshot, id);
-        progress.show(&remaining, console)?;
+        let (remaining, obstacle) = (replicas_left(&snapshot, id), snapshot.obstacle_to_leaving(id));
+        if obstacle.is_none() {
+            progress.show(&remaining, console)?;
+        }
         if remaining.is_empty() {
             progress.end();
             return Ok(());
@@ -395,6 +397,17 @@ async fn await_empty(
         if snapshot.pending_changes(&observed).is_empty() {
             let blocked = snapshot.pending_changes(&observed.ignoring_space());
             check_moves(&snapshot, &snapshot, &blocked)?;
+        }
+        if obstacle != std::mem::replace(&mut reported, obstacle)
+            && let Some(obstacle) = obstacle
+        {
+            // The pause would distort the rate.
+            std::mem::replace(&mut progress, Progress::begin("replicas moved", console)).end();
+            writeln!(
+                console.errors,
+                "facteur: waiting, because {} (doctor)",
+                snapshot.describe(obstacle)
+            )?;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -1,14 +1,18 @@
 //! `facteur recover`: bootstraps a new cluster from the last surviving storage node.
 
+use std::time::Duration;
+
 use admin_cli::{Answer, TerminalPrompt};
 use data_dir::DataDir;
 use data_dir::completeness::{self, MissingPart};
 use host::exit::{Exit, Failure, OrExit};
 use host::output;
 use mailstore::plural::counted;
-use replicas::Placement;
+use replicas::{Contradiction, Placement};
 use server::Build;
+use server::compose::original::{self, Witnessed};
 use server::compose::{ProcessContext, last_node};
+use settings::Settings;
 
 use crate::arguments::{RecoverArguments, SettingsArguments};
 use crate::commands;
@@ -17,7 +21,7 @@ use crate::commands;
 ///
 /// # Errors
 ///
-/// Fails if it is not confirmed, or if some group has no replica on this node.
+/// Fails if it is not confirmed, if the cluster still runs, or if some group has no replica on this node.
 pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Build) -> Result<(), Failure> {
     let configured = commands::load(arguments, None)?;
     let settings = last_node::alone(configured.clone());
@@ -30,7 +34,15 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     check_complete(&placement)?;
     warn_of_awaited_nodes(&context);
     confirm(&placement, recover)?;
-    let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement)))?;
+    let witnessed = runtime.block_on(Box::pin(ask_witnesses(
+        &context,
+        &configured,
+        build,
+        recover.force,
+    )))?;
+    let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement, witnessed)))?;
+    // A backup destination that hangs may still occupy a thread.
+    runtime.shutdown_background();
     if renewed == 0 {
         return output::print(&format!(
             "{} is now a single-node cluster, but it has no accounts. If another node holds the mail, do not start this one, which \
@@ -39,8 +51,8 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
         ));
     }
     output::print(&format!(
-        "{} is now a single-node cluster with {}. Stop the other storage nodes, then start it as usual.\nNever \
-         restart them with their old data. New nodes must start with empty data directories, and with this node in \
+        "{} is now a single-node cluster with {}. Start it as usual.\nNever \
+         restart the other storage nodes with their old data. New nodes must start with empty data directories, and with this node in \
          `cluster.seeds`: otherwise they may bootstrap another cluster.\n",
         context.name.as_str(),
         counted(renewed, "account")
@@ -103,12 +115,84 @@ fn loss(placement: &Placement, name: &str) -> String {
     )
 }
 
-async fn force_single_node(context: &ProcessContext, placement: Placement) -> Result<u64, Failure> {
-    let (storage, _) = last_node::start(context, placement, consensus::GapPolicy::Refuse).await?;
-    let recovered = storage.replicas.force_single_voter().await;
+/// Returns what the witnesses know. Unless forced, fails if the cluster still runs.
+async fn ask_witnesses(
+    context: &ProcessContext,
+    configured: &Settings,
+    build: &Build,
+    force: bool,
+) -> Result<Witnessed, Failure> {
+    let (disk, mut witnessed) = (context.data.disk(), Witnessed::default());
+    witnessed.is_overruled = force;
+    // A recovery depends on neither file.
+    if let Ok(Some(Contradiction::Superseded(takeover))) = replicas::recorded_contradiction(&*disk) {
+        witnessed.takeover = takeover;
+    }
+    let Ok(Some(known)) = replicas::persisted_topology(&*disk) else {
+        output::print_error(
+            "warning: this node does not know its cluster's ID, so it cannot check whether that still runs",
+        );
+        return Ok(witnessed);
+    };
+    witnessed
+        .ask_nodes(configured, &context.data, build, &known)
+        .await;
+    let announce_wait = |time: Duration| {
+        output::print_error(&format!(
+            "waiting up to {} seconds for a node that still uses the backup",
+            time.as_secs()
+        ));
+    };
+    let should_wait = !force && witnessed.signs_of_life.is_empty();
+    witnessed
+        .ask_backup(configured, &known, should_wait.then_some(&announce_wait))
+        .await;
+    for witness in &witnessed.unasked {
+        output::print_error(&format!("warning: failed to ask {witness}"));
+    }
+    if force || witnessed.signs_of_life.is_empty() {
+        return Ok(witnessed);
+    }
+    let line = format!(
+        "the cluster is still running: {}; nothing was changed",
+        witnessed.signs_of_life.join(", ")
+    );
+    Err(Failure::new(Exit::TemporaryFailure, line).advise(
+        "stop its storage nodes first. To rehearse on a copy, cut the copy off from them and from the backup destination, and keep \
+         it so. With --force, the recovery stops those nodes permanently",
+    ))
+}
+
+async fn force_single_node(
+    context: &ProcessContext,
+    placement: Placement,
+    witnessed: Witnessed,
+) -> Result<u64, Failure> {
+    let (storage, _, takeover) =
+        last_node::start(context, placement, consensus::GapPolicy::Refuse, &witnessed).await?;
+    let recovered = storage.replicas.force_single_voter(takeover).await;
     recovered.or_exit(Exit::Software, "topology")?;
-    let renewed = storage.node.renew_uid_validity().await;
-    let renewed = renewed.or_exit(Exit::Software, "accounts");
+    let renewed = async {
+        let renewed = storage
+            .node
+            .renew_uid_validity()
+            .await
+            .or_exit(Exit::Software, "accounts")?;
+        if let Some(last) = witnessed.last_group {
+            let created = storage.replicas.create_lost_groups(last, takeover).await;
+            created.or_exit(Exit::Software, "topology")?;
+        }
+        let finished = storage.replicas.record_contradiction(None).await;
+        finished.or_exit(Exit::Io, "recover").map(|()| renewed)
+    };
+    let renewed = renewed.await;
     storage.close().await;
+    if let Some(known) = context.known.get().filter(|_| renewed.is_ok())
+        && let Err(cause) = original::record_takeover(&context.settings, &known, takeover).await
+    {
+        output::print_error(&format!(
+            "warning: failed to record the recovery at the backup destination: {cause}"
+        ));
+    }
     renewed
 }

@@ -42,6 +42,11 @@ pub fn run(arguments: &SettingsArguments, repair: &RepairArguments) -> Result<()
             agreed.or_exit(Exit::Usage, "repair")?;
             plan.apply(policy.into()).or_exit(Exit::Io, "repair")?;
             output::print("the log was repaired\n")?;
+            if settings.backup.destination.is_some() {
+                output::print_error(
+                    "note: if the backup has discarded entries, the server refuses to start until `facteur recover` has run",
+                );
+            }
             missing.settle(&data, &settings, repair)
         }
     }

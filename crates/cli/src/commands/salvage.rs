@@ -121,7 +121,9 @@ async fn write_all(
     placement: Placement,
     salvage: &SalvageArguments,
 ) -> Result<Summary, Failure> {
-    let (storage, gaps) = last_node::start(context, placement, consensus::GapPolicy::Skip).await?;
+    let witnessed = Default::default();
+    let (storage, gaps, _) =
+        last_node::start(context, placement, consensus::GapPolicy::Skip, &witnessed).await?;
     let mut summary = Summary::new(salvage.output, salvage.dry_run);
     for group in storage.node.groups() {
         let mut to = salvage.to.clone();

@@ -6,12 +6,14 @@
 //! The crate deliberately does no I/O: its callers collect the reports. Start reading at `state.rs`, then `quorum.rs`.
 #![deny(missing_docs)]
 
+mod obstacles;
 mod plans;
 mod quorum;
 mod refusal;
 mod state;
 mod voters;
 
+pub use obstacles::Obstacle;
 pub use plans::{RebalancePlan, ReplicaChange};
 pub use quorum::{Counting, Disruption};
 pub use refusal::{Refusal, format_groups};

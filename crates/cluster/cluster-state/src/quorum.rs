@@ -106,6 +106,8 @@ impl ClusterState {
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
             | Command::MarkDomainsLinked
+            | Command::MarkRolledBack
+            | Command::TakeOver(_)
             | Command::IssueApiToken(..)
             | Command::AddApiToken(_)
             | Command::RevokeApiToken(_)

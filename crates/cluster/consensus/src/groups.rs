@@ -210,6 +210,17 @@ impl<M: Machine> Groups<M> {
         force_single_voter(&self.parts.log, self.parts.node, replica, term_min).await
     }
 
+    /// Returns the last position in the log of a replica, which need not be running; zero if it has none.
+    pub fn logged_position(&self, replica: ReplicaId) -> crate::LogPosition {
+        let state = self.parts.log.group(wal::GroupId(replica.0)).state().ok();
+        let last = state.and_then(|state| state.last.or(state.purged));
+        last.map(|last| crate::LogPosition {
+            term: last.term.0,
+            index: last.index.0,
+        })
+        .unwrap_or_default()
+    }
+
     /// Returns the number of log entries of a replica, which dominates its startup time.
     pub fn logged_entries(&self, replica: ReplicaId) -> u64 {
         self.parts.log.group(wal::GroupId(replica.0)).entry_count()

@@ -13,12 +13,13 @@ pub(crate) mod processes;
 pub(crate) mod redundancy;
 mod services;
 
+use crate::kubernetes::Workstation;
 use crate::problem::Problem;
 use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 19] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 20] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -30,6 +31,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         services::problems,
         load::problems,
         redundancy::problems,
+        nodes::stalled_decommissions,
         nodes::differing_settings,
         certificates::problems,
         backups::problems,
@@ -39,5 +41,11 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         redundancy::missing_voters,
         processes::missing_reports,
     ];
-    rules.iter().flat_map(|rule| rule(cluster)).collect()
+    let mut problems: Vec<Problem> = rules.iter().flat_map(|rule| rule(cluster)).collect();
+    if let Some(workstation) = Workstation::of(cluster) {
+        problems
+            .iter_mut()
+            .for_each(|problem| workstation.adapt(&mut problem.fix));
+    }
+    problems
 }

@@ -35,12 +35,24 @@ pub(crate) struct Process {
     /// Its pod, if it runs on Kubernetes.
     pub(crate) pod: Option<String>,
     pub(crate) settings_file: Option<String>,
+    pub(crate) is_storage: bool,
 }
 
 impl Process {
-    /// Returns a fix that restarts the process.
+    /// Returns a fix that restarts the process with corrected settings. Deleting storage pods could cost a quorum, and a rollout
+    /// replaces them safely.
     pub(crate) fn restart(&self, advice: impl Into<String>) -> Fix {
         match &self.pod {
+            Some(pod) if self.is_storage => Fix::new(
+                format!(
+                    "{} `helm upgrade` restarts the storage pods one at a time, so delete none. The command waits for that.",
+                    advice.into()
+                ),
+                format!(
+                    "kubectl rollout status statefulset {}",
+                    word(pod.rsplit_once('-').map_or(pod, |(set, _)| set))
+                ),
+            ),
             Some(pod) => Fix::new(advice, format!("kubectl delete pod {}", word(pod))),
             None => self.locally(advice, "systemctl restart facteur".to_owned()),
         }
@@ -51,8 +63,9 @@ impl Process {
         match &self.pod {
             Some(pod) => Fix::new(
                 format!(
-                    "{} The command shows why its pod does not run; `kubectl logs --previous` shows its last log.",
-                    advice.into()
+                    "{} The command shows why its pod does not run; `kubectl logs --previous {}` shows its last log.",
+                    advice.into(),
+                    word(pod)
                 ),
                 format!("kubectl describe pod {}", word(pod)),
             ),

@@ -9,6 +9,7 @@
 
 mod checks;
 mod fix;
+mod kubernetes;
 mod page;
 mod problem;
 #[cfg(test)]

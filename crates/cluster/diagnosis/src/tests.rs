@@ -363,3 +363,26 @@ fn node_that_all_others_refuse_blames_its_own_certificate() {
         "{texts:?}"
     );
 }
+
+#[test]
+fn commands_work_on_a_workstation_and_delete_no_storage_pod() {
+    let diagnosis = after(|state, processes| {
+        for (process, number) in processes.iter_mut().zip(1..) {
+            (process.pod, process.namespace) =
+                (Some(format!("mail-storage-{number}")), Some("post".to_owned()));
+        }
+        processes[2].offload = Some(rpc::OffloadReport::default());
+        state.topology.bucket_claim.phase = topology::OffloadPhase::Offloading;
+        state.topology.voters = 5;
+    });
+    let commands = Vec::from_iter(diagnosis.problems.iter().map(|problem| &*problem.fix.command));
+    let rollout = "kubectl -n post rollout status statefulset mail-storage";
+    assert_eq!(
+        commands,
+        [
+            rollout,
+            rollout,
+            "kubectl -n post exec -it mail-storage-1 -- facteur cluster members"
+        ]
+    );
+}

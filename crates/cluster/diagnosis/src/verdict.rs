@@ -150,6 +150,7 @@ impl Diagnosis {
             name: self.state.name(node),
             pod: known.and_then(|node| Some(node.address.split_once('.')?.0.to_owned())),
             settings_file: None,
+            is_storage: true,
         }
     }
 }
@@ -166,6 +167,7 @@ impl From<&ProcessReport> for Process {
             name: pod_name.unwrap_or(&report.name).clone(),
             pod: report.pod.clone(),
             settings_file: report.settings_file.clone(),
+            is_storage: report.has_role("storage"),
         }
     }
 }

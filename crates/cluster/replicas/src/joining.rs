@@ -2,9 +2,8 @@
 //!
 //! An empty data directory may mean a lost disk. Such a node must not resume its old replicas, whose votes and logs it
 //! has forgotten. So it asks all reachable nodes whether a cluster exists, and only bootstraps together with the listed
-//! nodes that have none either: all, or after a delay a majority, unless something shows that a cluster has existed.
-//! A node that only has seeds bootstraps only on an operator's command; the
-//! others then join it.
+//! nodes that have none either: all, or after a delay a majority. If a running process knows a cluster, or the node only has
+//! seeds, it bootstraps only on an operator's command.
 
 #[cfg(test)]
 mod tests;
@@ -32,6 +31,8 @@ use crate::replicas::{Placement, StartError};
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Delay before each request to replace a lost disk, for which the leader asks every node.
 const REPLACE_INTERVAL: Duration = Duration::from_secs(3);
+/// How long a node waits for a call from a proxy of an existing cluster, which retries twice a second.
+const WITNESS_DELAY: Duration = Duration::from_millis(1500);
 /// How long an empty majority waits for the other nodes, or for a call from a proxy of an existing cluster.
 const MAJORITY_DELAY: Duration = Duration::from_secs(5);
 /// Timeout of one request.
@@ -51,9 +52,14 @@ pub struct JoiningNode<'a> {
     report: &'a (dyn Fn(&str) + Sync),
     /// Whether it asks to replace a node of its name that had another disk.
     replaces_lost_disk: bool,
-    /// Returns whether there is a sign of an existing cluster.
-    has_seen_cluster: &'a (dyn Fn() -> bool + Sync),
+    /// Whether it has begun to join a cluster before.
+    has_begun_to_join: bool,
+    has_heard_of_cluster: HeardSignal,
+    began: Instant,
 }
+
+/// Returns whether a process of some cluster has called this node.
+type HeardSignal = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// What a node without replicas should do.
 #[derive(Debug, PartialEq, Eq)]
@@ -82,7 +88,9 @@ impl<'a> JoiningNode<'a> {
             bootstrap_requested: Arc::default(),
             report: &|_| {},
             replaces_lost_disk: false,
-            has_seen_cluster: &|| false,
+            has_begun_to_join: false,
+            has_heard_of_cluster: Arc::new(|| false),
+            began: Instant::now(),
         }
     }
 
@@ -101,11 +109,16 @@ impl<'a> JoiningNode<'a> {
         }
     }
 
-    /// Sets the test for a sign of an existing cluster: the node has begun to join one before, or a proxy has called.
+    /// Sets the signs of an existing cluster: the node has begun to join one before, or a process of one has called it.
     #[must_use]
-    pub fn having_seen_cluster(self, has_seen_cluster: &'a (dyn Fn() -> bool + Sync)) -> Self {
+    pub fn with_signs(
+        self,
+        has_begun_to_join: bool,
+        has_heard_of_cluster: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
         Self {
-            has_seen_cluster,
+            has_begun_to_join,
+            has_heard_of_cluster: Arc::new(has_heard_of_cluster),
             ..self
         }
     }
@@ -115,7 +128,11 @@ impl<'a> JoiningNode<'a> {
     pub fn services(&self) -> Services {
         let handler = JoiningHandler {
             name: self.name.clone(),
-            bootstrap_requested: self.has_only_seeds.then(|| Arc::clone(&self.bootstrap_requested)),
+            bootstrap_requested: self
+                .listed
+                .is_some()
+                .then(|| Arc::clone(&self.bootstrap_requested)),
+            has_heard_of_cluster: Arc::clone(&self.has_heard_of_cluster),
         };
         let mut services = Services::starting();
         services.add_topology(Arc::new(handler));
@@ -146,6 +163,10 @@ impl<'a> JoiningNode<'a> {
                     known.into_iter().for_each(|directory| newest.learn(directory));
                     return JoinDecision::Join;
                 }
+                let is_requested = self.bootstrap_requested.load(Ordering::Relaxed);
+                if is_requested && !self.has_only_seeds {
+                    self.pass_request_on().await;
+                }
                 // A cluster exists and has blocked this node.
                 if descriptions
                     .iter()
@@ -160,15 +181,16 @@ impl<'a> JoiningNode<'a> {
                         );
                     }
                 } else if let Some(listed) = &self.listed
-                    && self.may_bootstrap(listed, &descriptions, &mut majority_since)
+                    && self.may_bootstrap(listed, &descriptions, is_requested, &mut majority_since)
                 {
                     return JoinDecision::Bootstrap(Box::new(listed.clone()));
                 } else if self.has_only_seeds {
                     (self.report)(
                         "no cluster found at `cluster.seeds`; `facteur cluster init` bootstraps a new one",
                     );
-                } else if (self.has_seen_cluster)() {
-                    let reason = "the data directory is empty, but a cluster has existed; waiting for the nodes that have its data";
+                } else if !is_requested && (self.has_begun_to_join || self.is_cluster_known(&descriptions)) {
+                    let reason = "the data directory is empty, but a cluster has existed; waiting for the nodes that have its data. \
+                                  If none has, `facteur cluster init` bootstraps a new one";
                     (self.report)(reason);
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::warn!("{reason}");
@@ -188,24 +210,49 @@ impl<'a> JoiningNode<'a> {
         &self,
         listed: &Placement,
         descriptions: &[NodeDescription],
+        is_requested: bool,
         majority_since: &mut Option<Instant>,
     ) -> bool {
         if self.has_only_seeds {
-            return self.bootstrap_requested.load(Ordering::Relaxed);
+            return is_requested;
         }
         let others = descriptions
             .iter()
             .filter(|other| bootstraps_with(other, &self.name));
         let names: Vec<_> = others.map(|other| &other.name).chain([&self.name]).collect();
-        if listed.nodes.values().all(|node| names.contains(&&node.name)) {
-            return true;
+        // An empty cluster would bounce the mail of the real one's users.
+        let is_forbidden = !is_requested && self.is_cluster_known(descriptions);
+        if !is_forbidden && listed.nodes.values().all(|node| names.contains(&&node.name)) {
+            return is_requested || self.began.elapsed() >= WITNESS_DELAY;
         }
         // An empty majority may have lost its volumes, while a node that does not respond holds the mail.
-        if self.replaces_lost_disk || (self.has_seen_cluster)() || 2 * names.len() <= listed.nodes.len() {
+        let needs_all = !is_requested && (self.replaces_lost_disk || self.has_begun_to_join);
+        if is_forbidden || needs_all || 2 * names.len() <= listed.nodes.len() {
             *majority_since = None;
             return false;
         }
         majority_since.get_or_insert_with(Instant::now).elapsed() >= MAJORITY_DELAY
+    }
+
+    /// Returns whether a process of some cluster has called this node or another empty one.
+    fn is_cluster_known(&self, descriptions: &[NodeDescription]) -> bool {
+        (self.has_heard_of_cluster)() || descriptions.iter().any(|other| other.has_heard_of_cluster)
+    }
+
+    /// Gives an operator's command to the other listed nodes, without which this one has no quorum.
+    async fn pass_request_on(&self) {
+        let (nodes, command) = (self.nodes.seeds().await, codec::encode_command(&Command::Begin));
+        let submission = Submission {
+            command,
+            force: false,
+        };
+        // A node that misses it joins later.
+        join_all(
+            nodes
+                .iter()
+                .map(|node| tokio::time::timeout(REQUEST_TIMEOUT, node.submit(submission.clone()))),
+        )
+        .await;
     }
 
     /// Returns one response per reachable node.
@@ -326,8 +373,9 @@ fn bootstraps_with(other: &NodeDescription, name: &str) -> bool {
 /// The topology service of a node that has no replicas yet.
 struct JoiningHandler {
     name: String,
-    /// `None` when the cluster bootstraps automatically from `cluster.nodes`.
+    /// `None` for a node that `cluster.nodes` does not list.
     bootstrap_requested: Option<Arc<AtomicBool>>,
+    has_heard_of_cluster: HeardSignal,
 }
 
 #[async_trait::async_trait]
@@ -340,6 +388,7 @@ impl TopologyHandler for JoiningHandler {
             members: Vec::new(),
             clocks: None,
             excluded_at: None,
+            has_heard_of_cluster: (self.has_heard_of_cluster)(),
         }
     }
 
@@ -349,7 +398,7 @@ impl TopologyHandler for JoiningHandler {
             Ok(_) | Err(_) => return Err(StoreError::NotLeader { hint: None }),
         }
         let requested = self.bootstrap_requested.as_ref().ok_or(StoreError::unavailable(
-            "the cluster bootstraps automatically once enough of `cluster.nodes` are up",
+            "only a node of `cluster.nodes` can bootstrap the cluster",
         ))?;
         requested.store(true, Ordering::Relaxed);
         Ok(codec::encode_reply(&Ok(CommandApplied {

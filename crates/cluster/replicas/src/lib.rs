@@ -26,10 +26,10 @@ pub use environment::{BlockingWork, Environment, random};
 pub use joining::{JoinDecision, JoiningNode};
 pub use pool::Pool;
 pub use replicas::{
-    FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks, Peers, Placement,
-    PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext, Reporter,
-    StartError, StoredContentHandler, TOPOLOGY, check_membership, is_announcement_of, persisted_placement,
-    persisted_topology,
+    Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks,
+    Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext,
+    Reporter, StartError, StoredContentHandler, TOPOLOGY, check_membership, is_announcement_of,
+    persisted_placement, persisted_topology, recorded_contradiction,
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use slots::{RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};

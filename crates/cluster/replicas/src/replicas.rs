@@ -12,6 +12,7 @@ mod control;
 mod departure;
 mod disk_reserve;
 mod errors;
+mod fence;
 mod force_single_voter;
 mod generations;
 mod guard;
@@ -61,6 +62,7 @@ use quarantine::Quarantine;
 pub use content_handler::StoredContentHandler;
 pub use content_placement::ReplicaPlacement;
 pub use errors::StartError;
+pub use fence::{Contradiction, recorded_contradiction};
 pub(crate) use inspection::{GroupLeader, Members, voters_of};
 pub use membership::{check_membership, persisted_topology};
 pub use peers::{GrpcLinks, PeerLink, PeerLinks, Peers, RaftService};
@@ -113,6 +115,7 @@ struct Inner {
     /// Notified when `assigned` changes.
     departures: Notify,
     quarantine: Quarantine,
+    fence: fence::Fence,
     generations: Arc<Generations>,
     /// Runs [`Generations::run`], from the first start of replicas until shutdown.
     reporting: Mutex<JoinSet<()>>,
@@ -209,6 +212,7 @@ impl Replicas {
                 assigned: Mutex::default(),
                 departures: Notify::new(),
                 quarantine,
+                fence: fence::Fence::default(),
                 generations: Arc::new(generations),
                 reporting: Mutex::default(),
                 recent_reports: Mutex::default(),

@@ -25,8 +25,8 @@ const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Timeout of one request to a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for reading a node's clocks.
-const CLOCKS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a description that the caller can do without.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum leader hints followed in one round.
 const HINTS_MAX: usize = 3;
 
@@ -243,7 +243,7 @@ impl TopologyAccess {
         };
         let answers = asked
             .iter()
-            .map(|node| tokio::time::timeout(CLOCKS_TIMEOUT, node.describe()));
+            .map(|node| tokio::time::timeout(DESCRIBE_TIMEOUT, node.describe()));
         let answers = join_all(answers)
             .await
             .into_iter()
@@ -269,19 +269,32 @@ impl TopologyAccess {
         let _ = stop.run_until_cancelled(follow).await;
     }
 
-    /// Watches each host of the topology in turn, and falls back to the other nodes and the seeds if none responds.
+    /// Watches each host of the topology in turn, and falls back to one of the other nodes and the seeds if none responds. Those know
+    /// only what they have watched themselves, so the hosts are never left unwatched for longer.
     async fn follow_round(&self, round: usize) {
         let KnownNodes { hosts, mut others } = self.known_nodes();
-        if self.follow_each(hosts).await {
-            // All known hosts may have lost their replicas and be equally stale.
-            let count = others.len().max(1);
-            others.rotate_left(round % count);
-            others.truncate(1);
-            self.follow_each(others).await;
+        // All known hosts may have lost their replicas and be equally stale.
+        let other = others.get(round % others.len().max(1)).cloned();
+        let beside = async {
+            self.follow_each(Vec::from_iter(other)).await;
+            std::future::pending().await
+        };
+        let is_followed = tokio::select! {
+            biased;
+            is_followed = self.follow_each(hosts) => is_followed,
+            never = beside => never,
+        };
+        if is_followed {
             return;
         }
-        self.follow_each(others).await;
-        self.follow_each(self.nodes.seeds().await).await;
+        others.extend(self.nodes.seeds().await);
+        let count = others.len().max(1);
+        others.rotate_left(round % count);
+        for node in others {
+            if self.follow_each(vec![node]).await {
+                return;
+            }
+        }
         tokio::time::sleep(RETRY_DELAY).await;
     }
 
@@ -302,6 +315,10 @@ impl TopologyAccess {
                 Err(error) => {
                     tracing::debug!(%error, "failed to watch the topology on a node");
                     self.lost.notify_one();
+                    if error != rpc::UNREACHABLE && error != StoreError::OutcomeUnknown {
+                        // If the node has another cluster or takeover number, its refusal of this call tells the process.
+                        let _ = tokio::time::timeout(DESCRIBE_TIMEOUT, node.describe()).await;
+                    }
                 }
             }
         }

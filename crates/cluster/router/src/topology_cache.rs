@@ -40,8 +40,10 @@ impl TopologyCache {
     /// version sends, is ignored.
     pub fn learn(&self, topology: Topology) {
         self.newest.send_if_modified(|known| {
-            let is_older =
-                |known: &Arc<Topology>| known.cluster == topology.cluster && known.epoch < topology.epoch;
+            let is_older = |known: &Arc<Topology>| {
+                known.cluster == topology.cluster
+                    && (known.takeover, known.epoch) < (topology.takeover, topology.epoch)
+            };
             let newer = known.as_ref().is_none_or(is_older);
             if newer {
                 *known = Some(Arc::new(topology));

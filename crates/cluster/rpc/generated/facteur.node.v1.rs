@@ -1433,6 +1433,9 @@ pub struct ProcessReport {
     /// The first team addresses and forwards of its groups with targets that stand for nobody, as `OWNER: TARGET`.
     #[prost(string, repeated, tag = "20")]
     pub orphaned_targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The namespace of its pod.
+    #[prost(string, optional, tag = "21")]
+    pub namespace: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1754,6 +1757,9 @@ pub struct DescribeResponse {
     /// excludes it.
     #[prost(uint64, optional, tag = "5")]
     pub kept_out_at_epoch: ::core::option::Option<u64>,
+    /// The node is blank, and a process of some cluster has called it.
+    #[prost(bool, tag = "6")]
+    pub has_heard_of_cluster: bool,
 }
 /// The cluster topology. Commands, replies and the topology itself are encoded by the crate that defines them.
 pub mod directory {

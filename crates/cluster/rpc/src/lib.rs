@@ -59,5 +59,6 @@ pub use status::UNREACHABLE;
 pub use tls::{ClusterFiles, LogRate, LogThrottle};
 pub use topology::{DirectoryClient, NodeDescription, Submission, TopologyHandler};
 pub use transport::{
-    AddressBook, Dialer, Listener, Members, OwnCluster, ReplaceableServices, RpcError, Services, Transport,
+    AddressBook, Dialer, Listener, Members, OwnCluster, ReplaceableServices, RpcError, Services, Testimony,
+    Transport,
 };

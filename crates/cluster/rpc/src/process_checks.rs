@@ -26,6 +26,8 @@ pub struct ProcessReport {
     pub instance: String,
     /// Its pod, if it runs on Kubernetes.
     pub pod: Option<String>,
+    /// The namespace of that pod.
+    pub namespace: Option<String>,
     /// The version of its binary.
     pub version: String,
     /// Its roles, as in `server.roles`.
@@ -200,7 +202,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers, waits, orphaned_targets,
+        foreign_callers, waits, orphaned_targets, namespace,
     };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

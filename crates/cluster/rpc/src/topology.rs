@@ -14,7 +14,7 @@ use crate::call::{CallError, Channel, Context, Items, Service, Streamed};
 use crate::clocks::Clocks;
 use crate::generated::node::{self as proto, directory};
 use crate::status::store_error;
-use crate::transport::{Access, Dialer, Services};
+use crate::transport::{Access, Dialer, OwnCluster, Services};
 use crate::wire::{Wire, wrappers};
 
 /// Maximum size of an encoded topology. One with 1,024 groups on 100 nodes is about 200 KiB.
@@ -35,6 +35,8 @@ pub struct NodeDescription {
     pub clocks: Option<Clocks>,
     /// The epoch of the topology that excludes the caller. An excluded caller learns nothing else about the cluster.
     pub excluded_at: Option<u64>,
+    /// Whether it is blank, and a process of some cluster has called it.
+    pub has_heard_of_cluster: bool,
 }
 
 /// A request to change the topology.
@@ -98,6 +100,7 @@ impl Services {
 #[derive(Clone)]
 pub struct DirectoryClient {
     channel: Channel,
+    cluster: OwnCluster,
 }
 
 impl DirectoryClient {
@@ -106,6 +109,7 @@ impl DirectoryClient {
     pub fn new(dialer: &Dialer) -> Self {
         Self {
             channel: Channel::new(dialer.quiet_channel()).response_bytes_max(TOPOLOGY_BYTES_MAX),
+            cluster: dialer.own_cluster(),
         }
     }
 
@@ -113,12 +117,15 @@ impl DirectoryClient {
     ///
     /// # Errors
     ///
-    /// Fails if the node is unreachable.
+    /// Fails if the node is unreachable, or refuses this process. [`OwnCluster`] learns from a refusal.
     pub async fn describe(&self) -> Result<NodeDescription, StoreError> {
         let response = self
             .channel
             .send_for_headers(directory::DESCRIBE, proto::DescribeRequest {});
-        let response = response.await.map_err(|status| store_error(&status))?;
+        let response = response.await.map_err(|status| {
+            self.cluster.record_refusal(status.metadata());
+            store_error(&status)
+        })?;
         let clocks = Clocks::from_headers(response.metadata());
         let response = response.into_inner();
         Ok(NodeDescription {
@@ -128,6 +135,7 @@ impl DirectoryClient {
             directory: response.directory,
             members: response.members,
             excluded_at: response.kept_out_at_epoch,
+            has_heard_of_cluster: response.has_heard_of_cluster,
         })
     }
 
@@ -150,7 +158,9 @@ impl DirectoryClient {
     /// Fails if the node is unreachable. The stream yields an error if it becomes unreachable later.
     pub async fn watch(&self, epoch: u64) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
         let request = proto::WatchDirectoryRequest { epoch };
-        Ok(Items::decode(self.channel.call(directory::WATCH, request).await?))
+        let topologies = self.channel.call(directory::WATCH, request).await?;
+        self.cluster.record_admission();
+        Ok(Items::decode(topologies))
     }
 }
 
@@ -174,6 +184,7 @@ fn describe(
         directory: described.directory,
         members: described.members,
         kept_out_at_epoch,
+        has_heard_of_cluster: described.has_heard_of_cluster,
     });
     if let Some(clocks) = described.clocks {
         clocks.write_header(response.metadata_mut());

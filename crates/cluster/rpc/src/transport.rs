@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use address_book::AddressBook;
-pub use cluster_check::OwnCluster;
+pub use cluster_check::{OwnCluster, Testimony};
 pub(crate) use dial::Connection;
 pub use dial::Dialer;
 pub(crate) use listen::ShutdownSignal;

@@ -26,6 +26,7 @@ mod links;
 mod login;
 mod mailbox;
 mod messages;
+mod numbering;
 mod offload;
 mod outgoing;
 mod recent;

@@ -2838,7 +2838,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -2985,6 +2985,11 @@ pub mod command {
         AccountForwarding(super::ForwardingCommand),
         #[prost(message, tag = "284")]
         AccountWebhook(super::WebhookCommand),
+        /// Written from feature level 12 on.
+        #[prost(message, tag = "285")]
+        AccountSkipAhead(super::Unit),
+        #[prost(message, tag = "286")]
+        AccountRestoreIds(super::RestoreIds),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3827,6 +3832,20 @@ pub struct ImportedScript {
     pub name: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub content: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreIds {
+    #[prost(uint32, tag = "1")]
+    pub next_mailbox: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub mailboxes: ::prost::alloc::vec::Vec<SavedMailboxId>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SavedMailboxId {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

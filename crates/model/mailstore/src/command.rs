@@ -26,6 +26,7 @@ use crate::login::LoginChange;
 use crate::mailbox::SpecialUse;
 use crate::message::NewMessage;
 use crate::name::MailboxName;
+use crate::numbering::NumberingCommand;
 use crate::offload::PackCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingMail};
 use crate::policy::EntryPolicy;
@@ -275,6 +276,8 @@ pub enum AccountCommand {
     /// Gives every mailbox a UIDVALIDITY higher than any it may have had. Used when changes that clients have seen may
     /// have been lost.
     RenewUidValidity,
+    /// Skips or restores identifiers.
+    Numbering(NumberingCommand),
     /// Switches the account between this cluster and a backend, and ends its sessions.
     ChangeBackend(BackendChange),
     /// Changes login rules or app passwords.

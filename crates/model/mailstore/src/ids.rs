@@ -8,6 +8,28 @@ use crate::time::Timestamp;
 /// Number of slots that addresses and accounts hash to; fixed for the life of a cluster.
 pub const SLOT_COUNT: u16 = 16_384;
 
+/// Orders the histories of one cluster. It is zero until a recovery abandons the other nodes, and then the Raft term with which every
+/// group continues: the time of the recovery in seconds, or more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Takeover(pub u64);
+
+impl Takeover {
+    /// A rise of the term by this much shows a takeover, not elections.
+    const TERM_GAP: u64 = 1_000;
+
+    /// Returns the number of a takeover at this time, given the highest term, epoch or takeover number that is known.
+    #[must_use]
+    pub fn after(highest: u64, now: Timestamp) -> Self {
+        Self(now.seconds().max(highest.saturating_add(2 * Self::TERM_GAP)))
+    }
+
+    /// Returns whether there was a takeover between two terms of a group.
+    #[must_use]
+    pub fn lies_between(earlier: u64, later: u64) -> bool {
+        later >= earlier.saturating_add(Self::TERM_GAP)
+    }
+}
+
 /// Identifies an account: 128 random bits, chosen at its creation. Only a restore of that account uses them again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId(pub [u8; 16]);

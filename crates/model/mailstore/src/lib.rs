@@ -37,6 +37,7 @@ pub mod name;
 pub mod name_style;
 pub mod namespace;
 pub mod network;
+pub mod numbering;
 pub mod offload;
 pub mod outgoing;
 pub mod plural;
@@ -65,7 +66,7 @@ pub use command::{Command, Entry};
 pub use error::{DecodeError, ErrorKind, ReachedLimit, Rejection, StoreError, TableError};
 pub use ids::{
     AccountId, BlobId, ClusterId, GroupId, MailboxId, ModSeq, NodeId, ReplicaId, RequestId, SessionId, Slot,
-    Uid, UidValidity,
+    Takeover, Uid, UidValidity,
 };
 pub use reply::Reply;
 pub use uid_set::UidSet;

@@ -45,6 +45,11 @@ pub struct Directory {
     /// Whether the aliases and removed accounts from before feature level 11 are indexed by domain.
     #[prost(bool, tag = "17")]
     pub has_domain_links: bool,
+    /// The number of the last recovery, and whether the nodes have stopped for one. From feature level 12 on.
+    #[prost(uint64, tag = "18")]
+    pub takeover: u64,
+    #[prost(bool, tag = "19")]
+    pub is_rolled_back: bool,
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
@@ -114,7 +119,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -189,6 +194,11 @@ pub mod command {
         MarkDomainsLinked(bool),
         #[prost(message, tag = "29")]
         IssueApiToken(super::IssuedToken),
+        /// Written from feature level 12 on.
+        #[prost(uint64, tag = "30")]
+        TakeOver(u64),
+        #[prost(bool, tag = "31")]
+        MarkRolledBack(bool),
     }
 }
 /// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.

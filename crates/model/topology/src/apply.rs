@@ -101,6 +101,12 @@ impl Topology {
             Command::ForceSingleNode(last) => self.force_single_node(last)?,
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
             Command::MarkDomainsIndexed => self.has_domain_index = true,
+            Command::TakeOver(number) if number > self.takeover => {
+                (self.takeover, self.is_rolled_back) = (number, false);
+                self.epoch = self.epoch.max(Epoch(number.0));
+            }
+            Command::TakeOver(_) => {}
+            Command::MarkRolledBack => self.is_rolled_back = true,
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,

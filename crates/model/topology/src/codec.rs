@@ -8,7 +8,7 @@ mod bucket_claim;
 
 use bytes::Bytes;
 use mailstore::domain::DomainName;
-use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::{MoveId, SlotSet};
 use mailstore::{GroupId, Slot};
 use prost::Message as _;
@@ -131,6 +131,8 @@ impl From<&Topology> for proto::Directory {
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
             has_domain_links: topology.has_domain_links,
+            takeover: topology.takeover.0,
+            is_rolled_back: topology.is_rolled_back,
             api_tokens: topology.api_tokens.values().map(Into::into).collect(),
             bucket_claim: bucket_claim::write(&topology.bucket_claim),
             kept_out: topology.blocked_nodes.iter().cloned().collect(),
@@ -225,6 +227,8 @@ impl TryFrom<proto::Directory> for Topology {
             founding_level: FeatureLevel(wire.founding_level),
             has_domain_index: wire.has_domain_index,
             has_domain_links: wire.has_domain_links,
+            takeover: Takeover(wire.takeover),
+            is_rolled_back: wire.is_rolled_back,
             api_tokens: api_tokens::read_all(wire.api_tokens)?,
             bucket_claim: bucket_claim::read(wire.bucket_claim.unwrap_or_default())?,
             blocked_nodes: wire.kept_out.into_iter().collect(),
@@ -358,6 +362,8 @@ impl From<&Command> for proto::Command {
             Command::Begin => Kind::Begin(true),
             Command::ForceSingleNode(last) => Kind::OutliveOthers(last.0),
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
+            Command::TakeOver(number) => Kind::TakeOver(number.0),
+            Command::MarkRolledBack => Kind::MarkRolledBack(true),
             Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
             Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {
                 issuer: issuer.0.to_vec().into(),
@@ -411,6 +417,8 @@ impl TryFrom<proto::Command> for Command {
             Kind::AbandonSlotMove(moving) => Self::AbandonSlotMove(MoveId(moving)),
             Kind::CloseSlotMove(moving) => Self::CloseSlotMove(MoveId(moving)),
             Kind::MarkDomainsIndexed(_) => Self::MarkDomainsIndexed,
+            Kind::TakeOver(number) => Self::TakeOver(Takeover(number)),
+            Kind::MarkRolledBack(_) => Self::MarkRolledBack,
             Kind::MarkDomainsLinked(_) => Self::MarkDomainsLinked,
             Kind::IssueApiToken(issued) => Self::IssueApiToken(
                 ApiTokenHash(

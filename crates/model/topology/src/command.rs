@@ -2,7 +2,7 @@
 
 use mailstore::GroupId;
 use mailstore::domain::DomainName;
-use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::{MoveId, SlotSet};
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
@@ -95,6 +95,10 @@ pub enum Command {
     Recall(RecallStep),
     /// Declares an active node lost, at the request of a process with its name and an empty disk, which may then join.
     ReplaceDisk(NodeId),
+    /// Raises [`Topology::takeover`], and the epoch to at least the same number, so that every process replaces its cached topology.
+    TakeOver(Takeover),
+    /// Sets [`Topology::is_rolled_back`].
+    MarkRolledBack,
 }
 
 impl Command {
@@ -112,6 +116,7 @@ impl Command {
             | Self::RenewBucketClaim { .. }
             | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
+            Self::TakeOver(_) | Self::MarkRolledBack => FeatureLevel::IDENTITIES,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

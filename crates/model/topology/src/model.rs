@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 pub use mailstore::ClusterId;
 use mailstore::GroupId;
-use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::MoveId;
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
@@ -60,7 +60,7 @@ impl FeatureLevel {
     pub const REST_API: Self = Self(10);
     /// Adds the borders between customers: marks on accounts, exclusive creations, and the end of all that names a removed domain.
     pub const BORDERS: Self = Self(11);
-    /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted.
+    /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted and takeovers.
     pub const IDENTITIES: Self = Self(12);
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::IDENTITIES;
@@ -71,7 +71,7 @@ impl FeatureLevel {
 pub struct Topology {
     /// The cluster id.
     pub cluster: ClusterId,
-    /// Increases by one with every change.
+    /// Increases by one with every change, and skips ahead in a takeover.
     pub epoch: Epoch,
     /// The active feature level.
     pub feature_level: FeatureLevel,
@@ -107,6 +107,10 @@ pub struct Topology {
     pub api_tokens: Arc<BTreeMap<ApiTokenHash, ApiToken>>,
     /// The claim to the bucket of offloaded mail.
     pub bucket_claim: BucketClaim,
+    /// The last recovery, from [`FeatureLevel::IDENTITIES`] on. Processes with a lower number belong to a superseded history.
+    pub takeover: Takeover,
+    /// Whether a node has found committed history in the backup that a quorum lacks. All nodes then stop, until a recovery.
+    pub is_rolled_back: bool,
 }
 
 /// A storage node.

@@ -49,6 +49,8 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
+        takeover: Default::default(),
+        is_rolled_back: false,
     }
 }
 

@@ -74,6 +74,8 @@ fn topology() -> Topology {
         founding_level: FeatureLevel(0),
         has_domain_index: false,
         has_domain_links: false,
+        takeover: Default::default(),
+        is_rolled_back: false,
         api_tokens: Default::default(),
         bucket_claim: topology::BucketClaim {
             found: Some(topology::ClaimToken([1; 24])),

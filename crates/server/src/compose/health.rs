@@ -77,6 +77,7 @@ pub struct ClusterView {
     /// The topology. A process without the storage role gets it from a storage node.
     pub known: TopologyCache,
     replicas: ReplicasCell,
+    own_cluster: rpc::OwnCluster,
     serves_clients: bool,
 }
 
@@ -86,6 +87,7 @@ impl ClusterView {
         Self {
             known: context.known.clone(),
             replicas,
+            own_cluster: context.address_book.cluster().clone(),
             serves_clients: context.has_role(Role::Proxy) || context.has_role(Role::Lmtp),
         }
     }
@@ -99,6 +101,9 @@ impl ClusterView {
                 Some(readiness) => quorum_state(&readiness, self.serves_clients),
                 None => State::Bad("waiting for the cluster to form".to_owned()),
             },
+            None if self.own_cluster.is_refused() => State::Bad(
+                "the storage nodes belong to another cluster; if that has replaced this one on purpose, restart this process".to_owned(),
+            ),
             // It stays ready if storage fails later: all proxies would leave the load balancer together, and clients would
             // get no temporary error.
             None if self.known.get().is_some() => State::Good,

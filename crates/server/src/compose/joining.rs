@@ -40,6 +40,7 @@ pub async fn start(
         replicas::persisted_placement(&*context.data.disk()),
         "cannot start",
     )?;
+    super::fencing::check_unrecorded(context)?;
     let disk = disk_identity::read(&context.data)?;
     if let Some((disk, kept)) = disk.zip(kept.as_ref()) {
         check_membership(context, kept, &announcement(context, disk)?)?;
@@ -57,10 +58,10 @@ pub async fn start(
             let only_seeds = context.topology.has_only_seeds();
             let report = |reason: &str| progress.set_blocker(Some(reason));
             let cluster = context.address_book.cluster();
-            let has_seen_cluster = || disk.is_some() || cluster.has_heard_of_one();
+            let heard = cluster.clone();
             let joining = JoiningNode::new(context.name.as_str(), listed, only_seeds, (access, nodes))
                 .reporting_to(&report)
-                .having_seen_cluster(&has_seen_cluster)
+                .with_signs(disk.is_some(), move || heard.has_heard_of_one())
                 .replacing_lost_disk(context.settings.cluster.replace_lost_volume && host::pod().is_some());
             let services = joining.services().for_members(Members::of(cluster.clone(), None));
             offers.iter().for_each(|offer| offer.replace(services.clone()));

@@ -7,12 +7,13 @@ use data_dir::DataDir;
 use data_dir::disk_identity;
 use futures::future::LocalBoxFuture;
 use host::exit::{Exit, Failure, OrExit};
-use mailstore::GroupId;
+use mailstore::{GroupId, Takeover};
 use replicas::{Environment, Placement};
 use settings::{Role, Settings};
 
 use super::ProcessContext;
 use super::clients::Clients;
+use super::original::Witnessed;
 use super::static_topology::StaticTopology;
 use super::storage::{Storage, or_exit_on_start_error, with_remedy};
 use crate::machine::Machine;
@@ -46,26 +47,38 @@ pub fn placement(data: &DataDir, configured: &Settings) -> Result<Placement, Fai
 /// The entries that each group has lost.
 pub type Gaps = BTreeMap<GroupId, LogGap>;
 
-/// Starts each local replica as the only voter of its group, keeping its whole log.
+/// Starts each local replica as the only voter of its group, keeping its whole log. Also returns the takeover number, which is above
+/// any that the witnesses know.
 ///
 /// # Errors
 ///
-/// Names any corruption found.
-pub fn start(
-    context: &ProcessContext,
+/// Names any corruption found. Unless forced, it refuses data that a recovery has superseded.
+pub fn start<'a>(
+    context: &'a ProcessContext,
     placement: Placement,
     policy: GapPolicy,
-) -> LocalBoxFuture<'_, Result<(Storage, Gaps), Failure>> {
+    witnessed: &'a Witnessed,
+) -> LocalBoxFuture<'a, Result<(Storage, Gaps, Takeover), Failure>> {
     Box::pin(async move {
         // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
         context.formats.raise(topology::FeatureLevel(1));
         let is_copy = policy == GapPolicy::Skip;
         let clients = Clients::new(&context.settings, None)?;
         let storage = Storage::open_with(context, &clients, placement, is_copy).await?;
-        let gaps = storage.replicas.drop_other_voters(policy, Machine.now()).await;
+        let own = storage.replicas.highest_number();
+        if witnessed.takeover.0 > own && !witnessed.is_overruled {
+            storage.close().await;
+            let line = "the cluster has been recovered since this data was current; nothing was changed";
+            return Err(Failure::new(Exit::Data, line).advise(
+                "use a node of the recovered cluster, or its backup. If both are lost, --force continues from this data, and stops \
+                 that cluster's nodes permanently",
+            ));
+        }
+        let takeover = Takeover::after(own.max(witnessed.takeover.0), Machine.now());
+        let gaps = storage.replicas.drop_other_voters(policy, takeover).await;
         let gaps = or_exit_on_start_error(gaps, "cannot start");
         let gaps = gaps.map_err(|failure| with_remedy(failure, &storage.replicas))?;
         Storage::start_replicas(&storage.replicas).await?;
-        Ok((storage, gaps))
+        Ok((storage, gaps, takeover))
     })
 }

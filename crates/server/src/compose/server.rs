@@ -26,7 +26,7 @@ use super::listeners::Listeners;
 use super::storage::Storage;
 use super::tasks::Tasks;
 use super::topology_clients::TopologyClients;
-use super::{ProcessContext, gauges, joining, time};
+use super::{ProcessContext, fencing, gauges, joining, time};
 use crate::options;
 
 /// Minimum time for the last backup flush, however long the rest of the shutdown took.
@@ -92,12 +92,13 @@ impl Server {
             Some(start) => Some(Storage::open(&context, &clients, start.placement.clone()).await?),
             None => None,
         };
-        let restart = RestartCheck::new(launch.clone(), &context, access.known());
+        let restart = RestartCheck::new(launch.clone(), &context, Arc::clone(&topology_clients));
         tasks.spawn_until_stopped(restart.clone().watch(metrics.clone()));
         let parts = (storage.as_ref(), &clients);
         let own = OwnReport::new(&context, parts, listening, restart, metrics.clone())?;
         let checks = Arc::new(Checks::new(own, access.known().clone(), topology_clients.clone()));
         if let Some(storage) = &storage {
+            fencing::consult(&context, storage, &access).await?;
             opened.get_or_init(|| storage.replicas.clone());
             let local = LocalTopology(storage.topology_handler());
             topology_clients.set_local(context.name.as_str(), Arc::new(local));
@@ -174,6 +175,11 @@ impl Server {
     /// Waits for a task to fail, which ends the process.
     pub async fn failed(&mut self) -> Failure {
         self.tasks.failed().await
+    }
+
+    /// Ends all tasks at once, after a failure.
+    pub fn abort(&mut self) {
+        self.tasks.abort();
     }
 
     /// Shuts down gracefully: reports not ready, drains the frontends within the timeout, then stops storage.

@@ -68,6 +68,12 @@ impl Tasks {
         std::future::pending().await
     }
 
+    /// Cancels the stop token and aborts all tasks, without waiting for them.
+    pub fn abort(&mut self) {
+        self.stop.cancel();
+        self.running.abort_all();
+    }
+
     /// Cancels the stop token, and aborts the tasks that have not ended after `timeout`.
     pub async fn shut_down(&mut self, timeout: Duration) {
         self.stop.cancel();

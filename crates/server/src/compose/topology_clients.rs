@@ -6,17 +6,20 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use host::exit::Failure;
 use parking_lot::Mutex;
 use router::{TopologyNode, TopologyNodes};
 use rpc::{AddressBook, Dialer, DirectoryClient};
-use settings::Role;
+use settings::{Role, Settings};
 use topology::{NodeState, Topology};
 
 use super::ProcessContext;
+use super::static_topology::node_name;
 
-/// Timeout of a DNS lookup.
+/// Timeout of a DNS lookup, and of a test call.
 const LOOKUP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// A node to contact: its name (`None` if any node may answer) and its address.
@@ -63,6 +66,47 @@ impl TopologyClients {
             book: context.address_book.clone(),
             clients: Mutex::default(),
         })
+    }
+
+    /// Returns whether a process that starts with these settings, and knows no topology, would miss a cluster that is up.
+    pub async fn would_miss(&self, settings: &Settings, known: &Topology) -> bool {
+        let listed = settings.cluster.nodes.iter();
+        let listed: Vec<Target> = listed
+            .map(|node| (Some(node_name(node.id)), node.address.clone()))
+            .collect();
+        let members = known.nodes.values().filter(|node| node.state != NodeState::Lost);
+        let members: Vec<Target> = members
+            .map(|node| (Some(node.name.clone()), node.address.clone()))
+            .collect();
+        // A member that is down is a finding of its own.
+        if members
+            .iter()
+            .any(|member| listed.contains(member) || settings.cluster.seeds.contains(&member.1))
+        {
+            return false;
+        }
+        let seeds = join_all(settings.cluster.seeds.iter().map(|seed| resolved(seed))).await;
+        let configured = listed
+            .into_iter()
+            .chain(seeds.into_iter().flatten().map(|address| (None, address)));
+        !self.reaches_any(configured.collect()).await && self.reaches_any(members).await
+    }
+
+    async fn reaches_any(&self, targets: Vec<Target>) -> bool {
+        let asked = targets
+            .iter()
+            .filter_map(|(name, address)| self.dialer(name.as_deref(), address));
+        let mut asked: FuturesUnordered<_> = asked
+            .map(|dialer| async move {
+                tokio::time::timeout(LOOKUP_TIME_MAX, DirectoryClient::new(&dialer).describe()).await
+            })
+            .collect();
+        while let Some(answer) = asked.next().await {
+            if matches!(answer, Ok(Ok(node)) if node.directory.is_some()) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Registers the local storage node. Later calls have no effect.

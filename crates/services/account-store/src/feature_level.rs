@@ -15,6 +15,7 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
 use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
+use mailstore::numbering::NumberingCommand;
 use mailstore::offload::PackCommand;
 use mailstore::outgoing::{Expansion, OutgoingCommand, OutgoingMail};
 use mailstore::rights::Grantee;
@@ -127,7 +128,10 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
         AccountCommand::Forwarding(command) => needed_for_forwarding(command),
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
-        AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. }) => FeatureLevel::IDENTITIES,
+        AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })
+        | AccountCommand::Numbering(NumberingCommand::SkipAhead | NumberingCommand::RestoreIds { .. }) => {
+            FeatureLevel::IDENTITIES
+        }
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)
             | BorderCommand::Remove { .. }

@@ -278,6 +278,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::Restore
         | AccountCommand::Purge
         | AccountCommand::RenewUidValidity
+        | AccountCommand::Numbering(_)
         | AccountCommand::ChangeBackend(_)
         | AccountCommand::SetRestoration(_)
         | AccountCommand::AddBodyKey(_)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use account_store::AccountStore;
@@ -74,6 +75,8 @@ pub(crate) struct BackupAgent {
     pub(crate) attached: Mutex<Option<Repository>>,
     /// Held while the destination is opened, which writes the node's marker.
     pub(crate) attaching: tokio::sync::Mutex<()>,
+    /// Whether the replicas know what the destination has.
+    pub(crate) has_consulted: AtomicBool,
     pub(crate) destination_state: Mutex<DestinationState>,
     /// Names accounts whose restore is unfinished.
     pub(crate) restore_problem: Mutex<Option<String>>,
@@ -148,6 +151,7 @@ impl BackupAgent {
             replicas: Box::new(Arc::new(replicas)),
             attached: Mutex::default(),
             attaching: tokio::sync::Mutex::default(),
+            has_consulted: AtomicBool::new(false),
             destination_state: Mutex::default(),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),

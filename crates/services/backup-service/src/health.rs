@@ -17,6 +17,17 @@ const S3_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// A check that takes longer is reported as a failure.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Returns the time within which a running node visits a destination.
+#[must_use]
+pub fn visit_interval_max(location: &BackupLocation) -> Duration {
+    let pause = match location {
+        BackupLocation::Directory(_) => CHECK_INTERVAL,
+        BackupLocation::S3(_) => S3_CHECK_INTERVAL,
+    };
+    // A check may wait for a silent peer.
+    pause + CHECK_INTERVAL
+}
+
 /// The result of the last check.
 #[derive(Clone, Default)]
 pub(crate) enum DestinationState {
@@ -54,7 +65,7 @@ pub(crate) struct Failures {
 }
 
 impl BackupAgent {
-    fn cluster(&self) -> Result<ClusterId, StoreError> {
+    pub(crate) fn cluster(&self) -> Result<ClusterId, StoreError> {
         let known = self.replicas.topology_cache().get();
         let cluster = known.map(|known| known.cluster);
         cluster.ok_or(StoreError::unavailable(
@@ -74,12 +85,18 @@ impl BackupAgent {
     /// Returns the repository for writing.
     pub(crate) async fn writable_repository(&self) -> backup::Result<Repository> {
         let _attaching = self.attaching.lock().await;
+        self.replicas.check_unfenced()?;
         let attached = self.attached.lock().clone();
         if let Some(repository) = attached {
             return Ok(repository);
         }
-        let node = self.replicas.placement().this;
-        let repository = self.options.destination.attach(self.cluster()?, node).await?;
+        self.check_may_write().await?;
+        let (node, takeover) = (self.replicas.placement().this, self.replicas.takeover());
+        let repository = self
+            .options
+            .destination
+            .attach(self.cluster()?, node, takeover)
+            .await?;
         *self.attached.lock() = Some(repository.clone());
         self.publish_health();
         Ok(repository)
@@ -113,7 +130,10 @@ impl BackupAgent {
         let state = match self.nodes_elsewhere().await {
             Ok(nodes) if nodes.is_empty() => DestinationState::Working,
             Ok(nodes) => DestinationState::Split(nodes),
-            Err(error) => DestinationState::Failed(error.to_string()),
+            Err(error) => {
+                self.fence_if_superseded(&error);
+                DestinationState::Failed(error.to_string())
+            }
         };
         self.set_state(state.clone());
         state
@@ -140,6 +160,7 @@ impl BackupAgent {
         let repository = self.writable_repository().await?;
         let (own, markers) = (repository.node_marker(), repository.node_markers().await?);
         if own.is_some_and(|own| markers.contains(own)) {
+            repository.renew_takeover().await?;
             return Ok(markers);
         }
         let detached = self

@@ -21,7 +21,9 @@ mod scheduler;
 mod service;
 mod show;
 mod source;
+mod witness;
 
 pub use agent::{BackupAge, BackupOptions, BackupStats};
+pub use health::visit_interval_max;
 pub use node_backups::NodeBackups;
 pub use service::BackupService;

@@ -36,6 +36,17 @@ impl NodeBackups {
         self.agent.get_or_init(create).publish_health();
     }
 
+    /// Compares this node with the destination, if backups are enabled. The first write to it does so too.
+    pub fn consult_destination(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(agent) = self.agent.get()
+                && let Err(error) = agent.consult_destination().await
+            {
+                tracing::debug!(%error, "failed to compare this node with its backup; retrying later");
+            }
+        })
+    }
+
     /// Returns the statistics, if backups are enabled.
     #[must_use]
     pub fn stats(&self) -> Option<BackupStats> {

@@ -9,6 +9,7 @@ mod counterparts;
 mod counters;
 mod extras;
 mod lease;
+mod mailbox_ids;
 mod messages;
 mod origins;
 mod parts;
@@ -360,6 +361,11 @@ impl Restorer {
         if let Some(unchecked) = saved.group.unchecked() {
             target.note(&unchecked.to_string());
         }
+        if saved.group.has_superseded_history() {
+            target.note(
+                "nodes that `facteur recover` had abandoned have also written to this backup; the history of the recovered cluster is used",
+            );
+        }
         if let Some(existing) = existing {
             self.read_target(target, saved, existing, mode).await?;
         }
@@ -374,6 +380,9 @@ impl Restorer {
                 .await
                 .map_err(store_error)?;
             follow_only_local_renames(target, &saved.state.rows)?;
+        }
+        if mode == Mode::Create {
+            self.restore_mailbox_ids(target, saved, &wanted).await?;
         }
         for wanted in wanted {
             let name = wanted.mailbox.name.clone();

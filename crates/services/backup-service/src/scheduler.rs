@@ -160,6 +160,7 @@ impl BackupAgent {
 
     pub(crate) async fn open_archive(&self, id: GroupId, group: &GroupBackup) -> backup::Result<LogArchive> {
         let files = self.writable_repository().await?.group(id);
+        self.replicas.confirm_history(id).await?;
         let opened = LogArchive::open(files, &self.source(id)).await?;
         if let Some(run) = opened.last_run() {
             group.times.lock().run = run;
@@ -272,6 +273,7 @@ impl BackupAgent {
 
     /// Logs a failure and pauses the group. Returns the cause, unless another node leads the group by now.
     fn record_failure(&self, id: GroupId, group: &GroupBackup, error: &backup::Error) -> Option<String> {
+        self.fence_if_superseded(error);
         if !self.store.replication().leads(id) {
             return None;
         }

@@ -81,6 +81,7 @@ impl GroupSource<'_> {
 #[async_trait]
 impl Source for GroupSource<'_> {
     async fn position(&self) -> Result<Position, StoreError> {
+        self.agent.replicas.check_unfenced()?;
         let applied = self.agent.store.replication().applied(self.group);
         let LogPosition { term, index } =
             applied.ok_or(StoreError::unavailable("no replica is running on this node"))?;

@@ -62,11 +62,13 @@ pub struct LogArchive {
 }
 
 impl LogArchive {
-    /// Resumes the group's newest timeline, or starts a new one if the log does not continue from its end.
+    /// Resumes the group's newest timeline, or starts a new one if the log does not continue from its end. A timeline never
+    /// spans a takeover, because the superseded nodes may still extend it.
     ///
     /// # Errors
     /// Source and destination errors.
     pub async fn open(files: GroupFiles, source: &dyn Source) -> Result<Self> {
+        let takeovers = files.check_writer().await?;
         if let Some(line) = files.timelines().await?.pop() {
             let (runs, segments) = (files.runs(line).await?, files.segments(line).await?);
             let last_run = runs.iter().rfind(|run| run.is_complete).copied();
@@ -75,6 +77,7 @@ impl LogArchive {
             // If no entries are archived yet, resume from the first run.
             let end = end.or(runs.first().map(|run| (run.from, run.ended)));
             if let Some(end) = end
+                && takeovers.of_term(end.0.term) == takeovers.of_term(source.position().await?.term)
                 && source.entries(end.0, 1).await?.is_some()
             {
                 return Ok(Self {

@@ -10,7 +10,7 @@ use mailstore::time::Timestamp;
 use crate::error::{Damage, Error, Result};
 use crate::manifest::{MANIFEST, Manifest};
 use crate::names::{RunName, SegmentName, Timeline};
-use crate::repository::GroupFiles;
+use crate::repository::{GroupFiles, Takeovers};
 
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
@@ -19,6 +19,8 @@ pub(crate) struct Catalog {
     pub(crate) last_group: Option<u32>,
     /// Why the manifest could not be read.
     pub(crate) manifest_damage: Option<Damage>,
+    /// Whether nodes that a recovery had abandoned have written files since. Their runs are left out.
+    pub(crate) has_superseded: bool,
 }
 
 /// Both lists are sorted in ascending order.
@@ -54,6 +56,7 @@ impl GroupFiles {
             files.runs.extend(recorded.runs);
             files.segments.extend(recorded.log_ends);
         }
+        catalog.drop_superseded(&self.takeovers().await?);
         let newest = catalog.lines.keys().next_back().copied();
         for (line, files) in &mut catalog.lines {
             files.normalize(Some(*line) == newest);
@@ -80,6 +83,21 @@ impl GroupFiles {
 }
 
 impl Catalog {
+    fn drop_superseded(&mut self, takeovers: &Takeovers) {
+        let succession = takeovers.succession(&self.runs());
+        self.lines.retain(|_, files| {
+            let count = files.runs.len();
+            files
+                .runs
+                .retain(|run| !succession.supersedes(run.from.term, run.ended));
+            let mut segments = files.segments.iter();
+            let is_superseded = files.runs.len() < count
+                || segments.any(|segment| succession.supersedes(segment.last.term, segment.time));
+            self.has_superseded |= is_superseded;
+            !(is_superseded && files.runs.is_empty())
+        });
+    }
+
     /// Describes what cannot be checked if the manifest cannot be read.
     pub(crate) fn unchecked(&self) -> Option<Damage> {
         let (mut damage, (_, files)) = (self.manifest_damage.clone()?, self.lines.last_key_value()?);

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use mailstore::{ErrorKind, StoreError, TableError};
+use mailstore::{ErrorKind, StoreError, TableError, Takeover};
 
 /// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -80,6 +80,9 @@ pub enum Error {
     /// The directory is no longer the one that was opened.
     #[error("the backup directory was unmounted, emptied or replaced while in use")]
     Detached,
+    /// The cluster was recovered without the node that is writing.
+    #[error("the cluster was recovered without this node (takeover {})", .0.0)]
+    Superseded(Takeover),
     /// Runs exist, and none can be read.
     #[error("no run in the backup can be read: `backup.key_file` is wrong, or the backup is damaged")]
     Unreadable,
@@ -115,6 +118,7 @@ impl Error {
             | Self::NotEncrypted
             | Self::InvalidDestination(_)
             | Self::Unreadable
+            | Self::Superseded(_)
             | Self::WeakKey
             | Self::NoSuchAccount => ErrorKind::Client,
             Self::Missing { .. }

@@ -182,6 +182,7 @@ impl GroupFiles {
     /// When the destination does not respond. The next call finishes the remaining work.
     pub async fn prune(&self, retention: &Retention, now: Timestamp) -> Result<Pruned> {
         let mut pruned = Pruned::default();
+        self.check_writer().await?;
         self.reconcile_manifest(retention, now).await?;
         if let Some(file) = self.missing_record(retention, now).await? {
             let file = self.full_name(&file);
@@ -280,11 +281,21 @@ impl GroupFiles {
         all.sort_unstable();
         let (mut kept, mut plan) = (retention.kept(&all), Plan::default());
         plan.since = now.before(retention.pitr_window);
+        // Superseded runs must not displace those of the current history.
+        let succession = self.takeovers().await?.succession(&runs);
+        all.retain(|run| !succession.supersedes(run.from.term, run.ended));
+        kept.extend(retention.kept(&all));
+        let is_superseded = |(of, run): &(Timeline, RunName), line: &Timeline| {
+            of == line && succession.supersedes(run.from.term, run.ended)
+        };
+        let newest = lines
+            .iter()
+            .rfind(|line| !runs.iter().any(|run| is_superseded(run, line)));
         for line in &lines {
             let of_line = runs.iter().filter(|(of, _)| of == line).map(|(_, run)| *run);
             let segments = self.segments(*line).await?;
             // Only the newest timeline is appended to.
-            if lines.last() == Some(line) || segments.last().is_some_and(|last| last.time >= plan.since) {
+            if newest == Some(line) || segments.last().is_some_and(|last| last.time >= plan.since) {
                 let base = retention.base(&of_line.collect::<Vec<_>>(), now);
                 kept.extend(base);
                 plan.windows.insert(*line, base);

@@ -3,13 +3,14 @@
 mod destination;
 mod node_marker;
 mod probe;
+mod takeovers;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::time::Timestamp;
-use mailstore::{ClusterId, GroupId};
+use mailstore::{ClusterId, GroupId, Takeover};
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt};
 use packs::file::{self, FileId, FrameReader, Kind, TRAILER_BYTES};
@@ -24,6 +25,7 @@ use crate::verify::Fault;
 use node_marker::NodeMarker;
 
 pub use destination::Destination;
+pub use takeovers::Takeovers;
 
 /// The format version that is written. Later versions can read it.
 pub(crate) const FORMAT: u32 = 1;
@@ -53,6 +55,8 @@ pub struct Repository {
     manifest_locks: Arc<[Mutex<()>; MANIFEST_LOCKS]>,
     /// The marker of the node that writes through this handle.
     node_marker: Option<NodeMarker>,
+    /// The takeover number of that node.
+    writer: Option<Takeover>,
 }
 
 /// What a destination contains.
@@ -97,6 +101,7 @@ impl Repository {
             stated_groups: None,
             manifest_locks: Arc::default(),
             node_marker: None,
+            writer: None,
         }
     }
 

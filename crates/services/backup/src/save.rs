@@ -124,6 +124,7 @@ impl GroupFiles {
                 is_complete: !matches!(scope, Scope::Accounts(_)),
                 id: u32::from_be_bytes([a, b, c, d]),
             };
+            self.check_writer().await?;
             self.put_run(line, &name, &run).await?;
             self.update_manifest(source.last_group(), |manifest| manifest.add_run(line, name))
                 .await?;

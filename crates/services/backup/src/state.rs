@@ -338,6 +338,12 @@ impl GroupState {
         self.reader.unchecked_at(self.line, &self.name, self.wanted.at)
     }
 
+    /// Returns whether the backup also has a history that a recovery has superseded.
+    #[must_use]
+    pub fn has_superseded_history(&self) -> bool {
+        self.reader.catalog.has_superseded
+    }
+
     /// Returns the time of the last included change.
     #[must_use]
     pub fn as_of(&self) -> Timestamp {

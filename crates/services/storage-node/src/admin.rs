@@ -353,6 +353,7 @@ fn is_local_only(command: &Command) -> bool {
             | AccountCommand::Restore
             | AccountCommand::Purge
             | AccountCommand::RenewUidValidity
+            | AccountCommand::Numbering(_)
             | AccountCommand::ChangeBackend(_)
             | AccountCommand::ChangeLogin(_)
             | AccountCommand::SetRestoration(_)

@@ -39,7 +39,9 @@ mod unfinished_restores;
 pub use account_store::{
     AccountLimit, BudgetOptions, ColdTier, SessionLimits, SessionShare, SharingOptions, UndeleteOptions,
 };
-pub use backup_service::{BackupAge, BackupOptions, BackupService, BackupStats};
+pub use backup_service::{
+    BackupAge, BackupOptions, BackupService, BackupStats, NodeBackups, visit_interval_max,
+};
 pub use delivery::{
     Decision, DeliveryFilter, ImplicitKeep, Incoming, Keep, KnownMailbox, NamedScript, OutgoingOptions,
     QuotaWarnings, ScannerHeaders, ScriptEnvironment, ScriptTrigger, SenderRewriting, SharedKeep,

@@ -169,6 +169,10 @@ impl Membership {
     }
 
     async fn adopt(&self, topology: &Topology) -> Result<(), StartError> {
+        // This node is about to exit, and must be able to start once the others have their current data.
+        if topology.is_rolled_back {
+            return Ok(());
+        }
         self.replicas.persist_topology(topology).await?;
         let this = self.replicas.placement().this;
         if !topology.nodes.contains_key(&this) {

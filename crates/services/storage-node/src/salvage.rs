@@ -7,6 +7,7 @@ use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ids::ModSeq;
 use mailstore::mailbox::Mailbox;
 use mailstore::message::{MessageRecord, MessageState};
+use mailstore::numbering::NumberingCommand;
 use mailstore::ports::{AccountExtras, NodeAdmin};
 use mailstore::query::{MailboxRef, MailboxTree};
 use mailstore::{AccountId, GroupId, StoreError, UidSet};
@@ -103,7 +104,7 @@ impl Node {
     }
 
     /// Increases the UIDVALIDITY of every mailbox of every local account, so that clients discard cached state from
-    /// lost changes. Returns the number of accounts.
+    /// lost changes, and skips the IDs that those may have assigned. Returns the number of accounts.
     ///
     /// # Errors
     /// If this node does not lead a group. A retry changes the first accounts again, which is harmless.
@@ -111,10 +112,15 @@ impl Node {
         let mut renewed = 0;
         for group in self.groups() {
             let accounts = self.accounts(group).await?;
-            let renewals = accounts.map_ok(|info| {
-                let renew = Command::Account(AccountCommand::RenewUidValidity);
-                self.store
-                    .propose_for(Subject::Account(info.account.id), None, renew)
+            let renewals = accounts.map_ok(|info| async move {
+                let propose = |command| {
+                    self.store
+                        .propose_for(Subject::Account(info.account.id), None, Command::Account(command))
+                };
+                if self.store.feature_level() >= topology::FeatureLevel::IDENTITIES {
+                    propose(AccountCommand::Numbering(NumberingCommand::SkipAhead)).await?;
+                }
+                propose(AccountCommand::RenewUidValidity).await
             });
             let mut renewals = renewals.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed();
             while renewals.try_next().await?.is_some() {

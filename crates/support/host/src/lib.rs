@@ -26,4 +26,4 @@ pub mod tcp_socket;
 pub mod text_file;
 pub mod unix_socket;
 
-pub use system::{name, now, pod, raise_open_files, random, thread_cpu_time, uptime};
+pub use system::{name, namespace, now, pod, raise_open_files, random, thread_cpu_time, uptime};

@@ -47,6 +47,11 @@ pub fn pod() -> Option<String> {
     std::env::var_os("KUBERNETES_SERVICE_HOST").map(|_| name())
 }
 
+/// Returns the namespace of that pod, which the chart passes.
+pub fn namespace() -> Option<String> {
+    pod().and(std::env::var("POD_NAMESPACE").ok())
+}
+
 /// Raises the open file limit to the hard limit. Each connection needs a descriptor, and the usual 1,024 exists only
 /// for programs that use select(2).
 pub fn raise_open_files() {

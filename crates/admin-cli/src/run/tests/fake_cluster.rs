@@ -83,6 +83,8 @@ impl Default for FakeCluster {
             has_domain_links: false,
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
+            takeover: Default::default(),
+            is_rolled_back: false,
         };
         let mut topology = None;
         apply(&mut topology, Command::Bootstrap(Box::new(founded))).expect("founded");

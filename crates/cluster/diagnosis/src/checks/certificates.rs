@@ -29,7 +29,7 @@ fn renewal(subject: &str, process: &Process, end: &CertificateView) -> Fix {
     match end.used_for.as_str() {
         "mail" if process.pod.is_some() => process.run(
             "Renew the Secret of `tls.mailSecret`, or find out why cert-manager has not. If the chart has neither, run \
-             `facteur pki secret --renew --directory . | kubectl apply -n NAMESPACE -f -` in the directory that has `ca.key`. Then confirm the \
+             `facteur pki secret --renew --directory . | kubectl apply -f -` in the directory that has `ca.key`. Then confirm the \
              expiry date.",
             "config check",
         ),
@@ -56,7 +56,7 @@ fn reissue(process: &Process, (role, subject): (&str, &str), then: &str) -> Fix 
         Some(_) => at_ca(
             &format!(
                 "If cert-manager issues it, check its Certificate instead. Otherwise renew the Secret; add `--name` unless that is \
-                 `facteur-tls`, and give `kubectl` the release's namespace with `-n`. {then}"
+                 `facteur-tls`. {then}"
             ),
             "facteur pki secret --renew --directory . | kubectl apply -f -".to_owned(),
         ),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 
-use crate::fix::{Fix, Process, word};
+use crate::fix::{Fix, word};
 use crate::format_groups;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
@@ -56,8 +56,10 @@ pub(super) fn diverged_replicas(cluster: &Diagnosis) -> Vec<Problem> {
              directory. Only then run `facteur node replace {}`, and start it with an empty data directory.",
             word(&name)
         );
-        // Its pod would be gone while it is stopped.
-        let fix = Process { pod: None, ..cluster.node_process(report.node) }.run(advice, "salvage --to salvaged");
+        let process = cluster.node_process(report.node);
+        // The chart mounts `storage.salvageClaim` there.
+        let directory = if process.pod.is_some() { "/salvage/mail" } else { "salvaged" };
+        let fix = process.run(advice, &format!("salvage --to {directory}"));
         Some(Problem::new(Check::Nodes, &text, fix))
     });
     problems.collect()

@@ -1,5 +1,6 @@
 //! Groups without a leader, and storage nodes that are absent or configured differently.
 
+use cluster_state::Obstacle;
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use rpc::Absence;
@@ -102,15 +103,32 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
 /// Returns the fix for a node that was declared lost.
 fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
     let mut groups = cluster.state.topology.replicas_on(lost);
+    // Once another node has the name, the volume is that node's.
+    let is_name_free = cluster
+        .state
+        .topology
+        .node_named(&cluster.state.name(lost))
+        .is_none();
+    let pod = cluster
+        .node_process(lost)
+        .pod
+        .filter(|_| is_name_free)
+        .map(|pod| word(&pod));
     match groups.any(|(group, _)| cluster.state.destinations(group).next().is_some()) {
         true => Fix::new(
             "Its replicas are rebuilt on other nodes automatically.",
             "facteur layout watch",
         ),
-        false => Fix::new(
-            "Start it with an empty data directory, or add another node.",
-            "facteur node add",
-        ),
+        false => match pod {
+            Some(pod) => Fix::new(
+                "Give its pod an empty volume; it then joins by itself.",
+                format!("kubectl delete --wait=false pvc/data-{pod} pod/{pod}"),
+            ),
+            None => Fix::new(
+                "Start it with an empty data directory, or add another node.",
+                "facteur node add",
+            ),
+        },
     }
 }
 
@@ -151,6 +169,42 @@ fn outdated(name: &str, has_leaders: bool) -> (String, Fix) {
         format!("{name} does not start: its data directory is an older copy"),
         fix,
     )
+}
+
+/// Finds the decommissions that do not end by themselves.
+pub(super) fn stalled_decommissions(cluster: &Diagnosis) -> Vec<Problem> {
+    let state = &cluster.state;
+    let leaving = state
+        .topology
+        .nodes
+        .iter()
+        .filter(|(_, node)| node.state == NodeState::Leaving);
+    let problems = leaving.filter_map(|(id, node)| {
+        let obstacle = state.obstacle_to_leaving(*id)?;
+        let cancel = format!(
+            "To cancel the decommission instead, run `facteur node uncordon {}`.",
+            word(&node.name)
+        );
+        let fix = match obstacle {
+            Obstacle::Closed(spare, _) => Fix::new(
+                format!("Let that node accept replicas, or add another. {cancel}"),
+                format!("facteur node uncordon {}", word(&state.name(spare))),
+            ),
+            // This is a finding of its own.
+            Obstacle::Full(_) => return None,
+            Obstacle::Silent(_) => Fix::new(
+                format!("It continues once that node responds. {cancel}"),
+                "facteur cluster members",
+            ),
+        };
+        let text = format!(
+            "the decommission of {} waits, because {}",
+            node.name,
+            state.describe(obstacle)
+        );
+        Some(Problem::new(Check::Nodes, &text, fix))
+    });
+    problems.collect()
 }
 
 pub(super) fn differing_settings(cluster: &Diagnosis) -> Vec<Problem> {

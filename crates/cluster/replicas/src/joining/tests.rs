@@ -100,13 +100,12 @@ async fn bootstrap_needs_empty_majority_or_operator() {
 #[tokio::test(start_paused = true)]
 async fn node_that_may_have_lost_its_volume_bootstraps_only_with_all_others() {
     for (replaces, has_seen) in [(true, false), (false, true)] {
-        let has_seen = || has_seen;
         for (other, bootstraps) in [("node-4", false), ("node-3", true)] {
             let nodes = Arc::new(Others(vec![blank("node-2"), blank(other)]));
             let access = TopologyAccess::new(Arc::<Others>::clone(&nodes), TopologyCache::default());
             let joining = JoiningNode::new("node-1", Some(three()), false, (&access, &*nodes))
                 .replacing_lost_disk(replaces)
-                .having_seen_cluster(&has_seen);
+                .with_signs(has_seen, || false);
             let decided = tokio::time::timeout(Duration::from_secs(60), joining.discover_cluster()).await;
             assert_eq!(decided.is_ok(), bootstraps);
         }
@@ -178,13 +177,29 @@ fn bootstrap_counts_only_peers_that_list_this_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_majority_waits_before_it_bootstraps() {
+async fn a_majority_waits_longer_than_all_nodes() {
     for (others, delay) in [
         (vec![blank("node-2")], 5),
-        (vec![blank("node-2"), blank("node-3")], 0),
+        (vec![blank("node-2"), blank("node-3")], 1),
     ] {
         let began = tokio::time::Instant::now();
         assert!(decided(Some(three()), false, false, &others).await.is_some());
         assert_eq!(began.elapsed().as_secs(), delay);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_nodes_wait_for_the_operator_if_one_has_heard_of_a_cluster() {
+    let mut witness = blank("node-2");
+    witness.0.has_heard_of_cluster = true;
+    for others in [vec![witness.clone()], vec![witness, blank("node-3")]] {
+        for is_requested in [false, true] {
+            assert_eq!(
+                decided(Some(three()), false, is_requested, &others)
+                    .await
+                    .is_some(),
+                is_requested
+            );
+        }
     }
 }

@@ -4,25 +4,35 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, TopologyMachine};
-use mailstore::GroupId;
-use mailstore::time::Timestamp;
-use topology::{Command, NodeState, Rejection, Topology};
+use mailstore::{GroupId, Takeover};
+use topology::{Command, FeatureLevel, NodeState, Rejection, Topology};
 
-use super::{Placement, Replicas, StartError, TOPOLOGY};
+use super::{Contradiction, Placement, Replicas, StartError, TOPOLOGY};
 
 impl Replicas {
+    /// Returns the highest term, epoch or takeover number in this node's data. It has no part in a takeover with a higher number.
+    #[must_use]
+    pub fn highest_number(&self) -> u64 {
+        let placement = self.placement();
+        let terms = placement
+            .here()
+            .map(|(_, replica)| self.inner.groups.logged_position(replica).term);
+        terms.fold(placement.epoch.0.max(self.takeover().0), u64::max)
+    }
+
     /// Makes every local replica the only voter of its group, and returns the entries that were skipped; see
     /// [`consensus::Groups::force_single_voter`]. The replicas must be stopped. Idempotent. Call
-    /// [`force_single_voter`](Self::force_single_voter) once they are running.
+    /// [`force_single_voter`](Self::force_single_voter) once they are running. The node does not start until
+    /// [`record_contradiction`](Self::record_contradiction) says that the recovery is complete.
     ///
-    /// The terms and this node's generation continue from the seconds of `now`, which no lost node has counted up to.
+    /// The terms and this node's generation continue from `takeover`, which no lost node has counted up to.
     ///
     /// # Errors
     /// Log errors. If a replica cannot be recovered, no group's voters are changed.
     pub async fn drop_other_voters(
         &self,
         policy: GapPolicy,
-        now: Timestamp,
+        takeover: Takeover,
     ) -> Result<BTreeMap<GroupId, LogGap>, StartError> {
         let (placement, mut gaps) = (self.placement(), BTreeMap::new());
         for (group, replica) in placement.here() {
@@ -33,12 +43,13 @@ impl Replicas {
             }
             gaps.extend(recovered.map_err(failed)?.map(|gap| (group, gap)));
         }
+        self.record_contradiction(Some(Contradiction::Recovering)).await?;
         for (group, replica) in placement.here() {
-            let forced = self.inner.groups.force_single_voter(replica, now.seconds()).await;
+            let forced = self.inner.groups.force_single_voter(replica, takeover.0).await;
             forced.map_err(|source| StartError::Replica { group, source })?;
         }
         self.lift_quarantine().await?;
-        self.inner.generations.supersede(now.seconds()).await?;
+        self.inner.generations.supersede(takeover.0).await?;
         Ok(gaps)
     }
 
@@ -64,11 +75,11 @@ impl Replicas {
         }
     }
 
-    /// Marks every other node as lost in the topology, and persists the result.
+    /// Marks every other node as lost in the topology, raises the takeover number if the feature level has one, and persists the result.
     ///
     /// # Errors
     /// When a local replica is not the leader, or the disk fails.
-    pub async fn force_single_voter(&self) -> Result<(), StartError> {
+    pub async fn force_single_voter(&self, takeover: Takeover) -> Result<(), StartError> {
         let this = self.placement().this;
         let is_lost = |topology: &Topology| {
             let node = topology.nodes.get(&this);
@@ -86,8 +97,49 @@ impl Replicas {
             self.persist_topology(&topology).await?;
             topology = self.reinstate(topology, this).await?;
         }
+        if topology.feature_level >= FeatureLevel::IDENTITIES {
+            self.inner.formats.raise(topology.feature_level);
+            topology = self.commit_forced(&Command::TakeOver(takeover)).await?;
+        }
         self.persist_topology(&topology).await?;
+        self.inner.known.learn(topology.clone());
         self.adopt(Placement::of(&topology, this)).await.map(drop)
+    }
+
+    /// Creates empty groups up to `last` in a recovered node. The lost history had them, and in the backup only a newer state of a group
+    /// supersedes that.
+    ///
+    /// # Errors
+    /// As [`force_single_voter`](Self::force_single_voter).
+    pub async fn create_lost_groups(&self, last: GroupId, takeover: Takeover) -> Result<(), StartError> {
+        let (this, known) = (self.placement().this, &self.inner.known);
+        while let Some(group) = known
+            .get()
+            .and_then(|known| known.next_group())
+            .filter(|next| *next <= last)
+        {
+            self.commit_forced(&Command::SetNodeState(this, NodeState::Active))
+                .await?;
+            let created = self
+                .commit_forced(&Command::CreateGroup { group, on: this })
+                .await?;
+            self.adopt(Placement::of(&created, this)).await?;
+            let running = self.inner.groups.get(group).map_err(failed)?;
+            let mut watch = running.watch();
+            let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
+            elected.await.map(drop).map_err(failed)?;
+            self.inner.groups.stop(group).await.map_err(failed)?;
+            self.inner
+                .groups
+                .force_single_voter(running.replica(), takeover.0)
+                .await
+                .map_err(failed)?;
+            let initialized = self.commit_forced(&Command::MarkGroupInitialized(group)).await?;
+            self.persist_topology(&initialized).await?;
+            self.adopt(Placement::of(&initialized, this)).await?;
+            known.learn(initialized);
+        }
+        Ok(())
     }
 
     /// Makes this node a member again after it was declared lost.
@@ -108,9 +160,12 @@ impl Replicas {
         let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
         elected.await.map(drop).map_err(failed)?;
         let epoch = initial.epoch;
-        self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
-        // A bootstrap starts at epoch 1, but proxies and slot moves rely on epochs that only increase.
-        self.raise_epoch_above(epoch).await.map_err(failed)
+        let bootstrapped = self.commit_forced(&Command::Bootstrap(Box::new(initial))).await?;
+        // A bootstrap starts at epoch 1, but proxies and slot moves rely on epochs that only increase. A takeover raises it at once.
+        match bootstrapped.feature_level >= FeatureLevel::IDENTITIES {
+            true => Ok(bootstrapped),
+            false => self.raise_epoch_above(epoch).await.map_err(failed),
+        }
     }
 
     /// Commits a command as the only voter, and returns the resulting topology.

@@ -41,6 +41,7 @@ impl Replicas {
             | Command::FinishSlotMove(_)
             | Command::CloseSlotMove(_)
             | Command::RenewBucketClaim { .. }
+            | Command::TakeOver(_)
             | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
             | Command::SetBalancing(false)
@@ -54,6 +55,7 @@ impl Replicas {
             | Command::SetLacksScram(_)
             | Command::MarkDomainsIndexed
             | Command::MarkDomainsLinked
+            | Command::MarkRolledBack
             | Command::IssueApiToken(..)
             | Command::Recall(_)
             | Command::AddApiToken(_)

@@ -173,6 +173,8 @@ impl Placement {
             has_domain_links: false,
             api_tokens: Default::default(),
             bucket_claim: Default::default(),
+            takeover: Default::default(),
+            is_rolled_back: false,
         }
     }
 }

@@ -100,6 +100,7 @@ impl Replication for Replicas {
     }
 
     async fn propose(&self, group: GroupId, entry: Entry) -> Result<Reply, StoreError> {
+        self.confirm_history(group).await?;
         let group = self.group(group)?;
         let slot = entry.subject.slot();
         let committed = group.propose(group.machine().encode(&entry)).await;
@@ -123,6 +124,7 @@ impl Replication for Replicas {
     }
 
     async fn read_barrier(&self, group: GroupId) -> Result<(), StoreError> {
+        self.confirm_history(group).await?;
         let barrier = self.group(group)?.read_barrier().await;
         barrier.map_err(|error| self.store_error(&error))?;
         // Otherwise the first requests to a new site would get the features of the first release.

@@ -287,6 +287,7 @@ impl TopologyHandler for Replicas {
             members: placement.nodes.values().map(|node| node.name.clone()).collect(),
             clocks: None,
             excluded_at: None,
+            has_heard_of_cluster: false,
         }
     }
 

@@ -56,6 +56,8 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
+        takeover: Default::default(),
+        is_rolled_back: false,
     }
 }
 

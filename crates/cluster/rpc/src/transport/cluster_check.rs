@@ -1,83 +1,179 @@
-//! Keeps the processes of two clusters apart.
+//! Keeps the processes of two clusters, or of two histories of one cluster, apart.
 //!
-//! Certificates do not: nodes that have lost their disks can bootstrap a second cluster under the same names and addresses.
-//! So a process names its cluster in every call, and a storage node refuses the calls of any other.
+//! Certificates do not: nodes that have lost their disks can bootstrap a second cluster under the same names and addresses, and nodes
+//! that a recovery has abandoned can return. So every call and every refusal names its sender's cluster and takeover number. A storage
+//! node refuses a call in which either differs. Of two numbers the higher is current: a process without data follows it.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use mailstore::{ClusterId, StoreError};
+use mailstore::{ClusterId, Takeover};
+use tokio::sync::watch;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
-/// The request header with the caller's cluster ID. Administrators and older versions send none.
-const HEADER: &str = "facteur-cluster";
+/// The header with the sender's cluster ID. Administrators and older versions send none.
+const CLUSTER_HEADER: &str = "facteur-cluster";
+/// Likewise for its takeover number.
+const TAKEOVER_HEADER: &str = "facteur-takeover";
 
-/// The cluster of this process, which never changes once it is known. Cheap to clone; clones share state.
+/// The cluster of this process, whose ID never changes once it is known. Cheap to clone; clones share state.
 #[derive(Clone)]
 pub struct OwnCluster {
-    look_up: Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>,
-    id: Arc<OnceLock<AsciiMetadataValue>>,
-    has_heard_of_one: Arc<AtomicBool>,
+    look_up: Arc<dyn Fn() -> Option<(ClusterId, Takeover)> + Send + Sync>,
+    has_data: bool,
+    state: Arc<State>,
+}
+
+#[derive(Default)]
+struct State {
+    id: OnceLock<AsciiMetadataValue>,
+    has_heard_of_one: AtomicBool,
+    is_refused: AtomicBool,
+    latest: watch::Sender<Testimony>,
+}
+
+/// The takeover number that another process of this cluster has named.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Testimony {
+    /// The number.
+    pub takeover: Takeover,
+    /// Whether that process is a storage node.
+    pub is_from_storage: bool,
+}
+
+/// Why a call is refused.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Mismatch {
+    #[error("the storage node belongs to cluster {own}, and the caller to cluster {sent}")]
+    OtherCluster { own: String, sent: String },
+    #[error("the cluster was recovered, and the caller still has its earlier state")]
+    CallerSuperseded,
+    #[error("the cluster was recovered without this storage node")]
+    Superseded,
 }
 
 impl OwnCluster {
-    /// Calls `look_up` whenever the ID is needed, until it returns one.
-    pub fn new(look_up: impl Fn() -> Option<ClusterId> + Send + Sync + 'static) -> Self {
+    /// Calls `look_up` whenever the ID and the number are needed. `has_data` is set in a storage node.
+    pub fn new(
+        look_up: impl Fn() -> Option<(ClusterId, Takeover)> + Send + Sync + 'static,
+        has_data: bool,
+    ) -> Self {
         Self {
             look_up: Arc::new(look_up),
-            id: Arc::default(),
-            has_heard_of_one: Arc::default(),
+            has_data,
+            state: Arc::default(),
         }
     }
 
     /// Returns whether a process of some cluster has called while this one knew of none.
     #[must_use]
     pub fn has_heard_of_one(&self) -> bool {
-        self.has_heard_of_one.load(Ordering::Relaxed)
+        self.state.has_heard_of_one.load(Ordering::Relaxed)
     }
 
-    fn id(&self) -> Option<&AsciiMetadataValue> {
-        self.id.get().or_else(|| {
-            let id = (self.look_up)()?.to_string().try_into().ok()?;
-            Some(self.id.get_or_init(|| id))
-        })
+    /// Returns whether a node of another cluster has refused this process, and none has admitted it since.
+    #[must_use]
+    pub fn is_refused(&self) -> bool {
+        self.state.is_refused.load(Ordering::Relaxed)
     }
 
-    /// Names the cluster in an outgoing call.
-    pub(super) fn add_to(&self, headers: &mut MetadataMap) {
-        if let Some(id) = self.id() {
-            headers.insert(HEADER, id.clone());
+    /// Returns the evidence that this process has the state of a superseded history, if there is any.
+    #[must_use]
+    pub fn later_takeover(&self) -> Option<Testimony> {
+        let (latest, (_, own)) = (*self.state.latest.borrow(), (self.look_up)()?);
+        (latest.takeover > own).then_some(latest)
+    }
+
+    /// Waits for [`later_takeover`](Self::later_takeover). Cancel-safe.
+    pub async fn superseded(&self) -> Testimony {
+        let mut changes = self.state.latest.subscribe();
+        loop {
+            if let Some(testimony) = self.later_takeover() {
+                return testimony;
+            }
+            // The sender lives as long as `self`.
+            let _ = changes.changed().await;
         }
     }
 
-    /// Fails if an incoming call names another cluster.
-    pub(super) fn check(&self, headers: &MetadataMap) -> Result<(), StoreError> {
-        let Some(sent) = headers.get(HEADER) else {
-            return Ok(());
+    fn own(&self) -> Option<(&AsciiMetadataValue, Takeover)> {
+        let (cluster, takeover) = (self.look_up)()?;
+        let encode = || {
+            cluster
+                .to_string()
+                .try_into()
+                .expect("invariant: an ID is hexadecimal")
         };
-        let Some(own) = self.id() else {
-            self.has_heard_of_one.store(true, Ordering::Relaxed);
-            return Ok(());
-        };
-        if own == sent {
-            return Ok(());
+        Some((self.state.id.get_or_init(encode), takeover))
+    }
+
+    /// Names the cluster in a call or a refusal.
+    pub(crate) fn add_to(&self, headers: &mut MetadataMap) {
+        if let Some((id, own)) = self.own() {
+            let takeover = match self.has_data {
+                true => own,
+                false => own.max(self.state.latest.borrow().takeover),
+            };
+            headers.insert(CLUSTER_HEADER, id.clone());
+            headers.insert(TAKEOVER_HEADER, takeover.0.into());
         }
-        let [own, sent] = [own, sent].map(|id| id.to_str().unwrap_or_default());
-        let cause = format!("the storage node belongs to cluster {own}, and the caller to cluster {sent}");
-        Err(StoreError::Unavailable(cause.into()))
+    }
+
+    /// Compares a call or a refusal with this process, and remembers a higher number.
+    pub(super) fn check(&self, headers: &MetadataMap, is_from_storage: bool) -> Result<(), Mismatch> {
+        let Some(sent) = headers.get(CLUSTER_HEADER) else {
+            return Ok(());
+        };
+        let Some((id, own)) = self.own() else {
+            self.state.has_heard_of_one.store(true, Ordering::Relaxed);
+            return Ok(());
+        };
+        if id != sent {
+            let [own, sent] = [id, sent].map(|id| id.to_str().unwrap_or_default().to_owned());
+            return Err(Mismatch::OtherCluster { own, sent });
+        }
+        let number = headers
+            .get(TAKEOVER_HEADER)
+            .and_then(|sent| sent.to_str().ok()?.parse().ok());
+        let takeover = number.map_or(own, Takeover);
+        if takeover > own {
+            let testimony = Testimony {
+                takeover,
+                is_from_storage,
+            };
+            self.state
+                .latest
+                .send_modify(|latest| *latest = testimony.max(*latest));
+        }
+        if self.state.latest.borrow().takeover > own {
+            return Err(Mismatch::Superseded);
+        }
+        (takeover == own).then_some(()).ok_or(Mismatch::CallerSuperseded)
+    }
+
+    /// Learns from the headers of a storage node's refusal.
+    pub(crate) fn record_refusal(&self, headers: &MetadataMap) {
+        if let Err(Mismatch::OtherCluster { .. }) = self.check(headers, true) {
+            self.state.is_refused.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Records that a storage node serves this process.
+    pub(crate) fn record_admission(&self) {
+        self.state.is_refused.store(false, Ordering::Relaxed);
     }
 }
 
 impl Default for OwnCluster {
     fn default() -> Self {
-        Self::new(|| None)
+        Self::new(|| None, false)
     }
 }
 
 impl fmt::Debug for OwnCluster {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.id.fmt(formatter)
+        self.state.id.fmt(formatter)
     }
 }
 
@@ -85,18 +181,64 @@ impl fmt::Debug for OwnCluster {
 mod tests {
     use super::*;
 
-    #[test]
-    fn call_is_refused_only_if_both_sides_know_different_clusters() {
-        let cluster = |id: Option<u8>| OwnCluster::new(move || id.map(|id| ClusterId([id; 16])));
-        for (caller, server, is_admitted) in [
-            (Some(1), Some(1), true),
-            (Some(1), Some(2), false),
-            (None, Some(2), true),
-            (Some(1), None, true),
-        ] {
-            let mut headers = MetadataMap::new();
-            cluster(caller).add_to(&mut headers);
-            assert_eq!(cluster(server).check(&headers).is_ok(), is_admitted, "{caller:?}");
+    fn process(known: Option<(u8, u64)>, has_data: bool) -> OwnCluster {
+        OwnCluster::new(
+            move || known.map(|(id, number)| (ClusterId([id; 16]), Takeover(number))),
+            has_data,
+        )
+    }
+
+    /// Returns whether the call is admitted.
+    fn call(caller: &OwnCluster, server: &OwnCluster) -> bool {
+        let (mut request, mut refusal) = (MetadataMap::new(), MetadataMap::new());
+        caller.add_to(&mut request);
+        let is_admitted = server.check(&request, caller.has_data).is_ok();
+        if !is_admitted {
+            server.add_to(&mut refusal);
+            caller.record_refusal(&refusal);
         }
+        is_admitted
+    }
+
+    #[test]
+    fn only_a_higher_number_of_the_same_cluster_supersedes_a_node() {
+        // Whether the call is admitted, and whether the caller and the server are superseded.
+        for (caller, server, expected) in [
+            (Some((1, 0)), Some((1, 0)), (true, false, false)),
+            (Some((1, 5)), Some((2, 0)), (false, false, false)),
+            (Some((1, 0)), Some((2, 5)), (false, false, false)),
+            (None, Some((2, 5)), (true, false, false)),
+            (Some((1, 5)), None, (true, false, false)),
+            (Some((1, 0)), Some((1, 5)), (false, true, false)),
+            (Some((1, 5)), Some((1, 0)), (false, false, true)),
+        ] {
+            let (one, other) = (process(caller, true), process(server, true));
+            let found = (
+                call(&one, &other),
+                one.later_takeover().is_some(),
+                other.later_takeover().is_some(),
+            );
+            assert_eq!(found, expected, "{caller:?} calls {server:?}");
+        }
+    }
+
+    #[test]
+    fn a_proxy_follows_a_takeover_and_is_its_witness() {
+        let [current, old] = [5, 0].map(|number| process(Some((1, number)), true));
+        let [proxy, stale] = [(); 2].map(|()| process(Some((1, 0)), false));
+        assert_eq!([call(&proxy, &current), call(&proxy, &current)], [false, true]);
+        assert_eq!(
+            [&stale, &proxy, &stale].map(|caller| call(caller, &old)),
+            [true, false, false]
+        );
+        assert!(!proxy.is_refused() && !call(&proxy, &process(Some((2, 0)), true)) && proxy.is_refused());
+    }
+
+    #[test]
+    fn a_released_version_sends_no_number_and_is_admitted() {
+        let (server, mut headers) = (process(Some((1, 5)), true), MetadataMap::new());
+        server.add_to(&mut headers);
+        headers.remove(TAKEOVER_HEADER);
+        assert_eq!(server.check(&headers, false), Ok(()));
     }
 }

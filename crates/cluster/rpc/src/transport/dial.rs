@@ -127,12 +127,19 @@ impl Dialer {
         self.connection(QUIET_KEEPALIVE_INTERVAL, false)
     }
 
-    fn connection(&self, keepalive: Duration, while_idle: bool) -> Connection {
-        let cluster = match &self.target {
+    /// Returns the cluster that its calls name.
+    pub(crate) fn own_cluster(&self) -> OwnCluster {
+        match &self.target {
             Target::Tcp(remote) => remote.book.cluster().clone(),
             Target::Unix { .. } => OwnCluster::default(),
-        };
-        InterceptedService::new(self.plain_channel(keepalive, while_idle), AddHeaders(cluster))
+        }
+    }
+
+    fn connection(&self, keepalive: Duration, while_idle: bool) -> Connection {
+        InterceptedService::new(
+            self.plain_channel(keepalive, while_idle),
+            AddHeaders(self.own_cluster()),
+        )
     }
 
     fn plain_channel(&self, keepalive: Duration, while_idle: bool) -> Channel {

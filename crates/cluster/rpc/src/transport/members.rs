@@ -8,9 +8,13 @@ use mailstore::StoreError;
 use parking_lot::{Mutex, RwLock};
 use tls::Role;
 use tokio::time::Instant;
+use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::OwnCluster;
+use super::cluster_check::Mismatch;
+use super::roles::Peer;
+use crate::status::status;
 
 /// How long a process of another cluster is reported after its last call. A running one calls every few seconds.
 const FOREIGN_MEMORY: Duration = Duration::from_secs(20);
@@ -79,22 +83,26 @@ impl Members {
             .is_none_or(|names| names.contains(name))
     }
 
-    /// Fails if a call with these headers comes from another cluster, and logs that once for each caller.
-    pub(crate) fn check_cluster(
-        &self,
-        headers: &MetadataMap,
-        caller: impl FnOnce() -> Arc<str>,
-    ) -> Result<(), StoreError> {
-        self.own_cluster.check(headers).inspect_err(|error| {
-            let caller = caller();
+    /// Fails if a call with these headers comes from another cluster or history. Another cluster is logged once for each caller.
+    pub(super) fn check_cluster(&self, headers: &MetadataMap, caller: &Peer) -> Result<(), Status> {
+        let Err(mismatch) = self.own_cluster.check(headers, caller.storage_node().is_some()) else {
+            return Ok(());
+        };
+        let caller = caller.name();
+        if matches!(mismatch, Mismatch::OtherCluster { .. }) {
             let last = self.foreign.lock().insert(Arc::clone(&caller), Instant::now());
             if last.is_none_or(|last| last.elapsed() >= FOREIGN_MEMORY) {
                 tracing::error!(
-                    %caller, %error,
+                    %caller, error = %mismatch,
                     "refused a process of another cluster; see \"Two clusters\" in the manual before you replace any node"
                 );
             }
-        })
+        } else {
+            tracing::debug!(%caller, %mismatch, "refused a call with another takeover number");
+        }
+        let mut refusal = status(&StoreError::Unavailable(mismatch.to_string().into()));
+        self.own_cluster.add_to(refusal.metadata_mut());
+        Err(refusal)
     }
 
     /// Returns the names of the processes of other clusters that have called recently.

@@ -10,7 +10,6 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::Members;
-use crate::status::status;
 
 /// Who may call a method. Every method is registered with one of these rules.
 #[derive(Clone, Copy, Debug)]
@@ -51,9 +50,7 @@ impl Access {
             members: request.get().cloned(),
         };
         if let Some(members) = &peer.members {
-            members
-                .check_cluster(headers, || peer.name())
-                .map_err(|error| status(&error))?;
+            members.check_cluster(headers, &peer)?;
         }
         self.check(&peer).map(|()| peer)
     }

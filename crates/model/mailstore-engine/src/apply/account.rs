@@ -1,7 +1,7 @@
 //! Commands on account-level state.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, border, forwarding, login, mailbox, offload, rights, webhook};
+use super::{Abort, border, forwarding, login, mailbox, numbering, offload, rights, webhook};
 use crate::layout::row::{Counters, Profile};
 use crate::layout::{aliases as rows_of_aliases, body_keys, key};
 use crate::read;
@@ -116,6 +116,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::Restore => restore(work)?,
         AccountCommand::Purge => purge(work)?,
         AccountCommand::RenewUidValidity => mailbox::renew_uid_validity(work)?,
+        AccountCommand::Numbering(command) => numbering::run(work, command)?,
         AccountCommand::ChangeBackend(change) => {
             let now = work.counters.log_time;
             let backend = BackendAssignment::changed(work.profile.backend.as_ref(), change, now)?;

@@ -89,6 +89,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::Restore
         | AccountCommand::Purge
         | AccountCommand::RenewUidValidity
+        | AccountCommand::Numbering(_)
         | AccountCommand::SetRestoration(_)
         | AccountCommand::AddBodyKey(_)
         | AccountCommand::SetDomainPolicy(..)

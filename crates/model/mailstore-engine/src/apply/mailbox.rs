@@ -61,7 +61,11 @@ pub(super) fn make(
     make_one(work, name, special_use, modseq)
 }
 
-fn make_parents(work: &mut Workspace<'_>, name: &MailboxName, modseq: ModSeq) -> Result<(), Abort> {
+pub(super) fn make_parents(
+    work: &mut Workspace<'_>,
+    name: &MailboxName,
+    modseq: ModSeq,
+) -> Result<(), Abort> {
     let mut missing = Vec::new();
     let mut parent = name.parent();
     while let Some(name) = parent {

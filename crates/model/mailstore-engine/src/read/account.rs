@@ -37,6 +37,16 @@ pub fn account(rows: &dyn ReadRows) -> Result<Option<Account>, ReadError> {
     Ok(profile_and_counters(rows)?.map(|(profile, counters)| profile.account(&counters)))
 }
 
+/// Returns the ID of the account's next new mailbox.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn next_mailbox_id(rows: &dyn ReadRows) -> Result<MailboxId, ReadError> {
+    Ok(MailboxId(
+        counters(rows)?.map_or(1, |counters| counters.next_mailbox),
+    ))
+}
+
 /// Returns whether the account exists and is neither suspended nor removed.
 ///
 /// # Errors

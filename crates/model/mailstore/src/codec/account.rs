@@ -11,11 +11,27 @@ use crate::body_key::{BodyKey, BodyKeyNumber};
 use crate::border::AccountMarks;
 use crate::command::{AccountCommand, AddressCommand};
 use crate::error::DecodeError;
-use crate::ids::ModSeq;
+use crate::ids::{MailboxId, ModSeq};
+use crate::numbering::NumberingCommand;
 use crate::query::{AccountInfo, Quota};
 use crate::source_key::SourceKey;
 use crate::time::Timestamp;
 use proto::command::Kind;
+
+impl TryFrom<proto::RestoreIds> for NumberingCommand {
+    type Error = DecodeError;
+
+    fn try_from(ids: proto::RestoreIds) -> Result<Self, DecodeError> {
+        let mailboxes = ids
+            .mailboxes
+            .iter()
+            .map(|saved| Ok((MailboxId(saved.id), name(&saved.name)?)));
+        Ok(Self::RestoreIds {
+            next: MailboxId(ids.next_mailbox),
+            mailboxes: mailboxes.collect::<Result<_, DecodeError>>()?,
+        })
+    }
+}
 
 pub(super) fn address_kind(command: &AddressCommand) -> Kind {
     match command {
@@ -60,6 +76,17 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
             })
         }
         AccountCommand::Pack(command) => Kind::AccountPack(command.into()),
+        AccountCommand::Numbering(NumberingCommand::SkipAhead) => Kind::AccountSkipAhead(proto::Unit {}),
+        AccountCommand::Numbering(NumberingCommand::RestoreIds { next, mailboxes }) => {
+            let mailboxes = mailboxes.iter().map(|(id, name)| proto::SavedMailboxId {
+                id: id.0,
+                name: name.as_str().to_owned(),
+            });
+            Kind::AccountRestoreIds(proto::RestoreIds {
+                next_mailbox: next.0,
+                mailboxes: mailboxes.collect(),
+            })
+        }
         AccountCommand::Forwarding(command) => Kind::AccountForwarding(command.into()),
         AccountCommand::Webhook(command) => Kind::AccountWebhook(command.into()),
         AccountCommand::Border(command) => Kind::AccountBorder(command.into()),

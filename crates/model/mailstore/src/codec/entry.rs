@@ -15,6 +15,7 @@ use crate::command::{
 use crate::error::DecodeError;
 use crate::ids::{AccountId, BlobId, RequestId, SessionId};
 use crate::imapsieve_event::ImapSieveCommand;
+use crate::numbering::NumberingCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingNumber};
 use crate::slots::RowsCommand;
 use crate::time::Timestamp;
@@ -190,6 +191,10 @@ impl TryFrom<proto::Command> for Command {
 impl TryFrom<Kind> for Command {
     type Error = DecodeError;
 
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a table with one row for each kind of entry"
+    )]
     fn try_from(kind: Kind) -> Result<Self, DecodeError> {
         let at = |id: &[u8], command: fn(AccountId) -> AddressCommand| {
             account_id(id).map(command).map(Self::Address)
@@ -217,6 +222,10 @@ impl TryFrom<Kind> for Command {
             Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
             Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
             Kind::AccountPack(command) => Self::Account(AccountCommand::Pack(command.try_into()?)),
+            Kind::AccountSkipAhead(_) => {
+                Self::Account(AccountCommand::Numbering(NumberingCommand::SkipAhead))
+            }
+            Kind::AccountRestoreIds(ids) => Self::Account(AccountCommand::Numbering(ids.try_into()?)),
             Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
             Kind::AccountWebhook(command) => Self::Account(AccountCommand::Webhook(command.try_into()?)),
             Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),

@@ -85,6 +85,7 @@ impl Command {
             | AccountCommand::Restore
             | AccountCommand::Purge
             | AccountCommand::RenewUidValidity
+            | AccountCommand::Numbering(_)
             | AccountCommand::ChangeBackend(_)
             | AccountCommand::ChangeLogin(_)
             | AccountCommand::SetRestoration(_)

@@ -61,6 +61,7 @@ impl OwnReport {
             name: context.name.as_str().to_owned(),
             instance: format!("{}:{}", host::name(), context.data.path().display()),
             pod: host::pod(),
+            namespace: host::namespace(),
             settings_file: restart
                 .launch
                 .settings_file

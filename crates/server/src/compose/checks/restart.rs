@@ -12,6 +12,7 @@ use router::TopologyCache;
 use settings::{Role, Settings};
 
 use crate::compose::ProcessContext;
+use crate::compose::topology_clients::TopologyClients;
 use crate::options;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -34,17 +35,19 @@ pub struct RestartCheck {
     pub(super) launch: Launch,
     certificates: Certificates,
     known: TopologyCache,
+    nodes: Arc<TopologyClients>,
     /// Held by the thread that checks, so that a hung disk blocks only one.
     turn: Arc<tokio::sync::Mutex<()>>,
     is_blocked: Arc<AtomicBool>,
 }
 
 impl RestartCheck {
-    pub fn new(launch: Launch, context: &ProcessContext, known: &TopologyCache) -> Self {
+    pub fn new(launch: Launch, context: &ProcessContext, nodes: Arc<TopologyClients>) -> Self {
         Self {
             launch,
             certificates: context.certificates.clone(),
-            known: known.clone(),
+            known: context.known.clone(),
+            nodes,
             turn: Arc::default(),
             is_blocked: Arc::default(),
         }
@@ -60,10 +63,15 @@ impl RestartCheck {
                 .known
                 .get()
                 .filter(|_| settings.server.roles.contains(&Role::Storage));
-            options::offload::check_configured(&settings, known.as_deref())
+            options::offload::check_configured(&settings, known.as_deref()).map(|()| settings)
         });
         let lines = match checked.await.ok()? {
-            Ok(()) => self.certificates.rejected_files(),
+            Ok(settings) => self
+                .certificates
+                .rejected_files()
+                .into_iter()
+                .chain(self.missing_seeds(&settings).await)
+                .collect(),
             Err(failure) => failure.lines().to_vec(),
         };
         let problem = (!lines.is_empty()).then(|| lines.join("; "));
@@ -71,6 +79,25 @@ impl RestartCheck {
             tracing::warn!(problem, "this process would not work after a restart");
         }
         problem
+    }
+
+    /// A storage node keeps the topology on its disk; any other process needs a member in its settings.
+    async fn missing_seeds(&self, settings: &Settings) -> Option<String> {
+        let known = self
+            .known
+            .get()
+            .filter(|_| !settings.server.roles.contains(&Role::Storage))?;
+        let members = known
+            .nodes
+            .values()
+            .filter(|node| node.state == topology::NodeState::Active);
+        let seeds = Vec::from_iter(members.take(3).map(|node| &node.address));
+        self.nodes.would_miss(settings, &known).await.then(|| {
+            format!(
+                "settings: neither `cluster.nodes` nor `cluster.seeds` leads to a storage node of this cluster; remove \
+                 `cluster.nodes`, and set `cluster.seeds = {seeds:?}`"
+            )
+        })
     }
 
     /// Keeps a metric current. Never returns, and is cancel-safe.

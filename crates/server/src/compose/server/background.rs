@@ -15,7 +15,7 @@ use crate::compose::joining::InitialState;
 use crate::compose::moved_nodes::KnownPeers;
 use crate::compose::storage::{self, Storage};
 use crate::compose::topology_clients::TopologyClients;
-use crate::compose::{connections, maintenance, time};
+use crate::compose::{connections, fencing, maintenance, time};
 use crate::machine::Machine;
 use crate::options;
 
@@ -164,6 +164,13 @@ impl Server {
         let Some((storage, start)) = self.storage.as_ref().zip(started) else {
             return Ok(());
         };
+        let cluster = self.context.address_book.cluster().clone();
+        let (fenced, stop) = (
+            fencing::watch(storage.replicas.clone(), cluster, access.clone()),
+            self.tasks.stop_token(),
+        );
+        self.tasks
+            .spawn(async move { stop.run_until_cancelled(fenced).await.map_or(Ok(()), Err) });
         let membership = Membership {
             replicas: storage.replicas.clone(),
             node: storage.node.clone(),

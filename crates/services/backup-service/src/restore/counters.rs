@@ -7,19 +7,13 @@
 use account_store::tables;
 use backup::AccountState;
 use mailstore::mailbox::Mailbox;
+use mailstore::numbering::{LOST_NUMBERS, Leap};
 use mailstore::query::MailboxRef;
 use mailstore::time::Timestamp;
 use mailstore::{ModSeq, StoreError, Uid, UidSet, UidValidity};
 use mailstore_engine::read;
 
 use crate::show::{messages_of, uids_of};
-
-/// How many UIDs and UIDVALIDITY values may have been assigned after the last backup. They are skipped to avoid reuse.
-const UNSAVED_NUMBERS: u32 = 1 << 16;
-/// Modification sequences that are skipped for each skipped UID.
-const CHANGES_PER_UID: u64 = 256;
-/// About two years. Limits the skip, so that a wrong clock cannot exhaust the UIDs.
-const AGE_SECONDS_MAX: u32 = 1 << 26;
 
 /// What clients may have seen of an account.
 #[derive(Clone, Copy)]
@@ -49,20 +43,12 @@ impl MailboxCounters {
         }
     }
 
-    /// Advances the counters past any value that may have been assigned since. The skip grows by one for each second
-    /// since the state was saved: the backup may have stalled, or an earlier restore of the same state may have served
-    /// clients.
+    /// Advances the counters past any value that may have been assigned since.
     fn ahead(self, saved: Timestamp, now: Timestamp) -> Self {
-        let age = u32::try_from(now.seconds().saturating_sub(saved.seconds())).unwrap_or(u32::MAX);
-        let leap = UNSAVED_NUMBERS + age.min(AGE_SECONDS_MAX);
-        let ahead = |uid: Uid| uid.get().checked_add(leap).and_then(Uid::new).unwrap_or(uid);
+        let leap = Leap::since(saved, now);
         Self {
-            uid_next: self.uid_next.map(ahead),
-            highest_modseq: ModSeq(
-                self.highest_modseq
-                    .0
-                    .saturating_add(u64::from(leap) * CHANGES_PER_UID),
-            ),
+            uid_next: self.uid_next.and_then(|next| Uid::new(leap.number(next.get()))),
+            highest_modseq: leap.modseq(self.highest_modseq),
             ..self
         }
     }
@@ -100,9 +86,7 @@ pub(super) fn numbers(
         .max(tables::account(&last.rows)?.uid_validity);
     // An account's UIDVALIDITY counter starts at its creation time. Adding the mailbox ID keeps the values distinct.
     let newest = newest.get().max(u32::try_from(now.seconds()).unwrap_or_default());
-    let greater = newest
-        .saturating_add(UNSAVED_NUMBERS)
-        .saturating_add(mailbox.id.0);
+    let greater = newest.saturating_add(LOST_NUMBERS).saturating_add(mailbox.id.0);
     Ok(MailboxCounters {
         uid_validity: UidValidity::new(greater).unwrap_or(mailbox.uid_validity),
         ..MailboxCounters::of(mailbox).ahead(last.as_of, now)

@@ -6,8 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use mailstore::ClusterId;
-use mailstore::ids::NodeId;
+use mailstore::{ClusterId, NodeId, Takeover};
 
 use super::node_marker::NODES;
 use super::{CLUSTERS, MARKER, Repository};
@@ -44,12 +43,12 @@ impl Destination {
         repository.existing_or_created().await
     }
 
-    /// Opens the repository for a node to write to, and writes that node's marker.
+    /// Opens the repository for a node to write to, and writes that node's takeover number and marker.
     ///
     /// # Errors
-    /// As [`open`](Self::open), or when the destination is not writable.
-    pub async fn attach(&self, cluster: ClusterId, node: NodeId) -> Result<Repository> {
-        let repository = self.open(cluster).await?;
+    /// As [`open`](Self::open), [`Error::Superseded`], or when the destination is not writable.
+    pub async fn attach(&self, cluster: ClusterId, node: NodeId, takeover: Takeover) -> Result<Repository> {
+        let repository = self.open(cluster).await?.written_by(takeover).await?;
         let repository = repository
             .with_node_marker(node, self.directory().is_some())
             .await?;

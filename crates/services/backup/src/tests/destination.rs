@@ -40,10 +40,22 @@ async fn markers_are_visible_only_at_a_shared_destination() {
         destination(scratch.path(), "shared"),
         destination(scratch.path(), "local"),
     );
-    shared.attach(CLUSTER, NodeId(1)).await.expect("attached");
-    let second = shared.attach(CLUSTER, NodeId(11)).await.expect("attached");
-    local.attach(CLUSTER, NodeId(3)).await.expect("attached");
-    let restarted = shared.attach(CLUSTER, NodeId(1)).await.expect("attached");
+    shared
+        .attach(CLUSTER, NodeId(1), Default::default())
+        .await
+        .expect("attached");
+    let second = shared
+        .attach(CLUSTER, NodeId(11), Default::default())
+        .await
+        .expect("attached");
+    local
+        .attach(CLUSTER, NodeId(3), Default::default())
+        .await
+        .expect("attached");
+    let restarted = shared
+        .attach(CLUSTER, NodeId(1), Default::default())
+        .await
+        .expect("attached");
     let expected = [&restarted, &second].map(|node| node.node_marker().expect("a marker").to_owned());
     assert_eq!(second.node_markers().await.expect("listed"), expected.into());
 }
@@ -52,7 +64,10 @@ async fn markers_are_visible_only_at_a_shared_destination() {
 async fn unmounted_share_is_neither_written_to_nor_initialized_again() {
     let scratch = tempfile::tempdir().expect("a directory");
     let (share, mount_point) = (destination(scratch.path(), "share"), scratch.path().join("share"));
-    let repository = share.attach(CLUSTER, NodeId(1)).await.expect("attached");
+    let repository = share
+        .attach(CLUSTER, NodeId(1), Default::default())
+        .await
+        .expect("attached");
     save(&repository).await.expect("saved");
     let group = repository.group(GroupId(1));
     let line = group.timelines().await.expect("listed")[0];
@@ -69,7 +84,7 @@ async fn unmounted_share_is_neither_written_to_nor_initialized_again() {
     assert!(matches!(group.run(line, &run).await, Err(Error::Detached)));
     assert!(matches!(repository.groups().await, Err(Error::Detached)));
     assert!(matches!(
-        share.attach(CLUSTER, NodeId(1)).await,
+        share.attach(CLUSTER, NodeId(1), Default::default()).await,
         Err(Error::Vanished(_))
     ));
     assert!(
@@ -82,18 +97,28 @@ async fn unmounted_share_is_neither_written_to_nor_initialized_again() {
     assert_eq!(entries(&mount_point), 0);
 
     fs::write(mount_point.join("facteur-backup"), "").expect("the operator starts over");
-    save(&share.attach(CLUSTER, NodeId(1)).await.expect("attached"))
-        .await
-        .expect("saved");
+    save(
+        &share
+            .attach(CLUSTER, NodeId(1), Default::default())
+            .await
+            .expect("attached"),
+    )
+    .await
+    .expect("saved");
 }
 
 #[tokio::test]
 async fn wrong_key_is_refused_with_and_without_the_marker_file() {
     let scratch = tempfile::tempdir().expect("a directory");
     let right = destination(scratch.path(), "share");
-    save(&right.attach(CLUSTER, NodeId(1)).await.expect("attached"))
-        .await
-        .expect("saved");
+    save(
+        &right
+            .attach(CLUSTER, NodeId(1), Default::default())
+            .await
+            .expect("attached"),
+    )
+    .await
+    .expect("saved");
     let wrong = Destination {
         key: BackupKey::from_key_file(&Zeroizing::new("fedcba9876543210".repeat(2))).ok(),
         ..right.clone()

@@ -137,6 +137,15 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         Just(AccountCommand::Restore),
         Just(AccountCommand::Purge),
         Just(AccountCommand::RenewUidValidity),
+        Just(AccountCommand::Numbering(
+            crate::numbering::NumberingCommand::SkipAhead
+        )),
+        Just(AccountCommand::Numbering(
+            crate::numbering::NumberingCommand::RestoreIds {
+                next: crate::MailboxId(9),
+                mailboxes: vec![(crate::MailboxId(7), crate::name::MailboxName::inbox())],
+            }
+        )),
         backend_change().prop_map(AccountCommand::ChangeBackend),
         login_change().prop_map(AccountCommand::ChangeLogin),
         restoration().prop_map(AccountCommand::SetRestoration),

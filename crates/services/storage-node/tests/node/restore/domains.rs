@@ -24,6 +24,8 @@ pub(super) fn mark_indexed(site: &Site) {
         has_domain_links: true,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
+        takeover: Default::default(),
+        is_rolled_back: false,
         ..topology
     });
 }

@@ -230,3 +230,37 @@ async fn repeated_restore_does_not_recreate_a_renamed_account() {
     assert_eq!(site.holder(OTHER).await, Some(saved));
     assert_ne!(site.holder(BOSS).await, Some(saved));
 }
+
+/// RFC 8474 §4.
+#[tokio::test(start_paused = true)]
+async fn a_restore_keeps_mailbox_ids_and_reuses_none() {
+    use crate::support::{mailbox_id, name};
+    use mailstore::command::MailboxCommand;
+    let create = |text| MailboxCommand::Create {
+        name: name(text),
+        special_use: mailstore::mailbox::SpecialUse::NONE,
+    };
+    let site = Site::new().await;
+    site.add("ada@example.org", &[]).await;
+    let mut session = site.session("ada@example.org").await;
+    let rename = MailboxCommand::Rename {
+        from: name("Zebra"),
+        to: name("Parent/Child"),
+    };
+    for command in [create("Zebra"), create("Ant"), create("Parent"), rename] {
+        session.mailbox(command).await.expect("changed");
+    }
+    let new = site.replace().await;
+    session.mailbox(create("Unsaved")).await.expect("created");
+    new.stored_by(all_accounts()).await;
+    let mut restored = new.session("ada@example.org").await;
+    for mailbox in ["INBOX", "Trash", "Ant", "Parent", "Parent/Child"] {
+        assert_eq!(
+            mailbox_id(&restored, mailbox).await,
+            mailbox_id(&session, mailbox).await,
+            "{mailbox}"
+        );
+    }
+    restored.mailbox(create("New")).await.expect("created");
+    assert!(mailbox_id(&restored, "New").await > mailbox_id(&session, "Unsaved").await);
+}

@@ -361,3 +361,59 @@ async fn after_random_faults_all_that_has_a_copy_is_readable() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn refilling_a_bucket_reads_the_backup_in_proportion_to_its_size() {
+    // The runner gives each test a process, and only the backup is in real files.
+    let read_calls = || -> u64 {
+        let counters = std::fs::read_to_string("/proc/self/io").expect("counters");
+        counters
+            .lines()
+            .find_map(|line| line.strip_prefix("syscr: ")?.parse().ok())
+            .expect("a count")
+    };
+    let mut calls = Vec::new();
+    for objects in [6, 24] {
+        let mut archive = Archive::new().await;
+        for _ in 0..objects {
+            archive.add(1).await;
+            archive.offload().await;
+        }
+        archive.bucket.lose_everything();
+        let before = read_calls();
+        archive.run(OffloadTask::TakeOver).await;
+        archive.run(OffloadTask::Verify).await;
+        calls.push(read_calls() - before);
+        assert_eq!(archive.unreadable().await, []);
+    }
+    assert!(calls[0] >= 6 && calls[1] <= 6 * calls[0], "{calls:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_script_on_unreadable_mail_lets_later_events_and_transfers_pass() {
+    let mut archive = Archive::new().await;
+    archive.site.add("other@example.org", &[]).await;
+    archive.add(1).await;
+    archive.offload().await;
+    archive.append(1).await;
+    archive.bucket.set_state(BucketState::Down);
+    let (world, target) = (&archive.site.world, "Other Users/other@example.org/INBOX");
+    let script = format!("require [\"imapsieve\", \"fileinto\", \"copy\"]; fileinto :copy \"{target}\";");
+    crate::filtering::put(&mut archive.site.session(DEMO).await, "copies", &script).await;
+    let mut other = Imap::connect(world, "other@example.org").await;
+    other.run(&format!("SETACL INBOX {DEMO} lrip")).await;
+    let mut client = Imap::connect(world, DEMO).await;
+    let entry = mailstore::imapsieve_event::IMAPSIEVE_SCRIPT_ENTRY;
+    client
+        .run(&format!("SETMETADATA INBOX ({entry} \"copies\")"))
+        .await;
+    for command in [
+        "SELECT INBOX",
+        "STORE 1 +FLAGS (\\Flagged)",
+        "STORE 2 +FLAGS (\\Flagged)",
+    ] {
+        client.run(command).await;
+    }
+    tokio::time::sleep(Duration::from_secs(40)).await;
+    assert_eq!(archive.site.places("other@example.org").await, ["INBOX"]);
+}

@@ -1,0 +1,77 @@
+//! Keeps an account's identifiers unique after changes that clients have seen were lost.
+
+use crate::ids::{MailboxId, ModSeq};
+use crate::name::MailboxName;
+use crate::time::Timestamp;
+
+/// How many UIDs, UIDVALIDITY values and mailbox IDs lost changes may have assigned.
+pub const LOST_NUMBERS: u32 = 1 << 16;
+/// Modification sequences that are skipped for each skipped UID.
+const CHANGES_PER_UID: u64 = 256;
+/// About two years. Limits a skip, so that a wrong clock cannot exhaust a counter.
+const AGE_SECONDS_MAX: u32 = 1 << 26;
+/// No counter skips beyond this.
+const SKIPPED_MAX: u32 = u32::MAX - (1 << 24);
+/// Clients create mailboxes in bursts.
+const MAILBOXES_PER_SECOND: u32 = 16;
+
+/// How far the counters of a state skip. It grows with the state's age: its successors may have been lost for that long, and two
+/// recoveries from one state must not continue from the same numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Leap {
+    seconds: u32,
+}
+
+impl Leap {
+    /// Returns the leap of a state from this time.
+    #[must_use]
+    pub fn since(saved: Timestamp, now: Timestamp) -> Self {
+        let age = u32::try_from(now.seconds().saturating_sub(saved.seconds())).unwrap_or(u32::MAX);
+        Self {
+            seconds: age.min(AGE_SECONDS_MAX),
+        }
+    }
+
+    /// Returns the UID or UIDVALIDITY with which to continue.
+    #[must_use]
+    pub fn number(self, next: u32) -> u32 {
+        skipped(next, self.seconds)
+    }
+
+    /// Returns the mailbox ID with which to continue.
+    #[must_use]
+    pub fn mailbox_id(self, next: MailboxId) -> MailboxId {
+        MailboxId(skipped(next.0, self.seconds * MAILBOXES_PER_SECOND))
+    }
+
+    /// Returns the modification sequence with which to continue.
+    #[must_use]
+    pub fn modseq(self, highest: ModSeq) -> ModSeq {
+        ModSeq(
+            highest
+                .0
+                .saturating_add(u64::from(LOST_NUMBERS + self.seconds) * CHANGES_PER_UID),
+        )
+    }
+}
+
+fn skipped(number: u32, more: u32) -> u32 {
+    number
+        .saturating_add(LOST_NUMBERS + more)
+        .min(SKIPPED_MAX)
+        .max(number)
+}
+
+/// A change of an account's counters.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum NumberingCommand {
+    /// Advances UIDNEXT, MODSEQ and the counters of UIDVALIDITY and mailbox IDs past the values of lost changes.
+    SkipAhead,
+    /// Prepares an account that is being restored.
+    RestoreIds {
+        /// The lowest ID of a new mailbox.
+        next: MailboxId,
+        /// Mailboxes to create under their saved IDs, parents first. One whose name or ID is in use is left out.
+        mailboxes: Vec<(MailboxId, MailboxName)>,
+    },
+}

@@ -1,0 +1,90 @@
+//! Connects a storage node to the witnesses that can contradict it: its peers, the proxies and the backup destination.
+
+use std::time::Duration;
+
+use host::exit::{Exit, Failure};
+use replicas::{Contradiction, Replicas};
+use router::TopologyAccess;
+use rpc::{OwnCluster, Testimony};
+use storage_node::NodeBackups;
+use tokio::time::{sleep, timeout};
+use topology::{Command, FeatureLevel};
+
+use super::ProcessContext;
+use super::storage::{Storage, or_exit_on_start_error};
+
+/// How long a start waits for the peers, and for the backup destination. A witness that answers later still stops the node.
+const PEERS_WAIT_MAX: Duration = Duration::from_secs(1);
+const BACKUP_WAIT_MAX: Duration = Duration::from_secs(5);
+/// How long a node tries to tell the others of a rollback, and how long it then lets them read the topology.
+const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_secs(5);
+const LINGER_TIME: Duration = Duration::from_secs(1);
+
+/// Fails if an earlier process in this data directory was contradicted.
+pub(super) fn check_unrecorded(context: &ProcessContext) -> Result<(), Failure> {
+    let recorded = replicas::recorded_contradiction(&*context.data.disk());
+    or_exit_on_start_error(recorded, "cannot start")?
+        .map_or(Ok(()), |contradiction| Err(failure(contradiction)))
+}
+
+/// Asks the witnesses before any replica starts.
+pub(super) async fn consult(
+    context: &ProcessContext,
+    storage: &Storage,
+    access: &TopologyAccess,
+) -> Result<(), Failure> {
+    let (replicas, backups): (_, &NodeBackups) = (&storage.replicas, storage.node.as_ref());
+    let _ = tokio::join!(
+        timeout(PEERS_WAIT_MAX, access.poll_all(context.name.as_str())),
+        timeout(BACKUP_WAIT_MAX, backups.consult_destination())
+    );
+    if let Some(testimony) = context.address_book.cluster().later_takeover() {
+        fence(replicas, testimony);
+    }
+    match replicas.contradiction().is_some() || access.known().get().is_some_and(|known| known.is_rolled_back)
+    {
+        true => Err(failure(replicas.await_contradiction().await)),
+        false => Ok(()),
+    }
+}
+
+/// Returns once a witness has contradicted the node, which must then exit.
+pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: TopologyAccess) -> Failure {
+    let contradiction = tokio::select! {
+        contradiction = replicas.await_contradiction() => contradiction,
+        testimony = cluster.superseded() => {
+            fence(&replicas, testimony);
+            replicas.await_contradiction().await
+        }
+    };
+    let can_announce =
+        |known: &topology::Topology| known.nodes.len() > 1 && known.feature_level >= FeatureLevel::IDENTITIES;
+    if contradiction == Contradiction::RolledBack
+        && access.known().get().is_some_and(|known| can_announce(&known))
+    {
+        // Other nodes may have only groups of which the backup has nothing newer.
+        let announce = async {
+            while access.known().get().is_some_and(|known| !known.is_rolled_back)
+                && access.submit(&Command::MarkRolledBack).await.is_err()
+            {
+                sleep(LINGER_TIME / 5).await;
+            }
+        };
+        let _ = timeout(ANNOUNCEMENT_TIME_MAX, announce).await;
+        sleep(LINGER_TIME).await;
+    }
+    failure(contradiction)
+}
+
+/// A compromised proxy must not be able to stop a cluster permanently.
+fn fence(replicas: &Replicas, testimony: Testimony) {
+    let contradiction = Contradiction::Superseded(testimony.takeover);
+    match testimony.is_from_storage {
+        true => replicas.fence(contradiction),
+        false => replicas.fence_provisionally(contradiction),
+    }
+}
+
+fn failure(contradiction: Contradiction) -> Failure {
+    Failure::new(Exit::Config, format!("cluster: {contradiction}"))
+}
