@@ -1,5 +1,7 @@
 //! Queries on the rows of a subject: linearizable ones on the leader, and possibly stale ones on any replica.
 
+use std::time::Duration;
+
 use consensus::CallCost;
 use mailstore::command::Subject;
 use mailstore::{AccountId, GroupId, StoreError};
@@ -10,6 +12,8 @@ use crate::store::AccountStore;
 
 /// Number of messages whose rows can be read faster than another thread can be woken.
 const FEW_MESSAGES: u64 = 64;
+/// How often a request that waits for another group confirms that this node still leads its own.
+const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl AccountStore {
     /// Runs a short linearizable query on the rows of an account.
@@ -55,6 +59,26 @@ impl AccountStore {
     {
         self.query_linearizable(CallCost::Long, group, subject, query)
             .await
+    }
+
+    /// Runs a cancel-safe lookup in other groups on behalf of an account. A node that is cut off reaches none of them, so
+    /// the lookup ends with the node's leadership, and the client turns to the next leader.
+    pub async fn while_leading<T>(
+        &self,
+        account: AccountId,
+        lookup: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
+        let deposed = async {
+            loop {
+                tokio::time::sleep(LEADERSHIP_CHECK_INTERVAL).await;
+                self.replication().read_barrier(self.group_of(account)).await?;
+            }
+        };
+        tokio::select! {
+            biased;
+            found = Box::pin(lookup) => found,
+            error = deposed => error,
+        }
     }
 
     async fn query_linearizable<T, Q>(

@@ -15,12 +15,13 @@ use crate::client::Client;
 use crate::fixture::Fixture;
 use crate::history::{AccountNumber, Check, History};
 use crate::imap::{
-    CachingClient, ImapClient, MailAccount, Watched, compare_dumps, messages_after_one_more, watch,
+    CachingClient, ImapClient, MailAccount, Watched, check_service, compare_dumps, messages_after_one_more,
+    watch,
 };
 use crate::machine::RunningNode;
 use crate::moves::Moves;
 use crate::mutation::Mutation;
-use crate::nemesis::{Plan, plan, with_moves, with_stall};
+use crate::nemesis::{Plan, outage, plan, with_moves, with_stall};
 use crate::node_log::NodeLog;
 use crate::offload;
 use crate::operator::Operator;
@@ -76,6 +77,8 @@ pub struct ClusterOptions {
     pub has_bucket: bool,
     /// Whether events go to a faulty webhook receiver, and MTAs deliver to a team address.
     pub has_queues: bool,
+    /// Whether one long fault replaces the short ones, and further users must be served throughout.
+    pub checks_service: bool,
     /// A scripted fault scenario that replaces the random one.
     pub script: Option<Script>,
     /// A defect to inject, which the checkers should find.
@@ -97,6 +100,7 @@ impl ClusterOptions {
             moves: Moves::Nothing,
             has_bucket: false,
             has_queues: false,
+            checks_service: false,
             script: None,
             mutation: None,
         }
@@ -113,6 +117,19 @@ impl ClusterOptions {
             machines,
             founders,
             moves,
+            ..Self::of_seed(seed)
+        }
+    }
+
+    /// Returns the options of a run with 6 to 12 machines, most of which share no group.
+    #[must_use]
+    pub fn of_service(seed: u64) -> Self {
+        Self {
+            machines: 6 + usize::try_from(seed % 7).unwrap_or(0),
+            moves: Moves::ReplicasAndSlots,
+            checks_service: true,
+            has_stall: false,
+            operations: 30,
             ..Self::of_seed(seed)
         }
     }
@@ -170,11 +187,18 @@ impl ClusterRun {
         let mut world = World::new(&WorldOptions {
             machines: options.machines,
             founders: options.founders,
-            groups: 2,
+            groups: if options.checks_service {
+                u32::try_from(options.machines - 2).unwrap_or(2)
+            } else {
+                2
+            },
             has_topology: options.moves != Moves::Nothing || options.has_bucket || options.has_queues,
-            has_slot_blocks: options.has_bucket || options.has_queues,
+            has_slot_blocks: options.has_bucket || options.has_queues || options.checks_service,
             ..WorldOptions::single(random.draw())
         });
+        if options.checks_service {
+            world.filter_deliveries(&crate::sieve_options::sieve_filter());
+        }
         let bucket = options.has_bucket.then(|| SimBucket::new(options.seed));
         if let (Some(bucket), Some(Mutation::SkipReadBack)) = (&bucket, options.mutation) {
             bucket.echo_writes();
@@ -211,8 +235,7 @@ impl ClusterRun {
             started: BTreeMap::new(),
             operator: Operator::default(),
             agreement: (options.moves != Moves::Nothing).then(Agreement::default),
-            // The clients should work for as long as the operator does, and fill queues until the last fault.
-            pace: Pace::new(PAUSE_MAX * if has_operator || options.has_queues { 2 } else { 1 }),
+            pace: Pace::new(PAUSE_MAX * pause_factor(options)),
             bucket,
             caching: Arc::default(),
             watchers: JoinSet::new(),
@@ -234,23 +257,7 @@ impl ClusterRun {
             let begun = queues.begin(&mut self.fixture, &mut clients, &self.pace).await;
             begun.map_err(|error| format!("failed to create the team: {error}"))?;
         }
-        let names = self.fixture.world.names().to_vec();
-        let mut plan = match options.script {
-            Some(script) => {
-                self.begin_to_watch(&mut clients, options.operations).await?;
-                script.plan(&mut self.fixture.random, &names, &self.proxies)
-            }
-            None => plan(
-                &mut self.fixture.random,
-                &names,
-                &self.proxies,
-                options.fault_episodes,
-            ),
-        };
-        if options.has_stall {
-            plan = with_stall(&mut self.fixture.random, plan, &names);
-        }
-        let plan = with_moves(&mut self.fixture.random, plan, options.moves);
+        let plan = self.plan(&mut clients, options).await?;
         self.execute_plan(plan).await?;
         let deadline = Instant::now() + CLIENT_FINISH_TIMEOUT;
         while !clients.is_empty() {
@@ -267,6 +274,43 @@ impl ClusterRun {
         self.verify_after_recovery(&mail).await?;
         self.fixture.history.lock().settle();
         Ok(())
+    }
+
+    /// Generates the fault plan, and starts the clients that it needs.
+    async fn plan(
+        &mut self,
+        clients: &mut JoinSet<()>,
+        options: &ClusterOptions,
+    ) -> Result<Plan, AbortReason> {
+        let names = self.fixture.world.names().to_vec();
+        if options.checks_service {
+            let plan = outage(&mut self.fixture.random, &names);
+            let begun = check_service(
+                &mut self.fixture,
+                clients,
+                plan.last().map_or(Duration::ZERO, |(end, _)| *end),
+            )
+            .await;
+            return begun
+                .map(|()| plan)
+                .map_err(|error| format!("failed to create the served users: {error}"));
+        }
+        let mut plan = match options.script {
+            Some(script) => {
+                self.begin_to_watch(clients, options.operations).await?;
+                script.plan(&mut self.fixture.random, &names, &self.proxies)
+            }
+            None => plan(
+                &mut self.fixture.random,
+                &names,
+                &self.proxies,
+                options.fault_episodes,
+            ),
+        };
+        if options.has_stall {
+            plan = with_stall(&mut self.fixture.random, plan, &names);
+        }
+        Ok(with_moves(&mut self.fixture.random, plan, options.moves))
     }
 
     /// Executes the fault plan.
@@ -475,6 +519,15 @@ impl ClusterRun {
             }
         }
         Ok(())
+    }
+}
+
+/// The clients should work until the last fault and the operator's last command.
+fn pause_factor(options: &ClusterOptions) -> u32 {
+    match options.moves == Moves::Everything || options.has_queues {
+        _ if options.checks_service => 8,
+        true => 2,
+        false => 1,
     }
 }
 

@@ -108,6 +108,8 @@ pub enum Check {
     Agreement,
     /// Waiting clients are served in time once the faults are over.
     Liveness,
+    /// While every group has its quorum, each command succeeds in time.
+    Service,
 }
 
 /// A violated invariant.

@@ -6,6 +6,7 @@ mod client;
 mod connection;
 mod dump;
 mod facts;
+mod service;
 mod view;
 mod watcher;
 mod wire;
@@ -23,6 +24,7 @@ use facts::MailFacts;
 pub use caching_client::{CachingClient, CachingOptions, Deafness};
 pub(crate) use client::ImapClient;
 pub(crate) use dump::compare_dumps;
+pub(crate) use service::{SERVICE_TIME_MAX, check_service};
 pub(crate) use watcher::{Watched, messages_after_one_more, watch};
 
 /// The mailboxes that IMAP clients use.

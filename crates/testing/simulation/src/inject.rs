@@ -24,6 +24,10 @@ impl ClusterRun {
         match event {
             Event::Kill(name) => world.kill(&name).await,
             Event::PowerLoss(name) => world.cut_power(&name).await,
+            Event::Vanish(name) => {
+                world.network.silence(&name);
+                world.cut_power(&name).await;
+            }
             Event::PowerLossOfAll => self.lose_all_power().await?,
             Event::CrashInStart(name, steps) => self.crash_in_start(&name, steps).await?,
             Event::Isolate(name, cut) => self.cut_off(&name, (true, true), cut),

@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--service] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -18,6 +18,7 @@ struct Arguments {
     moves: Moves,
     has_bucket: bool,
     has_queues: bool,
+    checks_service: bool,
     script: Option<Script>,
     mutation: Option<Mutation>,
 }
@@ -32,6 +33,7 @@ fn arguments() -> Result<Arguments, String> {
         moves: Moves::Nothing,
         has_bucket: false,
         has_queues: false,
+        checks_service: false,
         script: None,
         mutation: None,
     };
@@ -66,6 +68,7 @@ fn arguments() -> Result<Arguments, String> {
             "--operators" => parsed.moves = Moves::Everything,
             "--offload" => parsed.has_bucket = true,
             "--queues" => parsed.has_queues = true,
+            "--service" => parsed.checks_service = true,
             // This is the default.
             "--cluster" => {}
             other => return Err(format!("unknown argument {other}")),
@@ -98,6 +101,7 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
     let kind = match (arguments.single, arguments.script) {
         (true, _) => " --single".to_owned(),
         (false, Some(script)) => format!(" --script {script:?}"),
+        (false, None) if arguments.checks_service => " --service".to_owned(),
         (false, None) => match arguments.moves {
             Moves::Nothing => String::new(),
             Moves::Replicas => " --replicas".to_owned(),
@@ -125,6 +129,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
             has_queues: arguments.has_queues,
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
+                None if arguments.checks_service => ClusterOptions::of_service(seed),
                 None if arguments.moves == Moves::Nothing => ClusterOptions::of_seed(seed),
                 None => ClusterOptions::of_moves(arguments.moves, seed),
             }

@@ -13,7 +13,7 @@ use mailstore::query::{MailboxChanges, Vanished};
 use replicas::{Content, ContentPlacement, Replication};
 use storage_node::NodeOptions;
 
-use self::content::{LeaderOnly, MutatedContent};
+use self::content::{LeaderOnly, MutatedContent, OneHolder};
 use self::disk::LazyDisk;
 use self::replication::{LastStore, MutatedReplication};
 use crate::environment::SimEnvironment;
@@ -71,6 +71,8 @@ pub enum Mutation {
     SkipTeamMember,
     /// An MTA's retry cannot be told from a new message.
     RenewQueueId,
+    /// Only one node is asked for a body of another group.
+    AskOneHolder,
 }
 
 /// The node state that mutations need.
@@ -84,7 +86,7 @@ pub(crate) struct MutatedNode {
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
         Self::LoseBlob,
@@ -110,6 +112,7 @@ impl Mutation {
         Self::NeverConfirmEvents,
         Self::SkipTeamMember,
         Self::RenewQueueId,
+        Self::AskOneHolder,
     ];
 
     pub(crate) fn of_disk(mutation: Option<Self>, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {
@@ -154,6 +157,7 @@ impl Mutation {
     ) -> Arc<dyn ContentPlacement> {
         match mutation {
             Some(Self::ContentOnLeaderOnly) => Arc::new(LeaderOnly(inner)),
+            Some(Self::AskOneHolder) => Arc::new(OneHolder(inner)),
             _ => inner,
         }
     }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use crate::imap::SERVICE_TIME_MAX;
 use crate::moves::{MoveKind, Moves};
 use crate::network::Cut;
 use crate::random::Random;
@@ -16,6 +17,8 @@ pub(crate) enum Event {
     Kill(String),
     /// A machine loses power.
     PowerLoss(String),
+    /// A machine loses power, and nothing answers at its address.
+    Vanish(String),
     /// All machines lose power.
     PowerLossOfAll,
     /// A machine loses power again during startup, after this many disk writes.
@@ -90,6 +93,42 @@ pub(crate) fn plan(random: &mut Random, nodes: &[String], proxies: &[String], fa
         Event::Rest(millis(random, 2000, 4000)),
     ));
     // The sort is stable, so simultaneous events keep their order.
+    plan.sort_by_key(|(at, _)| *at);
+    plan
+}
+
+/// Generates one fault that outlasts the time for a command, while slots and replicas move.
+pub(crate) fn outage(random: &mut Random, nodes: &[String]) -> Plan {
+    let victim = random.pick(nodes).cloned().unwrap_or_default();
+    let begin = millis(random, 2000, 6000);
+    let end = begin + SERVICE_TIME_MAX + millis(random, 10_000, 5000);
+    let event = match random.below(10) {
+        0..2 => Event::Vanish(victim.clone()),
+        2 => Event::StallDisk(victim.clone()),
+        _ => match fault(random, &victim, nodes) {
+            // It restarts a second voter.
+            Event::RaceForLease(name) => Event::Kill(name),
+            event => event,
+        },
+    };
+    let mut plan = vec![(begin, event), (end, Event::Heal(victim))];
+    let mut at = millis(random, 0, 4000);
+    while at < end {
+        let kind = if random.chance(70) {
+            MoveKind::Slots
+        } else {
+            MoveKind::Replica
+        };
+        plan.push((
+            at,
+            if random.chance(20) {
+                Event::Transfer
+            } else {
+                Event::Order(kind)
+            },
+        ));
+        at += millis(random, 500, 6000);
+    }
     plan.sort_by_key(|(at, _)| *at);
     plan
 }
@@ -243,6 +282,7 @@ mod tests {
                 match event {
                     Event::Kill(name)
                     | Event::PowerLoss(name)
+                    | Event::Vanish(name)
                     | Event::CrashInStart(name, _)
                     | Event::Isolate(name, _)
                     | Event::Mute(name, _)

@@ -54,14 +54,19 @@ struct State {
     cut: BTreeMap<Link, Cut>,
     /// Maximum extra delay of messages to or from each machine.
     slow: BTreeMap<String, Duration>,
-    /// Paused machines, whose messages are delayed but not lost.
+    /// Paused machines, whose messages are delayed until the sender gives up.
     held: BTreeSet<String>,
+    /// Machines whose links to all others are cut silently.
+    silenced: BTreeSet<String>,
     random: Random,
 }
 
 impl State {
     fn cut_of(&self, from: &str, to: &str) -> Option<Cut> {
-        self.cut.get(&(from.to_owned(), to.to_owned())).copied()
+        let is_silenced = self.silenced.contains(from) || self.silenced.contains(to);
+        is_silenced
+            .then_some(Cut::Silent)
+            .or_else(|| self.cut.get(&(from.to_owned(), to.to_owned())).copied())
     }
 
     fn is_held(&self, from: &str, to: &str) -> bool {
@@ -89,6 +94,7 @@ impl Network {
             cut: BTreeMap::new(),
             slow: BTreeMap::new(),
             held: BTreeSet::new(),
+            silenced: BTreeSet::new(),
             random,
         };
         Self {
@@ -105,6 +111,11 @@ impl Network {
     pub fn cut_with(&self, from: &str, to: &str, cut: Cut) {
         let link = (from.to_owned(), to.to_owned());
         self.state.lock().cut.insert(link, cut);
+    }
+
+    /// Drops all messages to and from a machine.
+    pub(crate) fn silence(&self, name: &str) {
+        self.state.lock().silenced.insert(name.to_owned());
     }
 
     /// Delays messages to and from a machine by up to this much.
@@ -128,6 +139,7 @@ impl Network {
         state.cut.retain(|(from, to), _| from != name && to != name);
         state.slow.remove(name);
         state.held.remove(name);
+        state.silenced.remove(name);
     }
 
     /// Heals all links.
@@ -136,6 +148,7 @@ impl Network {
         state.cut.clear();
         state.slow.clear();
         state.held.clear();
+        state.silenced.clear();
     }
 
     pub(crate) fn listen(&self, name: &str, services: Services) {
@@ -160,7 +173,12 @@ impl Network {
     pub(crate) async fn deliver(&self, from: &str, to: &str) -> bool {
         let time = self.state.lock().time(from, to);
         tokio::time::sleep(time).await;
+        let sent = tokio::time::Instant::now();
         while self.state.lock().is_held(from, to) {
+            // A paused process answers no keepalive either.
+            if sent.elapsed() >= SILENCE_MAX {
+                return false;
+            }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let cut = self.state.lock().cut_of(from, to);

@@ -67,6 +67,8 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         has_domain_links: false,
         api_tokens: Default::default(),
         bucket_claim: Default::default(),
+        takeover: Default::default(),
+        is_rolled_back: false,
     };
     (topology, (1..=3).map(report).collect())
 }

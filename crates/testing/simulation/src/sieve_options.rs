@@ -1,9 +1,11 @@
 //! The Sieve configuration of simulated nodes.
 
+use std::sync::Arc;
+
 use jiff::tz::TimeZone;
 use mailstore::subaddress::Delimiters;
 use sieve::{Extensions, Options, RunOptions};
-use storage_node::{ScannerHeaders, SieveOptions};
+use storage_node::{DeliveryFilter, ScannerHeaders, SieveFilter, SieveOptions, SiteScripts};
 
 /// Returns the options of a filter that supports all extensions.
 #[must_use]
@@ -26,4 +28,11 @@ pub fn sieve_options() -> SieveOptions {
         name_style: mailstore::name_style::NameStyle::default(),
         subscribes_created: false,
     }
+}
+
+/// Returns such a filter, without site scripts.
+pub(crate) fn sieve_filter() -> Arc<dyn DeliveryFilter> {
+    let options = sieve_options();
+    let scripts = SiteScripts::new(None, options.language.clone());
+    Arc::new(SieveFilter::new(options, Arc::new(scripts)))
 }

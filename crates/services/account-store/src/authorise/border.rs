@@ -94,9 +94,10 @@ impl AccountStore {
         if owner == user {
             return Ok(Visitor::unrestricted(user));
         }
+        let party = self.while_leading(owner, self.party(user)).await?;
         Ok(Visitor {
             account: user,
-            party: self.party(user).await?.ok_or(Rejection::NoSuchMailbox)?,
+            party: party.ok_or(Rejection::NoSuchMailbox)?,
             rules: self.sharing_rules(),
         })
     }
@@ -140,6 +141,11 @@ impl AccountStore {
         {
             return Ok(());
         }
+        self.while_leading(caller.owner, self.check_borders(caller, change))
+            .await
+    }
+
+    async fn check_borders(&self, caller: &Caller, change: &GrantChange) -> Result<(), StoreError> {
         let owner = self.party(caller.owner).await?.ok_or(Rejection::NoSuchMailbox)?;
         let mut is_allowed = self.reaches(&owner, &change.to).await?;
         if is_allowed && caller.actor != caller.owner {

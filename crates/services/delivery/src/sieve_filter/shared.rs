@@ -60,7 +60,8 @@ impl SharedMailboxes {
                 }
                 Some((owner, name)) => {
                     let router = user.store.router()?;
-                    takes_shared_copies(user) && router.may_file_into(owner, user.account, &name).await?
+                    let may_file = router.may_file_into(owner, user.account, &name);
+                    takes_shared_copies(user) && user.store.while_leading(user.account, may_file).await?
                 }
             };
             self.exists.insert(name, exists);
@@ -78,13 +79,16 @@ impl SharedMailboxes {
         let Some((address, rest)) = split_shared(name, self.public_account.as_ref()) else {
             return Ok(None);
         };
-        match user.store.router()?.account_at(&address).await? {
-            // Beyond a border, the action fails at once, as for an unknown owner.
-            Some(owner) if user.store.is_within_borders(owner, user.account).await? => {
-                Ok(Some(owner).zip(MailboxName::parse(rest).ok()))
+        let lookup = async {
+            match user.store.router()?.account_at(&address).await? {
+                // Beyond a border, the action fails at once, as for an unknown owner.
+                Some(owner) if user.store.is_within_borders(owner, user.account).await? => {
+                    Ok(Some(owner).zip(MailboxName::parse(rest).ok()))
+                }
+                _ => Ok(None),
             }
-            _ => Ok(None),
-        }
+        };
+        user.store.while_leading(user.account, lookup).await
     }
 }
 

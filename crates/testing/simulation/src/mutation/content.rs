@@ -231,3 +231,23 @@ impl ContentPlacement for LeaderOnly {
         self.0.body_keys(group, account)
     }
 }
+
+/// A placement that offers one holder of a group that has no replica on this node.
+pub(super) struct OneHolder(pub(super) Arc<dyn ContentPlacement>);
+
+impl ContentPlacement for OneHolder {
+    fn followers(&self, group: GroupId) -> Result<Followers, StoreError> {
+        self.0.followers(group)
+    }
+
+    fn holders(&self, group: GroupId) -> Vec<Arc<dyn ContentPeer>> {
+        let holders = self.0.holders(group);
+        // A node with a replica has only two other holders.
+        let count = if holders.len() > 2 { 1 } else { 2 };
+        holders.into_iter().take(count).collect()
+    }
+
+    fn body_keys(&self, group: GroupId, account: AccountId) -> Result<Vec<BodyKey>, StoreError> {
+        self.0.body_keys(group, account)
+    }
+}

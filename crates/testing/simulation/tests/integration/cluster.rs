@@ -256,3 +256,12 @@ fn seed_is_deterministic() {
         assert_same(&run_cluster(&options), &run_cluster(&options), seed);
     }
 }
+
+#[test]
+fn six_and_twelve_nodes_serve_every_command_during_an_outage() {
+    for seed in [0, 6] {
+        let outcome = run_cluster(&ClusterOptions::of_service(seed));
+        assert_sound(&outcome, &format!("--service --seeds 1 --from {seed}"));
+        assert!(outcome.counts.commands > 60, "{:?}", outcome.counts);
+    }
+}

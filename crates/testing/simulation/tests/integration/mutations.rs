@@ -49,6 +49,10 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
             operations: 20,
             ..ClusterOptions::of_seed(seed)
         }),
+        Mutation::AskOneHolder => run_cluster(&ClusterOptions {
+            mutation: Some(mutation),
+            ..ClusterOptions::of_service(seed)
+        }),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
         Mutation::LastWriteByClock => play_script(Script::WrongClocks, mutation, seed),
@@ -140,4 +144,15 @@ fn finds_voter_that_forgets_its_lease() {
 #[test]
 fn finds_flags_ordered_by_wall_clock() {
     check_order(Mutation::LastWriteByClock);
+}
+
+#[test]
+fn finds_copy_that_waits_for_a_node_of_another_group() {
+    let is_of_service = |violation: &Violation| violation.check == Check::Service;
+    assert!((0..SEEDS_MAX).any(|seed| {
+        play(Mutation::AskOneHolder, seed)
+            .violations
+            .iter()
+            .any(is_of_service)
+    }));
 }
