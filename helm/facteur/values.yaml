@@ -43,8 +43,8 @@ storage:
   # PersistentVolumeClaim for `facteur salvage`, mounted at /salvage. While it is set, rolling updates pause: delete the
   # pod that is to mount it.
   salvageClaim: ""
-  # Volume size of each storage node, such as "100Gi". Immutable in the StatefulSet; docs/install/kubernetes.md describes volume
-  # expansion.
+  # Volume size of each storage node, such as "100Gi". Immutable in the StatefulSet; docs/install/kubernetes-scaling.md describes
+  # volume expansion.
   size: 20Gi
   # StorageClass of the volumes; empty for the cluster default. They must complete an fsync within 10 ms. Network file
   # systems are unsuitable.
@@ -250,7 +250,7 @@ networkPolicy:
   metricsFrom:
     - namespaceSelector: {}
   # Additional egress rules. DNS, the storage nodes and the ports of the endpoints in `settings` are always allowed;
-  # docs/install/kubernetes.md lists them.
+  # docs/reference/kubernetes.md lists them.
   extraEgress: []
 
 monitoring:

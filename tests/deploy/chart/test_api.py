@@ -10,10 +10,10 @@ import kubernetes_validate
 import pytest
 import yaml
 
+from .manual import examples
 from .rendering import CHART, CLUSTER, SINGLE, Manifests, Object, Values, container, merged, render, variables
 
-MANUAL = (CHART.parents[1] / "docs/install/kubernetes.md").read_text()
-EXAMPLE: Values = yaml.safe_load(MANUAL.split("## REST API")[1].split("```yaml")[1].split("```")[0])
+EXAMPLE = examples("REST API")[0]
 API: Values = {"api": {"enabled": True}}
 MAIL_SECRET: Values = {"tls": {"mailSecret": "mail-tls"}}
 

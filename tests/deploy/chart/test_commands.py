@@ -5,22 +5,21 @@ from __future__ import annotations
 import re
 import shlex
 from itertools import pairwise
-from pathlib import Path
 
 import helm_python
 import pytest
 
+from .manual import MANUAL
 from .rendering import CHART, CLUSTER, RELEASE, SINGLE, Values, merged, render
 
-REPOSITORY = CHART.parents[1]
-PAGES = ("docs/install/kubernetes.md", "helm/facteur/README.md")
+PAGES = MANUAL + (CHART / "README.md").read_text()
 # Values from an earlier command, which `--reuse-values` keeps.
 BEFORE: Values = {"tls": {"clusterSecret": "facteur-tls"}}
 
 
 def helm_commands() -> list[str]:
     """Every `helm install` and `helm upgrade` command in the pages."""
-    lines = [line.strip() for page in PAGES for line in (REPOSITORY / page).read_text().splitlines()]
+    lines = [line.strip() for line in PAGES.splitlines()]
     return sorted({line for line in lines if re.match(r"helm (install|upgrade) ", line)})
 
 
@@ -46,15 +45,13 @@ def test_names_in_the_notes_exist(values: Values) -> None:
 
 def test_names_in_the_manual_exist() -> None:
     made = {each["metadata"]["name"] for each in render(merged(CLUSTER, {"api": {"enabled": True}})).objects}
-    text = Path(REPOSITORY / PAGES[0]).read_text()
-    named = {re.sub(r"-\d$", "", name) for name in re.findall(rf"(?<!data-)\b{RELEASE}-facteur[-a-z0-9]*", text)}
+    named = {re.sub(r"-\d$", "", name) for name in re.findall(rf"(?<!data-)\b{RELEASE}-facteur[-a-z0-9]*", MANUAL)}
     assert named and named <= made
 
 
 def test_saved_values_are_valid_input() -> None:
     """Without `-o yaml`, Helm prints a heading that the schema rejects as an unknown value."""
-    text = Path(REPOSITORY / PAGES[0]).read_text()
-    saving = re.findall(r"^helm get values .*>.*$", text, re.MULTILINE)
+    saving = re.findall(r"^helm get values .*>.*$", MANUAL, re.MULTILINE)
     assert saving and all(" -o yaml " in command for command in saving)
 
 
@@ -62,3 +59,10 @@ def test_saved_values_are_valid_input() -> None:
 def test_install_commands_set_the_image(command: str) -> None:
     """No image is published, so the default cannot be pulled."""
     assert "image.repository=$IMAGE,image.tag=$TAG" in command
+
+
+def test_finalizing_stands_alone() -> None:
+    """It cannot be undone, so nobody should paste it together with another command."""
+    blocks = re.findall(r"```console\n(.*?)```", PAGES, re.S)
+    finalizing = [block for block in blocks if "finalize-upgrade" in block]
+    assert finalizing and all(len(re.findall(r"\b(?:helm|kubectl) ", block)) == 1 for block in finalizing)

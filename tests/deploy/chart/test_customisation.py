@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 from pathlib import Path
 
@@ -10,9 +9,9 @@ import kubernetes_validate
 import pytest
 import yaml
 
+from .manual import examples
 from .rendering import CHART, CLUSTER, SINGLE, Object, Values, container, merged, render, variables
 
-MANUAL = (CHART.parents[1] / "docs/install/kubernetes.md").read_text()
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 DATABASE_RACK = {"topologyKey": "rack", "labelSelector": {"matchLabels": {"app": "database"}}}
@@ -24,12 +23,6 @@ EXTRAS: Values = {
     "extraVolumeMounts": [{"name": "users", "mountPath": "/database"}],
     "affinity": {"podAffinity": {REQUIRED: [DATABASE_RACK]}},
 }
-
-
-def examples(heading: str) -> list[Values]:
-    """The values in a section of the manual."""
-    section = MANUAL.split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return [yaml.safe_load(block) for block in re.findall(r"```yaml\n(.*?)```", section, re.S)]
 
 
 def storage_spec(values: Values) -> Object:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import helm_python
 import pytest
 
+from .manual import examples
 from .rendering import CLUSTER, SINGLE, Manifests, Object, Values, container, merged, render, variables
-from .test_customisation import examples
 
 BACKUP: Values = {"storage": {"backupClaim": "backups"}}
 CLAIM: Values = {"storage": {"offloadClaim": "old-mail"}}

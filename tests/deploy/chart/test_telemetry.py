@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import helm_python
 import pytest
-import yaml
 
+from .manual import examples
 from .pods import Pod
-from .rendering import CHART, CLUSTER, NAMESPACE, RELEASE, SINGLE, Object, Values, container, merged, render, variables
+from .rendering import CLUSTER, NAMESPACE, RELEASE, SINGLE, Object, Values, container, merged, render, variables
 
-MANUAL = (CHART.parents[1] / "docs/install/kubernetes.md").read_text()
-EXAMPLE: Values = yaml.safe_load(MANUAL.split("## OpenTelemetry")[1].split("```yaml")[1].split("```")[0])
+EXAMPLE = examples("OpenTelemetry")[0]
 
 
 def servers(values: Values) -> list[Object]:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import helm_python
 import pytest
 
+from .manual import examples
 from .rendering import CLUSTER, SINGLE, Values, container, merged, render, variables
-from .test_customisation import examples, storage_spec
+from .test_customisation import storage_spec
 
 SECRET_FILE = "/etc/facteur/secrets/webhook/secret"
 
