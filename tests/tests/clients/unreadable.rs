@@ -202,6 +202,6 @@ fn the_full_text_index_answers_without_the_bucket() {
         .for_each(|object| fs::remove_file(object).expect("removed"));
     let mut client = Imap::login(site.server.access());
     client.ok("SELECT INBOX");
-    assert_eq!(client.ok("SEARCH BODY new").lines()[0], "* SEARCH 1 3");
+    assert_eq!(client.ok("SEARCH BODY new").lines()[0], "SEARCH 1 3");
     assert!(client.run("FETCH 2 BODY[]").is_err(), "the message is readable");
 }

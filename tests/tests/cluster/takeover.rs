@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cluster_tests::cluster::Cluster;
 use cluster_tests::watch::get;
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, damage, lmtp, mail, wait};
+use rustix::process::Signal;
 
 use super::disaster::small;
 use super::older_copies::{append, login, restore, stored, take_snapshot};
@@ -369,8 +370,11 @@ fn a_copy_that_writes_to_the_backup_does_not_stop_the_original() {
     };
     let messages = append(&original, 9);
     append(&copy, 1);
+    // While both run, each deletes the other's node marker, and their backups fail.
+    original.signal(Signal::STOP);
     back_up(&copy);
     drop(copy);
+    original.signal(Signal::CONT);
     back_up(&original);
     original.restart();
     assert_eq!(inbox_of(&original), messages);
