@@ -14,7 +14,7 @@ use packs::ObjectName;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
-use crate::run::Tally;
+use crate::tally::Tally;
 
 /// How often, and at which interval, the members' logs are checked. The account's last entry may be a moment old.
 const LOG_CHECKS: u32 = 20;

@@ -10,7 +10,7 @@ use mailstore_engine::read;
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::plan::{OldPack, live_packs};
-use crate::run::Tally;
+use crate::tally::Tally;
 use crate::write::Origin;
 
 /// Bodies that are stored at once, so that they share syncs.

@@ -14,7 +14,7 @@ use packs::mail::open;
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::plan::OldPack;
-use crate::run::Tally;
+use crate::tally::Tally;
 use crate::write::{NewPack, Origin};
 
 /// The most bodies of one failing object that are requested singly after the last that this has saved.

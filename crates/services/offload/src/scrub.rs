@@ -16,7 +16,7 @@ use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::options::OffloadTimes;
 use crate::plan::live_packs;
-use crate::run::Tally;
+use crate::tally::Tally;
 
 /// Interval between checks for packs that readers could not use.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);

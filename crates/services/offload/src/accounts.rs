@@ -1,0 +1,159 @@
+//! Takes the steps of a task, one account at a time.
+
+use mailstore::offload::{PackCommand, PackId};
+use mailstore::ports::offload::OffloadTask;
+use mailstore::{AccountId, GroupId, StoreError};
+use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
+use replicas::is_not_here;
+
+use crate::error::OffloadError;
+use crate::offloader::{Offloader, Owner};
+use crate::plan::Source;
+use crate::tally::{Tally, defer, is_deposed, note};
+
+/// Maximum number of entries that prune an account's expunged records in one run.
+const PRUNING_ENTRIES_MAX: usize = 256;
+
+/// The steps that the daily run of a group still takes. One that has failed for a cause outside the account is not tried again.
+struct Steps {
+    deletes: bool,
+    offloads: Option<Result<(), OffloadError>>,
+}
+
+impl Offloader {
+    /// Works on these accounts, and leaves those that are unfinished. A failure of the bucket ends that, so that it does not leave a
+    /// pending pack in every account.
+    pub(crate) async fn work_in_group(
+        &self,
+        task: OffloadTask,
+        group: GroupId,
+        due: &mut Vec<AccountId>,
+        tally: &Tally,
+    ) -> Result<(), OffloadError> {
+        let mut steps = Steps {
+            deletes: true,
+            offloads: None,
+        };
+        let mut outcome = Ok(());
+        for index in (0..due.len()).rev() {
+            let owner = (group, due[index]);
+            let _turn = self.turn.lock().await;
+            self.store.replication().read_barrier(group).await?;
+            match self.work_in_account(task, owner, &mut steps, tally).await {
+                // It has moved, or has changed since it was read.
+                Err(OffloadError::Store(error)) if is_not_here(&error) => drop(due.swap_remove(index)),
+                Ok(true) => drop(due.swap_remove(index)),
+                Ok(false) => {}
+                Err(error) if is_deposed(&error) => return Err(error),
+                Err(error) => note(Err(error), tally, &mut outcome)?,
+            }
+        }
+        outcome.and(steps.offloads.unwrap_or(Ok(())))
+    }
+
+    /// Returns whether no step was left out.
+    async fn work_in_account(
+        &self,
+        task: OffloadTask,
+        owner: Owner,
+        steps: &mut Steps,
+        tally: &Tally,
+    ) -> Result<bool, OffloadError> {
+        let (before, _) = self.survey_account(task, owner).await?;
+        let worked = match task {
+            OffloadTask::Run => self.run_account(owner, steps, tally).await,
+            OffloadTask::Recall => self.recall_account(owner, tally).await.map(|()| true),
+            _ => {
+                let scrubbed = self.scrub(owner, |_| true, tally).await;
+                tally.lock().bytes_done += before.bytes;
+                scrubbed.map(|()| true)
+            }
+        };
+        self.update_figures(owner.0, before, self.survey_account(task, owner).await?.0);
+        worked.map_err(|error| {
+            if task == OffloadTask::Run {
+                error
+            } else {
+                error.insisting(owner.1)
+            }
+        })
+    }
+
+    async fn run_account(
+        &self,
+        owner: Owner,
+        steps: &mut Steps,
+        tally: &Tally,
+    ) -> Result<bool, OffloadError> {
+        let (mut outcome, mut is_complete) = (Ok(()), steps.deletes);
+        if steps.deletes {
+            let deleted = self
+                .clean_up(owner)
+                .await
+                .map(|packs| tally.lock().deleted += packs);
+            // Each further account would wait for the same replica.
+            steps.deletes = !matches!(&deleted, Err(OffloadError::Store(error)) if !is_not_here(error));
+            defer(deleted, &mut outcome)?;
+        }
+        self.prune_expunged(owner).await?;
+        defer(
+            self.scrub(owner, self.scrub_choice(owner.1), tally).await,
+            &mut outcome,
+        )?;
+        let rules = self.rules();
+        for source in self.query(owner, move |rows| rules.plan(rows)).await? {
+            self.check_claim().await?;
+            let (bytes, replaced) = (source.local_bytes(), source.replaced());
+            if matches!(source, Source::Local(..)) {
+                if !matches!(steps.offloads, Some(Err(_)))
+                    && let Err(error) = self.save_first(owner.0).await
+                {
+                    steps.offloads = Some(Err(error));
+                }
+                if steps.offloads.is_none() {
+                    steps.offloads = Some(self.check_replicas(owner.0).await);
+                }
+                if steps.offloads != Some(Ok(())) {
+                    is_complete = false;
+                    break;
+                }
+            }
+            let written = match source {
+                Source::Local(bodies) => {
+                    self.write_local(owner, bodies.into_iter().map(|(blob, _)| blob).collect())
+                        .await
+                }
+                Source::Packs(packs) => self.rewrite(owner, packs, tally).await.map(|()| 0),
+            };
+            let written = written.map(|bodies| {
+                let mut tally = tally.lock();
+                tally.offloaded += bodies;
+                tally.retired += replaced;
+                tally.bytes_done += bytes;
+            });
+            match written {
+                Err(error @ OffloadError::Damaged(..)) => outcome = Err(error),
+                // A rewrite frees no disk, so it must not keep the account's other mail there.
+                Err(OffloadError::Store(StoreError::NoSpace)) if replaced > 0 => is_complete = false,
+                written => written?,
+            }
+        }
+        outcome.map(|()| is_complete)
+    }
+
+    /// Ends the retention of expunged messages in an idle account with packs. Any entry does that, so one without effect serves.
+    async fn prune_expunged(&self, owner: Owner) -> Result<(), StoreError> {
+        let now = self.store.steady_now();
+        let is_due = move |rows: &dyn ReadRows| {
+            Ok(read::pack_counters(rows)?.newest > 0 && read::has_stale_expunged(rows, now)?)
+        };
+        for _ in 0..PRUNING_ENTRIES_MAX {
+            if !self.query(owner, is_due).await? {
+                break;
+            }
+            self.change(owner.1, PackCommand::Forget(PackId([0; 16]))).await?;
+        }
+        Ok(())
+    }
+}
