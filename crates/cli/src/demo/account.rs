@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 
+use accounts::AccountRouter;
 use data_dir::DataDir;
 use host::durable_file;
 use host::exit::{Exit, Failure, OrExit};
@@ -10,7 +11,6 @@ use mailstore::address::Address;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange};
 use mailstore::{AccountId, Rejection, StoreError};
-use router::Router;
 
 /// The demo account's login address.
 pub const USER: &str = "demo@example.org";
@@ -55,7 +55,7 @@ fn choose() -> String {
 /// # Errors
 ///
 /// Fails on a storage error.
-pub async fn ensure(router: &Router, password: &str) -> Result<AccountId, Failure> {
+pub async fn ensure(router: &AccountRouter, password: &str) -> Result<AccountId, Failure> {
     let address = Address::parse(USER).expect("invariant: the demo address is valid");
     let selector = AccountSelector::Address(address.clone());
     match router.account_show(&selector).await {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use mailstore::address::{Address, AddressRecord, AddressState};
+use mailstore::address::{Address, AddressState};
 use mailstore::backend::{BackendServer, passthrough_account_id};
 use mailstore::ids::Slot;
 use mailstore::ports::{
@@ -23,47 +23,12 @@ use crate::router::Router;
 const LOGIN_REDIRECTS_MAX: usize = 2;
 
 impl Router {
-    /// Reads an address record from its group.
-    pub(crate) async fn address_record(
-        &self,
-        address: &Address,
-    ) -> Result<Option<AddressRecord>, StoreError> {
-        self.address_record_within(&mut self.attempts(), address).await
-    }
-
-    async fn address_record_within(
-        &self,
-        attempts: &mut Attempts,
-        address: &Address,
-    ) -> Result<Option<AddressRecord>, StoreError> {
-        let read = |node: Arc<dyn StorageNode>| async move { node.address_record(address).await };
-        self.at_leader_within(attempts, address.slot(), read).await
-    }
-
-    /// Returns the address record for a user name, trying each of its [`Address::candidates`]. Aliases do not match.
-    pub(crate) async fn record_named(
-        &self,
-        attempts: &mut Attempts,
-        name: &str,
-    ) -> Result<Option<AddressRecord>, StoreError> {
-        for address in Address::candidates(name) {
-            let record = self.address_record_within(attempts, &address).await?;
-            if record
-                .as_ref()
-                .is_some_and(|record| record.state != AddressState::Alias)
-            {
-                return Ok(record);
-            }
-        }
-        Ok(None)
-    }
-
     async fn account_named(
         &self,
         attempts: &mut Attempts,
         user: &str,
     ) -> Result<Option<AccountId>, StoreError> {
-        let record = self.record_named(attempts, user).await?;
+        let record = self.record_named_within(attempts, user).await?;
         Ok(record
             .filter(|record| record.state == AddressState::Active)
             .map(|record| record.account))

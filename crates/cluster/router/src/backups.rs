@@ -1,35 +1,14 @@
 //! Router calls used by backup and restore.
 
 use bytes::Bytes;
-use mailstore::account::{Account, Credentials, NewAccount, Restoration};
-use mailstore::address::{Address, AddressState};
-use mailstore::command::{AccountCommand, Command, Subject};
-use mailstore::domain::MemberCheck;
-use mailstore::forwarding::ForwardingCommand;
-use mailstore::links::Link;
-use mailstore::login::LoginRules;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::{StoredBlob, store_content};
-use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 
-use crate::addresses::AccountCreation;
 use crate::router::Router;
 use crate::upload::{SpooledUpload, Target};
 
 impl Router {
-    /// Returns the mail groups.
-    #[must_use]
-    pub fn mail_groups(&self) -> Vec<GroupId> {
-        self.groups()
-    }
-
-    /// Returns the group that an account maps to, whether or not the account exists.
-    #[must_use]
-    pub fn group_of(&self, account: AccountId) -> GroupId {
-        self.group_at(account)
-    }
-
     /// Asks the group leader to back up accounts, and returns the progress. The caller repeats it until the backup is
     /// done.
     ///
@@ -47,66 +26,6 @@ impl Router {
         .await
     }
 
-    /// Creates the target account of a restore, with only INBOX. The account is unusable until the restore is marked
-    /// complete. A retry after a failure finishes creating it. With `keeps_id`, it gets the ID `of`, unless an account has that.
-    ///
-    /// # Errors
-    /// [`Rejection::AddressTaken`](mailstore::Rejection::AddressTaken), or a storage error.
-    pub async fn begin_restoration(
-        &self,
-        of: Option<AccountId>,
-        keeps_id: bool,
-        mut new: NewAccount,
-        login_rules: LoginRules,
-    ) -> Result<AccountId, StoreError> {
-        let mut addition = self.prepare_creation(&new.address).await?;
-        if let (AccountCreation::New(account), Some(saved)) = (&mut addition, of)
-            && keeps_id
-            && self.existing_account(saved).await?.is_none()
-        {
-            *account = saved;
-        }
-        let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
-        if let Some(key) = new.credentials.source_key()
-            && !self.reserve_key(&key, account).await?
-        {
-            // This is a copy, and the user keeps their own account.
-            new.credentials = Credentials::at_source(None);
-        }
-        let begun = AccountCommand::SetRestoration(Restoration {
-            of,
-            is_complete: false,
-            partial_at: None,
-        });
-        self.complete_creation(addition, new, login_rules, Some(begun))
-            .await
-    }
-
-    /// Removes an account that is being restored, with the purge time that it had in the backup. It can be repeated.
-    ///
-    /// # Errors
-    /// A rejection or a storage error.
-    pub async fn restore_removal(&self, account: &Account, purge_after: Timestamp) -> Result<(), StoreError> {
-        self.link(&account.address, Link::Removed(account.id)).await?;
-        self.propose_account(account.id, AccountCommand::Remove { purge_after })
-            .await?;
-        self.release(&account.address, account.id).await
-    }
-
-    /// Returns the account that has an address, as its own or as an alias, in any spelling of the domain.
-    ///
-    /// # Errors
-    /// When the group of the address does not respond.
-    pub async fn address_holder(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
-        for spelling in [address.clone()].into_iter().chain(address.other_spellings()) {
-            let record = self.address_record(&spelling).await?;
-            if let Some(record) = record.filter(|record| record.state != AddressState::Reserved) {
-                return Ok(Some(record.account));
-            }
-        }
-        Ok(None)
-    }
-
     /// Stores content for an account that is being restored.
     ///
     /// # Errors
@@ -119,29 +38,5 @@ impl Router {
         let target = Target::Group(self.group_at(account), Some(account));
         let upload = SpooledUpload::begin(self.clone(), target, content.len() as u64).await?;
         store_content(Box::new(upload), content).await
-    }
-
-    /// Applies a command to an account that is being restored.
-    ///
-    /// # Errors
-    /// A rejection or a storage error.
-    pub async fn restore_part(&self, account: AccountId, command: Command) -> Result<(), StoreError> {
-        if let Command::Account(AccountCommand::SetLimits(limits)) = command
-            && let Some(info) = self.existing_account(account).await?
-        {
-            self.assign_quota(&info.account, limits, MemberCheck::Nothing)
-                .await?;
-        }
-        let is_team = matches!(
-            command,
-            Command::Account(AccountCommand::Forwarding(ForwardingCommand::MakeTeam { .. }))
-        );
-        self.propose(Subject::Account(account), command).await?;
-        if is_team && let Some(info) = self.existing_account(account).await? {
-            // It was admitted as an account.
-            self.assign_quota(&info.account, info.account.limits, MemberCheck::Nothing)
-                .await?;
-        }
-        Ok(())
     }
 }

@@ -6,16 +6,14 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
-use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::Overlap;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{
-    BlobUpload, BoxStream, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload,
-    Packer, Piece, Recipient, RecipientRefusal,
+    BlobUpload, BoxStream, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload, Packer, Piece,
+    Recipient,
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
-use crate::recipients::Purpose;
 use crate::router::Router;
 use crate::upload::{SpooledUpload, Target};
 
@@ -25,19 +23,18 @@ const CONCURRENT_GROUPS_MAX: usize = 16;
 /// cheaper.
 const INLINE_RECIPIENTS_MAX: usize = 4;
 
-#[async_trait]
-impl Delivery for Router {
-    async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
-        Box::pin(self.resolve_recipient(address, Purpose::Delivery(size))).await
-    }
-
-    async fn upload(
+impl Router {
+    /// Starts receiving a message for these recipients.
+    ///
+    /// # Errors
+    /// If none of them can get it.
+    pub async fn begin_delivery(
         &self,
         recipients: &[Recipient],
         size: u64,
     ) -> Result<Box<dyn DeliveryUpload>, StoreError> {
         if recipients.iter().any(|recipient| recipient.backend.is_some()) {
-            return self.split_upload(recipients, size).await;
+            return Box::pin(self.split_upload(recipients, size)).await;
         }
         if size <= INLINE_MESSAGE_BYTES_MAX && recipients.len() <= INLINE_RECIPIENTS_MAX {
             return Ok(Box::new(InlineUpload {
@@ -75,7 +72,7 @@ impl Delivery for Router {
 }
 
 /// Logs the cause that the reply to the MTA omits, where its support code finds it.
-pub(crate) fn log_outage(error: &StoreError) {
+pub fn log_outage(error: &StoreError) {
     if matches!(error, StoreError::Unavailable(_) | StoreError::OutcomeUnknown) {
         tracing::info!(%error, "deferring mail");
     }
@@ -87,79 +84,6 @@ async fn per_group<T>(each: Vec<impl Future<Output = (GroupId, T)>>) -> BTreeMap
         .buffer_unordered(CONCURRENT_GROUPS_MAX)
         .collect()
         .await
-}
-
-pub(crate) fn refusal(error: &StoreError) -> RecipientRefusal {
-    match error {
-        StoreError::Rejected(rejection) => rejected(rejection),
-        StoreError::NoSpace => RecipientRefusal::NoSpace,
-        StoreError::Unauthorized
-        | StoreError::Unavailable(_)
-        | StoreError::NotLeader { .. }
-        | StoreError::WrongGroup { .. }
-        | StoreError::Overloaded
-        | StoreError::OutcomeUnknown
-        | StoreError::ContentUnavailable
-        | StoreError::OffloadUnavailable
-        | StoreError::Limit(_)
-        | StoreError::AmbiguousAddress(_)
-        | StoreError::Internal(_) => RecipientRefusal::Temporary,
-    }
-}
-
-/// Only a nonexistent account bounces mail. Any other rejection may be transient, so the sending MTA retries.
-fn rejected(rejection: &Rejection) -> RecipientRefusal {
-    match rejection {
-        Rejection::OverQuota => RecipientRefusal::OverQuota,
-        Rejection::NoSuchAccount
-        | Rejection::NoSuchAddress
-        | Rejection::AccountNotActive
-        | Rejection::AccountState => RecipientRefusal::Unknown,
-        Rejection::AccountExists
-        | Rejection::AddressTaken
-        | Rejection::NoSuchMailbox
-        | Rejection::NoSuchMessage
-        | Rejection::MailboxExists
-        | Rejection::MailboxHasChildren
-        | Rejection::Inbox
-        | Rejection::Name(_)
-        | Rejection::RenameBelowItself
-        | Rejection::SpecialUseTaken
-        | Rejection::TooManyKeywords
-        | Rejection::TooManyMailboxes
-        | Rejection::TooManyMessages
-        | Rejection::UidsExhausted
-        | Rejection::Secret
-        | Rejection::MessageTooLarge
-        | Rejection::OutcomeUnknown
-        | Rejection::MessagesInTransfer
-        | Rejection::TransferQueueFull
-        | Rejection::ContentLost
-        | Rejection::AnnotationTooLarge
-        | Rejection::TooManyAnnotations
-        | Rejection::NotPermitted
-        | Rejection::TooManyGrants
-        | Rejection::VirtualMailbox
-        | Rejection::MailboxHasMessages
-        | Rejection::NoSuchScript
-        | Rejection::ScriptExists
-        | Rejection::ScriptActive
-        | Rejection::ScriptTooLarge
-        | Rejection::TooManyScripts
-        | Rejection::TooManyAliases
-        | Rejection::AppPassword(_)
-        | Rejection::DecisionConflict
-        | Rejection::OutgoingQueueFull
-        | Rejection::ImapSieveQueueFull
-        | Rejection::BeingRestored
-        | Rejection::ImpliedMessageLimit
-        | Rejection::Border(_)
-        | Rejection::Forwarding(_)
-        | Rejection::Domain(_)
-        | Rejection::SlotMoving
-        | Rejection::WrongGroup
-        | Rejection::SlotStep => RecipientRefusal::Temporary,
-    }
 }
 
 /// Buffers a small message with few recipients in memory until it is complete.
@@ -332,25 +256,5 @@ async fn deliver_one(
         Ok(delivered) => delivered,
         Err(StoreError::Rejected(rejection)) => DeliveryOutcome::Refused(rejection),
         Err(error) => DeliveryOutcome::Deferred(error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// RFC 2033 §4.2 requires an accurate reply per recipient: a permanent failure makes the sending MTA give up.
-    #[test]
-    fn only_missing_account_is_permanent_failure() {
-        let check = |error: StoreError, expected: RecipientRefusal| assert_eq!(refusal(&error), expected);
-        check(Rejection::NoSuchAccount.into(), RecipientRefusal::Unknown);
-        check(Rejection::AccountNotActive.into(), RecipientRefusal::Unknown);
-        check(Rejection::OverQuota.into(), RecipientRefusal::OverQuota);
-        check(Rejection::UidsExhausted.into(), RecipientRefusal::Temporary);
-        check(Rejection::NoSuchMailbox.into(), RecipientRefusal::Temporary);
-        check(StoreError::NoSpace, RecipientRefusal::NoSpace);
-        check(StoreError::unavailable("x"), RecipientRefusal::Temporary);
-        check(StoreError::Overloaded, RecipientRefusal::Temporary);
-        check(StoreError::Internal("x".to_owned()), RecipientRefusal::Temporary);
     }
 }

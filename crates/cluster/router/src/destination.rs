@@ -5,7 +5,7 @@ use mailstore::{AccountId, GroupId};
 
 /// Identifies a group. Slots move, so it is resolved again for each attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Destination {
+pub enum Destination {
     /// The group that currently owns the slot.
     Slot(Slot),
     /// A specific group.

@@ -55,7 +55,7 @@ impl Router {
     ///
     /// # Errors
     /// [`ReachedLimit::Offloading`] after a wait of some seconds, and the cause if further waiting is futile.
-    pub(crate) async fn await_room(&self, group: GroupId) -> Result<(), StoreError> {
+    pub async fn await_room(&self, group: GroupId) -> Result<(), StoreError> {
         let known = self.topology.as_ref().and_then(|topology| topology.known().get());
         // Older nodes do not make room by themselves.
         let is_offloading = known.is_some_and(|known| {
@@ -85,7 +85,11 @@ impl Router {
         Err(ReachedLimit::Offloading.into())
     }
 
-    pub(crate) fn start_offload_task(
+    /// Starts a task in all groups, and streams its progress.
+    ///
+    /// # Errors
+    /// If the router has no access to the topology.
+    pub fn start_offload_task(
         &self,
         task: OffloadTask,
     ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError> {

@@ -8,74 +8,31 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use mailstore::account::{Credentials, NewAccount};
-use mailstore::backend::{BackendChange, BackendServer, DefaultBackends, passthrough_account_id};
-use mailstore::command::AccountCommand;
-use mailstore::login::LoginRules;
+use mailstore::backend::{BackendServer, DefaultBackends, passthrough_account_id};
 use mailstore::ports::{
-    AccountSelector, Administration, BackendDelivery, BackendMail, BoxStream, Delivery, DeliveryEnvelope,
-    DeliveryOutcome, DeliveryUpload, Recipient,
+    BackendDelivery, BackendMail, BoxStream, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload, Recipient,
 };
-use mailstore::{AccountId, Rejection, StoreError};
+use mailstore::{AccountId, StoreError};
 
-use crate::addresses::passthrough_command;
 use crate::router::Router;
 use crate::spool::Spooled;
 use crate::spool_budget::SpoolOwner;
 
 /// The router's passthrough configuration.
 #[derive(Clone, Default)]
-pub(crate) struct Backends {
+pub struct Backends {
     /// Default backends for users without an account here. New accounts start there too.
-    pub(crate) default_backends: DefaultBackends,
+    pub default_backends: DefaultBackends,
     /// Relays mail to backends.
-    pub(crate) delivery: Option<Arc<dyn BackendDelivery>>,
+    pub delivery: Option<Arc<dyn BackendDelivery>>,
 }
 
 impl Router {
-    /// Applies a migration step. Proxying an address that has no account creates one.
-    pub(crate) async fn change_backend(
-        &self,
-        selector: &AccountSelector,
-        change: BackendChange,
-    ) -> Result<(), StoreError> {
-        if let (AccountSelector::Address(address), BackendChange::Proxy(server)) = (selector, &change) {
-            match self.prepare_creation(address).await {
-                Ok(addition) => {
-                    let new = NewAccount {
-                        address: address.clone(),
-                        credentials: Credentials::default(),
-                        limits: self.default_limits(address).await?,
-                        mailboxes: self.account_defaults().mailboxes.clone(),
-                    };
-                    let made = self.complete_creation(
-                        addition,
-                        new,
-                        LoginRules::default(),
-                        Some(passthrough_command(server)),
-                    );
-                    return made.await.map(drop);
-                }
-                // The account already exists.
-                Err(StoreError::Rejected(Rejection::AddressTaken)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        let account = self.select(selector).await?;
-        let is_freeze = matches!(change, BackendChange::Freeze(_));
-        self.propose_account(account, AccountCommand::ChangeBackend(change))
-            .await?;
-        if is_freeze {
-            let info = self.stored_account(&AccountSelector::Id(account)).await?;
-            // The user may have logged in before the account existed. Nodes that do not respond are already logged.
-            let before = AccountSelector::Id(passthrough_account_id(info.account.address.as_str()));
-            let _ = self.session_kick(&before, None).await;
-        }
-        Ok(())
-    }
-
     /// Returns the backend that receives an account's mail, if any.
-    pub(crate) async fn backend_for_delivery(
+    ///
+    /// # Errors
+    /// If the account's group is unavailable.
+    pub async fn backend_for_delivery(
         &self,
         account: AccountId,
     ) -> Result<Option<BackendServer>, StoreError> {
@@ -131,7 +88,7 @@ impl Router {
         }
         let upload = match local.is_empty() {
             true => Err(StoreError::unavailable("no recipient")),
-            false => self.upload(&local, size).await,
+            false => self.begin_delivery(&local, size).await,
         };
         let owner = remote
             .keys()

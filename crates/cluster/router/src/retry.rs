@@ -64,7 +64,7 @@ pub(crate) fn is_no_response(error: &StoreError) -> bool {
 }
 
 /// The retry state of one call.
-pub(crate) struct Attempts {
+pub struct Attempts {
     deadline: Instant,
     /// How long after the deadline a request in flight may still be answered.
     overtime: Duration,

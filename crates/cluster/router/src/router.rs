@@ -5,16 +5,10 @@ mod leaders;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
-use mailstore::account::QuotaLimits;
 use mailstore::backend::DefaultBackends;
-use mailstore::border::Agent;
 use mailstore::ids::{RequestId, SessionId};
-use mailstore::mailbox::SpecialUse;
-use mailstore::name::MailboxName;
 use mailstore::ports::{BackendDelivery, StorageNode};
-use mailstore::subaddress::Delimiters;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use opentelemetry::metrics::Meter;
@@ -40,17 +34,6 @@ pub(crate) use calls::name_destination;
 /// The default memory for reading ahead of fast clients.
 const READ_AHEAD_BYTES: u64 = 32 * 1024 * 1024;
 
-/// Defaults for new accounts, and the retention of removed ones.
-#[derive(Clone, Debug)]
-pub struct AccountDefaults {
-    /// Quota limits.
-    pub limits: QuotaLimits,
-    /// Mailboxes created and subscribed in addition to INBOX.
-    pub mailboxes: Vec<(MailboxName, SpecialUse)>,
-    /// How long a removed account can be restored.
-    pub retention: Duration,
-}
-
 /// Reads the wall clock.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
@@ -64,9 +47,7 @@ pub struct RouterOptions {
     pub retry_policy: RetryPolicy,
     /// Where content is spooled until it is stored.
     pub spool: SpoolOptions,
-    /// Account defaults, for administration.
-    pub accounts: AccountDefaults,
-    /// The wall clock, for administration.
+    /// The wall clock.
     pub clock: Clock,
 }
 
@@ -74,8 +55,6 @@ pub struct RouterOptions {
 #[derive(Clone)]
 pub struct Router {
     inner: Arc<Inner>,
-    /// On whose behalf it makes administrative calls.
-    pub(crate) agent: Agent,
     /// The topology, which holds the API tokens.
     pub(crate) topology: Option<Arc<TopologyAccess>>,
 }
@@ -107,9 +86,7 @@ struct Inner {
     searches: AccountTurns,
     refusals: RefusalLog,
     leader_checks: LeaderChecks,
-    accounts: AccountDefaults,
     backends: Backends,
-    delimiters: Delimiters,
     clock: Clock,
     random: Random,
 }
@@ -147,15 +124,12 @@ impl Router {
             searches: AccountTurns::new(calls::SEARCHES_PER_USER_MAX),
             refusals: RefusalLog::default(),
             leader_checks: LeaderChecks::default(),
-            accounts: options.accounts,
             backends: Backends::default(),
-            delimiters: Delimiters::default(),
             clock: options.clock,
             random,
         };
         Self {
             inner: Arc::new(inner),
-            agent: Agent::default(),
             topology: None,
         }
     }
@@ -239,12 +213,10 @@ impl Router {
         self
     }
 
-    /// Sets the recipient delimiters. Call before cloning the router.
+    /// Lets the removal of a domain reach the API tokens, and lets offloading be driven and waited for.
     #[must_use]
-    pub fn with_delimiters(mut self, delimiters: Delimiters) -> Self {
-        if let Some(inner) = Arc::get_mut(&mut self.inner) {
-            inner.delimiters = delimiters;
-        }
+    pub fn with_topology(mut self, topology: TopologyAccess) -> Self {
+        self.topology = Some(Arc::new(topology));
         self
     }
 
@@ -320,7 +292,10 @@ impl Router {
     }
 
     /// Logs a rejection, subject to throttling, and returns the result unchanged.
-    pub(crate) fn log_refusal<T>(
+    ///
+    /// # Errors
+    /// That of the result.
+    pub fn log_refusal<T>(
         &self,
         account: Option<AccountId>,
         result: Result<T, StoreError>,
@@ -332,31 +307,35 @@ impl Router {
         &self.inner.leader_checks
     }
 
-    pub(crate) fn account_defaults(&self) -> &AccountDefaults {
-        &self.inner.accounts
+    /// Returns the access to the topology, if the router has one.
+    #[must_use]
+    pub fn topology(&self) -> Option<&TopologyAccess> {
+        self.topology.as_deref()
     }
 
-    pub(crate) fn delimiters(&self) -> &Delimiters {
-        &self.inner.delimiters
-    }
-
-    pub(crate) fn backends(&self) -> &Backends {
+    /// Returns the passthrough configuration.
+    #[must_use]
+    pub fn backends(&self) -> &Backends {
         &self.inner.backends
     }
 
-    pub(crate) fn now(&self) -> Timestamp {
+    /// Reads the wall clock.
+    #[must_use]
+    pub fn now(&self) -> Timestamp {
         (self.inner.clock)()
     }
 
     /// Returns random bytes, such as for a unique id.
-    pub(crate) fn random<const N: usize>(&self) -> [u8; N] {
+    #[must_use]
+    pub fn random<const N: usize>(&self) -> [u8; N] {
         let mut data = [0; N];
         (self.inner.random)(&mut data);
         data
     }
 
     /// Returns a new request id, to be reused for every retry of one write.
-    pub(crate) fn new_request(&self) -> RequestId {
+    #[must_use]
+    pub fn new_request(&self) -> RequestId {
         RequestId {
             session: SessionId(self.random()),
             sequence: 1,
@@ -373,16 +352,21 @@ impl Router {
         self.routes().layout.packer()
     }
 
-    pub(crate) fn awaits_initial_node(&self) -> bool {
+    /// Returns whether a node of `cluster.nodes` has never joined.
+    #[must_use]
+    pub fn awaits_initial_node(&self) -> bool {
         self.routes().layout.awaits_initial_node()
     }
 
-    pub(crate) fn groups(&self) -> Vec<GroupId> {
+    /// Returns the mail groups.
+    #[must_use]
+    pub fn groups(&self) -> Vec<GroupId> {
         self.routes().layout.slots().groups()
     }
 
     /// Resolves a destination to its current group.
-    pub(crate) fn group_at(&self, destination: impl Into<Destination>) -> GroupId {
+    #[must_use]
+    pub fn group_at(&self, destination: impl Into<Destination>) -> GroupId {
         match destination.into() {
             Destination::Slot(slot) => self.routes().layout.slots().group_of(slot),
             Destination::Group(group) => group,

@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 use fake::{FakeNode, session};
 use futures::TryStreamExt;
-use mailstore::StoreError;
-use mailstore::account::QuotaLimits;
+use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
 use mailstore::ids::{AccountId, GroupId, MailboxId, SessionId};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
-use mailstore::ports::{AccountSelector, Administration, Caller, StorageNode};
+use mailstore::ports::{AccountSelector, Caller, StorageNode};
 use mailstore::time::Timestamp;
+use mailstore::{Reply, StoreError};
 
-use crate::{AccountDefaults, Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
+use crate::{Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
 
 const ACCOUNT: AccountSelector = AccountSelector::Id(AccountId([1; 16]));
 
@@ -40,14 +40,27 @@ fn router_over(nodes: &[&Arc<FakeNode>], voters: usize) -> Router {
     let options = RouterOptions {
         retry_policy: RetryPolicy::default(),
         spool: SpoolOptions::default(),
-        accounts: AccountDefaults {
-            limits: QuotaLimits::default(),
-            mailboxes: Vec::new(),
-            retention: std::time::Duration::ZERO,
-        },
         clock: Arc::new(|| Timestamp(1_700_000_000_000)),
     };
     Router::new(layout, nodes.collect::<BTreeMap<_, _>>(), options)
+}
+
+async fn create_mailbox(router: &Router) -> Result<Reply, StoreError> {
+    let create = MailboxCommand::Create {
+        name: MailboxName::parse("x").expect("a name"),
+        special_use: SpecialUse::NONE,
+    };
+    router
+        .propose(Subject::Account(AccountId([1; 16])), Command::Mailbox(create))
+        .await
+}
+
+async fn suspend(router: &Router, is_suspended: bool) -> Result<(), StoreError> {
+    let command = AccountCommand::SetSuspended(is_suspended);
+    router
+        .propose_account(AccountId([1; 16]), command)
+        .await
+        .map(drop)
 }
 
 /// The account used for the leader check may be deleted; the group's other watches must continue.
@@ -76,19 +89,21 @@ async fn watches_end_on_leadership_loss_not_account_deletion() {
 #[tokio::test(start_paused = true)]
 async fn unknown_outcome_is_retried_with_same_request_id() {
     let leader = Arc::new(FakeNode::leading());
-    let name = MailboxName::parse("x").expect("a name");
-    let made = router(&[&leader])
-        .mailbox_create(&ACCOUNT, name, SpecialUse::NONE)
-        .await;
-    assert_eq!(made, Ok(MailboxId(7)));
-    // CREATE is sent twice, followed by SUBSCRIBE.
+    let router = router(&[&leader]);
+    assert_eq!(
+        create_mailbox(&router).await,
+        Ok(Reply::Created {
+            mailbox: MailboxId(7)
+        })
+    );
+    assert_eq!(suspend(&router, true).await, Ok(()));
     let requests = leader.requests.lock().clone();
-    let [first, again, subscribe] = requests[..] else {
+    let [first, again, next] = requests[..] else {
         panic!("{requests:?}")
     };
-    assert!(first.is_some() && subscribe.is_some());
+    assert!(first.is_some() && next.is_some());
     assert_eq!(first, again);
-    assert_ne!(first, subscribe);
+    assert_ne!(first, next);
 }
 
 /// Odd groups are on the first node and even ones on the second.
@@ -100,7 +115,7 @@ async fn write_follows_slot_redirect_with_same_request_id() {
     let (old, new) = (&nodes[held_by], &nodes[1 - held_by]);
     *old.moved.lock() = Some((7, GroupId(if held_by == 0 { 2 } else { 1 })));
     let began = tokio::time::Instant::now();
-    assert_eq!(router.account_suspend(&ACCOUNT, true).await, Ok(()));
+    assert_eq!(suspend(&router, true).await, Ok(()));
     let (asked, followed) = (old.requests.lock().clone(), new.requests.lock().clone());
     // The new leader's first response is lost.
     assert_eq!(followed, [asked[0], asked[0]]);
@@ -109,7 +124,7 @@ async fn write_follows_slot_redirect_with_same_request_id() {
         "the redirect is followed without backoff"
     );
     // The redirect is cached.
-    assert_eq!(router.account_suspend(&ACCOUNT, false).await, Ok(()));
+    assert_eq!(suspend(&router, false).await, Ok(()));
     assert_eq!((old.requests.lock().len(), new.requests.lock().len()), (1, 3));
 }
 
@@ -118,10 +133,10 @@ async fn sessions_are_listed_and_kicked_on_all_nodes() {
     let leader = Arc::new(FakeNode::leading());
     let former = Arc::new(FakeNode::following(vec![session(1), session(2)]));
     let router = router(&[&leader, &former]);
-    let listed = router.session_list(Some(&ACCOUNT)).await.map(|list| list.len());
+    let listed = router.list_sessions(Some(&ACCOUNT)).await.map(|list| list.len());
     assert_eq!(listed, Ok(2));
-    assert_eq!(router.session_kick(&ACCOUNT, None).await, Ok(2));
-    assert_eq!(router.session_kick(&ACCOUNT, None).await, Ok(0));
+    assert_eq!(router.kick_sessions(&ACCOUNT, None).await, Ok(2));
+    assert_eq!(router.kick_sessions(&ACCOUNT, None).await, Ok(0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -129,11 +144,11 @@ async fn down_node_does_not_hide_other_sessions() {
     let down = Arc::new(FakeNode::down());
     let up = Arc::new(FakeNode::following(vec![session(1)]));
     let router = router(&[&down, &up]);
-    assert_eq!(router.session_list(None).await.map(|list| list.len()), Ok(1));
+    assert_eq!(router.list_sessions(None).await.map(|list| list.len()), Ok(1));
     let one = Some(SessionId([1; 16]));
-    assert_eq!(router.session_kick(&ACCOUNT, one).await, Ok(1));
+    assert_eq!(router.kick_sessions(&ACCOUNT, one).await, Ok(1));
     // The session was not found, but one node could not be checked.
-    let unsure = router.session_kick(&ACCOUNT, one).await;
+    let unsure = router.kick_sessions(&ACCOUNT, one).await;
     assert!(matches!(unsure, Err(StoreError::Unavailable(_))));
 }
 
@@ -144,16 +159,16 @@ async fn partial_kick_and_rebuild_fail_and_name_the_node() {
     let router = router(&[&down, &up]);
     let cause = "sessions were ended only on the nodes that responded: no response from node-0";
     assert_eq!(
-        router.session_kick(&ACCOUNT, None).await,
+        router.kick_sessions(&ACCOUNT, None).await,
         Err(StoreError::unavailable(cause))
     );
-    assert_eq!(router.session_list(None).await, Ok(Vec::new()));
+    assert_eq!(router.list_sessions(None).await, Ok(Vec::new()));
     let cause = "the rebuild began only on the nodes that responded: no response from node-0";
     assert_eq!(
-        router.text_index_rebuild(GroupId(1), None).await,
+        router.rebuild_text_index(GroupId(1), None).await,
         Err(StoreError::unavailable(cause))
     );
-    let one = router.text_index_rebuild(GroupId(1), Some("node-1")).await;
+    let one = router.rebuild_text_index(GroupId(1), Some("node-1")).await;
     assert_eq!(one, Ok(vec!["node-1".to_owned()]));
 }
 
@@ -185,7 +200,7 @@ fn cause_from_one_node_does_not_hide_the_silent_nodes() {
 async fn account_list_fails_for_leaderless_group() {
     let down = Arc::new(FakeNode::down());
     let follower = Arc::new(FakeNode::following(Vec::new()));
-    let list = router(&[&down, &follower]).account_list().await.expect("a list");
+    let list = router(&[&down, &follower]).accounts_and_teams();
     let accounts: Result<Vec<_>, StoreError> = list.try_collect().await;
     assert!(accounts.is_err());
 }
@@ -198,7 +213,7 @@ async fn call_to_leaderless_group_fails_at_the_timeout() {
     );
     let (began, policy) = (tokio::time::Instant::now(), RetryPolicy::default());
     let router = router(&[&down, &follower]);
-    let failed = router.account_suspend(&ACCOUNT, true).await;
+    let failed = suspend(&router, true).await;
     let waits = router.retry_waits().recent();
     assert_eq!((waits.long, waits.timed_out), (1, 1));
     assert!(matches!(failed, Err(StoreError::Unavailable(_))), "{failed:?}");

@@ -109,7 +109,10 @@ impl Router {
     }
 
     /// See [`Administration::transfer_begin`](mailstore::ports::Administration::transfer_begin).
-    pub(crate) async fn begin_transfer(
+    ///
+    /// # Errors
+    /// A rejection or a storage error.
+    pub async fn begin_transfer(
         &self,
         from: &AccountSelector,
         order: TransferRequest,
@@ -152,7 +155,10 @@ impl Router {
     }
 
     /// See [`Administration::transfer_arrived`](mailstore::ports::Administration::transfer_arrived).
-    pub(crate) async fn has_arrived(
+    ///
+    /// # Errors
+    /// Why the transfer has failed, or a storage error.
+    pub async fn has_arrived(
         &self,
         from: &AccountSelector,
         number: TransferNumber,

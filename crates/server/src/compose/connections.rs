@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use host::exit::{Exit, Failure};
 use mailstore::ports::StorageNode;
 use replicas::NodeAddress;
-use router::{Layout, Nodes, Router, RouterOptions, TopologyReceiver};
+use router::{Layout, Nodes, Router, TopologyReceiver};
 use rpc::{AddressBook, Dialer, NodeClient};
 use storage_node::Node;
 use tls::Role;
@@ -72,7 +73,7 @@ pub fn dial_storage(
 /// # Errors
 ///
 /// Fails if the role has no certificate or the account settings are invalid.
-pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Result<Router, Failure> {
+pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Result<AccountRouter, Failure> {
     let mut nodes: BTreeMap<String, Arc<dyn StorageNode>> = BTreeMap::new();
     for (name, dialer) in dialers(context, role)? {
         nodes.insert(name, Arc::new(NodeClient::new(&dialer)));
@@ -80,14 +81,17 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
     if let Some((name, node)) = context.topology.this.clone().zip(local) {
         nodes.insert(name, Arc::new(node.clone()));
     }
-    let router = Router::new(context.topology.layout.clone(), nodes, router_options(context)?);
+    let settings = &context.settings;
+    let routing = options::accounts::router(settings, context.data.private("spool")?);
     let near = context.topology.this.clone().filter(|_| local.is_some());
-    Ok(router
-        .with_default_backends(options::passthrough::default_backends(&context.settings))
-        .with_delimiters(options::lmtp::subaddresses(&context.settings))
-        .with_request_limits(options::accounts::requests(&context.settings))
-        .with_read_ahead(options::accounts::shared_memory_bytes(&context.settings))
-        .with_near(near.into_iter().collect()))
+    let router = Router::new(context.topology.layout.clone(), nodes, routing)
+        .with_default_backends(options::passthrough::default_backends(settings))
+        .with_request_limits(options::accounts::requests(settings))
+        .with_read_ahead(options::accounts::shared_memory_bytes(settings))
+        .with_near(near.into_iter().collect());
+    let defaults = options::accounts::defaults(settings)
+        .map_err(|error| Failure::new(Exit::Config, format!("settings: `account.mailboxes`: {error}")))?;
+    Ok(AccountRouter::new(router, defaults).with_delimiters(options::lmtp::subaddresses(settings)))
 }
 
 /// Returns a task that updates a router on each topology change, until the sender is dropped.
@@ -170,10 +174,4 @@ impl NodeConnections {
         self.cache.insert(key, Arc::clone(&node));
         Some(node)
     }
-}
-
-fn router_options(context: &ProcessContext) -> Result<RouterOptions, Failure> {
-    let spool = context.data.private("spool")?;
-    options::accounts::router(&context.settings, spool)
-        .map_err(|error| Failure::new(Exit::Config, format!("settings: `account.mailboxes`: {error}")))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use futures::future::{BoxFuture, join_all};
 use host::exit::Failure;
 use host::tcp_socket::Socket;
@@ -87,7 +88,7 @@ impl Frontends {
             let router = frontends.router(context, (tls::Role::Proxy, None), access, metrics)?;
             let users = LoginServices {
                 context,
-                router: Arc::new(router),
+                router: Arc::new(Router::clone(&router)),
                 metrics,
                 storage: storage_level_probe(access),
                 topology: access.known.clone(),
@@ -115,24 +116,24 @@ impl Frontends {
         (role, backends): (tls::Role, Option<Arc<dyn BackendDelivery>>),
         access: &StorageAccess<'_>,
         metrics: Option<&Metrics>,
-    ) -> Result<Router, Failure> {
+    ) -> Result<AccountRouter, Failure> {
         let router = connections::router(context, role, access.local)?;
         let router = match backends {
-            Some(backends) => router.with_backend_delivery(backends),
+            Some(backends) => router.map_router(|router| router.with_backend_delivery(backends)),
             None => router,
         };
         let router = match metrics {
-            Some(metrics) => router.with_meter(&metrics.meter("cluster")),
+            Some(metrics) => router.map_router(|router| router.with_meter(&metrics.meter("cluster"))),
             None => router,
         };
         let router = match self.routers.first() {
-            Some(first) => router.with_spool_of(first),
+            Some(first) => router.map_router(|router| router.with_spool_of(first)),
             None => router,
         };
         let topology_watchers =
             connections::follow(context, role, (&router, access.local), access.known.clone())?;
         self.topology_watchers.push(Box::pin(topology_watchers));
-        self.routers.push(router.clone());
+        self.routers.push(Router::clone(&router));
         Ok(router)
     }
 
@@ -359,7 +360,7 @@ impl LoginServices<'_> {
 
 fn lmtp_role(
     context: &ProcessContext,
-    router: Router,
+    router: AccountRouter,
     metrics: Option<&Metrics>,
     certificates: &Arc<MailServer>,
 ) -> Lmtp {
@@ -372,7 +373,7 @@ fn lmtp_role(
     Lmtp::new(options::lmtp::lmtp(&context.settings, &context.host), parts)
 }
 
-fn lookup_service(context: &ProcessContext, router: Router, metrics: Option<&Metrics>) -> MtaService {
+fn lookup_service(context: &ProcessContext, router: AccountRouter, metrics: Option<&Metrics>) -> MtaService {
     let parts = LookupParts {
         directory: Arc::new(router.clone()),
         delivery: Arc::new(router),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use accounts::AccountDefaults;
 use mailstore::account::QuotaLimits;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::{MailboxName, SEPARATOR};
@@ -10,7 +11,7 @@ use mailstore::name_style::{NameStyle, StyleError};
 use mailstore::namespace::is_reserved;
 use mailstore::policy::EntryPolicy;
 use mailstore::sharing::SharingPolicy;
-use router::{AccountDefaults, RequestLimits, RetryPolicy, RouterOptions, SpoolOptions};
+use router::{RequestLimits, RetryPolicy, RouterOptions, SpoolOptions};
 use settings::SharingScope;
 use settings::{ByteSize, Settings};
 
@@ -132,27 +133,32 @@ fn special_use(text: &str) -> Result<SpecialUse, String> {
 }
 
 /// Returns the router's options.
-///
-/// # Errors
-///
-/// Fails if `account.mailboxes` is invalid.
-pub fn router(settings: &Settings, spool: PathBuf) -> Result<RouterOptions, String> {
-    Ok(RouterOptions {
+#[must_use]
+pub fn router(settings: &Settings, spool: PathBuf) -> RouterOptions {
+    RouterOptions {
         retry_policy: RetryPolicy {
             total: settings.cluster.leaderless_timeout,
             ..RetryPolicy::default()
         },
         spool: spool_options(settings, spool),
-        accounts: AccountDefaults {
-            limits: QuotaLimits {
-                storage_bytes: limit(settings.quota.storage_bytes.bytes()),
-                messages: limit(settings.quota.messages),
-                mailboxes: limit(settings.quota.mailboxes),
-            },
-            mailboxes: mailboxes(settings)?,
-            retention: retention(settings),
-        },
         clock: Machine::clock(),
+    }
+}
+
+/// Returns the defaults of new accounts.
+///
+/// # Errors
+///
+/// Fails if `account.mailboxes` is invalid.
+pub fn defaults(settings: &Settings) -> Result<AccountDefaults, String> {
+    Ok(AccountDefaults {
+        limits: QuotaLimits {
+            storage_bytes: limit(settings.quota.storage_bytes.bytes()),
+            messages: limit(settings.quota.messages),
+            mailboxes: limit(settings.quota.mailboxes),
+        },
+        mailboxes: mailboxes(settings)?,
+        retention: retention(settings),
     })
 }
 
@@ -237,9 +243,9 @@ mod tests {
         let mut settings = Settings::default();
         settings.quota.messages = 7;
         settings.quota.mailboxes = 8;
-        let router = router(&settings, PathBuf::new()).expect("valid");
+        let router = router(&settings, PathBuf::new());
         assert_eq!(
-            router.accounts.limits,
+            defaults(&settings).expect("valid").limits,
             QuotaLimits {
                 storage_bytes: None,
                 messages: Some(7),

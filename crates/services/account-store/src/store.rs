@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
+use accounts::AccountRouter;
 use mailstore::command::Subject;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use parking_lot::RwLock;
 use replicas::{Content, Environment, Pool, Replication};
-use router::Router;
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
 
@@ -66,7 +66,7 @@ struct Inner {
     recalls: Recalls,
     losses: Losses,
     /// Routes to all accounts. Set while the background tasks run.
-    router: RwLock<Option<Router>>,
+    router: RwLock<Option<AccountRouter>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
 }
 
@@ -196,7 +196,7 @@ impl AccountStore {
     }
 
     /// Installs the router to the accounts of all groups, until the guard is dropped.
-    pub fn install_router(&self, router: Router) -> RouterGuard<'_> {
+    pub fn install_router(&self, router: AccountRouter) -> RouterGuard<'_> {
         *self.inner.router.write() = Some(router);
         RouterGuard(self)
     }
@@ -205,7 +205,7 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] if none is installed.
-    pub fn router(&self) -> Result<Router, StoreError> {
+    pub fn router(&self) -> Result<AccountRouter, StoreError> {
         let router = self.inner.router.read().clone();
         router.ok_or(StoreError::unavailable("this node is still starting"))
     }

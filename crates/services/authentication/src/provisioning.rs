@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use account_store::{AccountStore, tables};
+use accounts::AccountToProvision;
 use futures::future::BoxFuture;
 use mailstore::account::{Account, Credentials, QuotaLimits};
 use mailstore::address::{Address, AddressRecord, AddressState};
@@ -14,7 +15,6 @@ use mailstore::domain::DomainName;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::source_key::SourceKey;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
-use router::AccountToProvision;
 use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
 use topology::FeatureLevel;
 

@@ -203,7 +203,7 @@ impl Restorer {
     }
 
     async fn current_rows(&self, id: AccountId) -> Result<MemoryRows, StoreError> {
-        let group = self.service.router.group_of(id);
+        let group = self.service.router.group_at(id);
         self.service
             .backups
             .store

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use backup::{AccountState, Fault, GroupState, Progress, Repository};
 use futures::channel::mpsc;
@@ -15,7 +16,6 @@ use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
 use mailstore::{ClusterId, GroupId, Rejection, StoreError};
-use router::Router;
 use topology::Epoch;
 
 use crate::error::store_error;
@@ -36,7 +36,7 @@ const STARTUP_WAIT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct BackupService {
     pub(crate) backups: NodeBackups,
-    pub(crate) router: Router,
+    pub(crate) router: AccountRouter,
 }
 
 /// The sending side of a progress channel. Dropping the receiver cancels the operation.
@@ -63,7 +63,7 @@ pub(crate) async fn send_progress<T>(sender: &mut ProgressSender<T>, step: T) ->
 impl BackupService {
     /// Creates the service from a node's backups and a router to all accounts.
     #[must_use]
-    pub fn new(node: impl AsRef<NodeBackups>, router: Router) -> Self {
+    pub fn new(node: impl AsRef<NodeBackups>, router: AccountRouter) -> Self {
         let backups = node.as_ref().clone();
         Self { backups, router }
     }
@@ -135,8 +135,8 @@ impl Backups for BackupService {
             None => None,
         };
         let groups = match account {
-            Some(account) => vec![self.router.group_of(account)],
-            None => self.router.mail_groups(),
+            Some(account) => vec![self.router.group_at(account)],
+            None => self.router.groups(),
         };
         let request = BackupRequest {
             since: self.backups.store.steady_now(),

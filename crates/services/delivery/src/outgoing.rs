@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use account_store::AccountStore;
+use accounts::AccountRouter;
 use futures::future::BoxFuture;
 use mailstore::command::Subject;
 use mailstore::outgoing::{OutgoingNumber, OutgoingQueue, Route};
@@ -30,7 +31,6 @@ use mailstore_engine::rows::ReadRows;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
 use parking_lot::Mutex;
-use router::Router;
 use smarthost::{Connection, Smarthost, SmarthostError};
 use tls::{LogRate, LogThrottle};
 use tokio::sync::mpsc;
@@ -215,7 +215,7 @@ impl Outbox {
     pub fn run<'a>(
         &'a self,
         due: &'a AllQueuesDue,
-        router: &'a Router,
+        router: &'a AccountRouter,
         stop: &'a CancellationToken,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
@@ -297,7 +297,7 @@ impl Outbox {
 
     /// Sends messages one at a time, earliest due first, until the token is cancelled. The connection is reused while
     /// there is more to send.
-    async fn run_sender(&self, router: &Router, stop: &CancellationToken) {
+    async fn run_sender(&self, router: &AccountRouter, stop: &CancellationToken) {
         let (mut connection, mut failures) = (None::<Box<dyn Connection>>, 0_u32);
         while !stop.is_cancelled() {
             let kept = connection.as_ref().map_or(Duration::MAX, |_| IDLE_TIMEOUT);

@@ -1,11 +1,11 @@
-//! Completes or rolls back interrupted account creations and renames (`crates/cluster/router/src/addresses.rs`).
+//! Completes or rolls back interrupted account creations and renames (`crates/services/accounts/src/addresses.rs`).
 
+use accounts::AccountRouter;
 use consensus::CallCost;
 use mailstore::address::AddressRecord;
 use mailstore::command::Subject;
 use mailstore::{ErrorKind, GroupId, StoreError};
 use mailstore_engine::read;
-use router::Router;
 
 use crate::node::Node;
 
@@ -24,7 +24,7 @@ impl Node {
     /// The first, if the records of a group cannot be checked. The other groups are still checked.
     pub async fn settle_addresses(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         unsettled: &mut UnsettledAddresses,
         groups: &[GroupId],
     ) -> Result<u64, StoreError> {
@@ -56,7 +56,7 @@ impl Node {
 
     async fn find_unsettled(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         group: GroupId,
         unsettled: &mut UnsettledAddresses,
     ) -> Result<(), StoreError> {
@@ -78,7 +78,7 @@ impl Node {
     /// Reconciles a record if it is still unsettled, and returns whether it was.
     async fn settle_address(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         group: GroupId,
         found: &AddressRecord,
     ) -> Result<bool, StoreError> {

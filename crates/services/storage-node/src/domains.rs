@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use futures::{TryStreamExt, future};
 use mailstore::border::SourceValues;
@@ -11,7 +12,6 @@ use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::ports::{AclEntry, NodeAdmin, NodeTenants};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
-use router::Router;
 use topology::FeatureLevel;
 
 use crate::node::Node;
@@ -107,7 +107,11 @@ impl Node {
     ///
     /// # Errors
     /// If a group is unavailable.
-    pub async fn reconcile_domains(&self, router: &Router, groups: &[GroupId]) -> Result<(), StoreError> {
+    pub async fn reconcile_domains(
+        &self,
+        router: &AccountRouter,
+        groups: &[GroupId],
+    ) -> Result<(), StoreError> {
         for &group in groups {
             if !self.has_domain_index() || !self.store.replication().leads(group) {
                 continue;
@@ -130,7 +134,7 @@ impl Node {
     }
 
     /// Completes the changes of policy that were interrupted. Never returns.
-    pub(crate) async fn apply_pending_policies(&self, router: &Router) {
+    pub(crate) async fn apply_pending_policies(&self, router: &AccountRouter) {
         loop {
             tokio::time::sleep(PENDING_POLICY_PAUSE).await;
             let groups = self.store.replication().groups().into_iter();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use accounts::{FoundTarget, Reach};
 use async_trait::async_trait;
 use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord};
@@ -12,7 +13,6 @@ use mailstore::ports::{
     BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
-use router::{FoundTarget, Reach};
 
 use crate::node::Node;
 

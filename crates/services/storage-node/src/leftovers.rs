@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use account_store::tables;
+use accounts::AccountRouter;
 use mailstore::command::Subject;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::ports::TenantAdministration;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::{AccountPredicate, is_not_here};
-use router::Router;
 use topology::FeatureLevel;
 
 use crate::node::Node;
@@ -57,7 +57,7 @@ impl Node {
     }
 
     /// Keeps [`Node::leftover_domains`] current. Never returns.
-    pub(crate) async fn report_leftovers(&self, router: &Router) {
+    pub(crate) async fn report_leftovers(&self, router: &AccountRouter) {
         let mut findings = BTreeMap::new();
         for check in 0_u64.. {
             // The aliases are linked as soon as the upgrade is finalized.
@@ -86,7 +86,7 @@ impl Node {
     /// Records the aliases from before feature level 12 whose domain does not exist, so that its first customer cannot inherit them.
     async fn link_leftovers(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         named: &BTreeMap<DomainName, Vec<AccountId>>,
     ) -> Result<(), StoreError> {
         if named.is_empty() || self.store.feature_level() < FeatureLevel::IDENTITIES {
@@ -106,7 +106,7 @@ impl Node {
 
     async fn find_leftovers(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         findings: &mut BTreeMap<GroupId, BTreeSet<DomainName>>,
     ) -> Result<(), StoreError> {
         let replication = self.store.replication();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use account_store::SessionShare;
+use accounts::AccountRouter;
 use futures::TryStreamExt;
 use futures::future::OptionFuture;
 use mailstore::account::AccountState;
@@ -16,7 +17,6 @@ use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use offload::Offloader;
 use replicas::BackgroundJob;
-use router::Router;
 use tokio_util::sync::CancellationToken;
 use topology::OffloadPhase;
 
@@ -48,7 +48,11 @@ impl Node {
     ///
     /// # Errors
     /// If a group cannot be listed.
-    pub async fn purge_due_accounts(&self, router: &Router, groups: &[GroupId]) -> Result<u64, StoreError> {
+    pub async fn purge_due_accounts(
+        &self,
+        router: &AccountRouter,
+        groups: &[GroupId],
+    ) -> Result<u64, StoreError> {
         let now = self.store.steady_now();
         let mut purged = 0;
         for &group in groups {
@@ -75,7 +79,7 @@ impl Node {
     /// Releases the addresses, revokes rights in other accounts, then deletes the data. While the data exists, the next
     /// attempt finds the account and repeats all steps, whichever failed. Restoring the account in between either
     /// reclaims its addresses or is refused.
-    async fn purge(&self, router: &Router, info: &AccountInfo) -> Result<(), StoreError> {
+    async fn purge(&self, router: &AccountRouter, info: &AccountInfo) -> Result<(), StoreError> {
         let account = info.account.id;
         router.release_addresses(info).await?;
         self.revoke_grants_to(router, account).await?;
@@ -110,7 +114,7 @@ impl Node {
     }
 
     /// Tells the accounts that share mailboxes with this one that it is deleted, so that no grant to it remains.
-    async fn revoke_grants_to(&self, router: &Router, account: AccountId) -> Result<(), StoreError> {
+    async fn revoke_grants_to(&self, router: &AccountRouter, account: AccountId) -> Result<(), StoreError> {
         let sharers = self
             .store
             .read_account(account, |rows| read::sharers(rows).map_err(StoreError::from));
@@ -131,7 +135,7 @@ impl Node {
 
     /// Runs the node's background tasks until the token is cancelled. The router reaches the groups that other nodes
     /// lead.
-    pub async fn maintain(self, router: Router, stop: CancellationToken) {
+    pub async fn maintain(self, router: AccountRouter, stop: CancellationToken) {
         let _router_guard = self.store.install_router(router.clone());
         let (delivery, due) = (&self.delivery, &self.queues_due);
         // Content reconciliation and purging can be slow, and must not delay token renewal.
@@ -165,7 +169,7 @@ impl Node {
     }
 
     /// Never returns. An interrupted run is repeated after the next start.
-    async fn scan_accounts_in_turns(&self, router: &Router) {
+    async fn scan_accounts_in_turns(&self, router: &AccountRouter) {
         tokio::time::sleep(ACCOUNT_SCAN_DELAY).await;
         let job = BackgroundJob::AccountScan;
         let mut schedule = GroupSchedule::load(&self.store, job, ACCOUNT_SCAN_PERIOD).await;

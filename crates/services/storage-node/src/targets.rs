@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use account_store::tables;
+use accounts::AccountRouter;
 use delivery::{AccountQueue, find_queues};
 use mailstore::StoreError;
 use mailstore::account::{Account, AccountState};
@@ -16,7 +17,6 @@ use mailstore::command::Subject;
 use mailstore::target::{Binding, BoundTargets};
 use mailstore_engine::read;
 use replicas::{AccountPredicate, is_not_here};
-use router::Router;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use topology::FeatureLevel;
@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// Never returns.
-    pub(crate) async fn bind_targets(&self, router: &Router) {
+    pub(crate) async fn bind_targets(&self, router: &AccountRouter) {
         self.until_identities().await;
         let is_candidate: AccountPredicate = |rows| {
             let targets = read::forwarding(rows)?.forward.targets;
@@ -65,7 +65,7 @@ impl Node {
         futures::future::join(search, self.check_candidates(router, found)).await;
     }
 
-    async fn check_candidates(&self, router: &Router, mut found: mpsc::Receiver<AccountQueue>) {
+    async fn check_candidates(&self, router: &AccountRouter, mut found: mpsc::Receiver<AccountQueue>) {
         let (mut unsettled, mut batch, mut due) = (BTreeSet::new(), Vec::new(), Instant::now() + CHECK_PAUSE);
         loop {
             // Both branches are cancel-safe.
@@ -93,7 +93,7 @@ impl Node {
     /// Binds the targets of an account. Returns whether they have to be checked again.
     async fn check_targets(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         AccountQueue { group, account }: AccountQueue,
     ) -> Result<bool, StoreError> {
         let read = self.store.query_group(group, Subject::Account(account), |rows| {

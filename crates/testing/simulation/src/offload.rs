@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use futures::TryStreamExt;
 use mailstore::command::Subject;
 use mailstore::offload::{BodyName, Pack, PackState};
@@ -16,7 +17,6 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use packs::ObjectName;
 use replicas::{Content, Environment, Replicas, Replication, is_not_here};
-use router::Router;
 use storage_node::{NodeOptions, OffloadOptions, OffloadTimes};
 use topology::OffloadPhase;
 
@@ -97,7 +97,7 @@ pub(crate) async fn keep_sweeping(running: &RunningNode) {
 }
 
 /// Gives an operator's commands, and checks on this node that a recall which succeeds leaves no live pack. Never returns.
-pub(crate) async fn keep_operating(router: Router, replicas: Replicas) {
+pub(crate) async fn keep_operating(router: AccountRouter, replicas: Replicas) {
     // Faults make each fail, which must do no harm.
     let succeeds = async |task| {
         let steps = async { router.offload(task).await?.try_collect::<Vec<_>>().await };

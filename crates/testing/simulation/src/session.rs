@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::command::{Command, MailboxCommand, MessageCommand};
@@ -17,7 +18,6 @@ use mailstore::reply::Appended;
 use mailstore::time::InternalDate;
 use mailstore::{BlobId, MailboxId, ModSeq, Reply, RequestId, StoreError, Uid, UidSet};
 use replicas::Environment;
-use router::Router;
 
 use crate::environment::SimEnvironment;
 
@@ -51,7 +51,7 @@ pub fn login_request(user: &str, mechanism: &str) -> LoginRequest {
 /// # Errors
 /// Fails if the storage is unavailable.
 pub async fn log_in(
-    router: &Router,
+    router: &AccountRouter,
     user: &str,
     password: &str,
 ) -> Result<Result<Login, LoginFailure>, StoreError> {
@@ -70,7 +70,7 @@ pub async fn log_in(
 #[derive(Clone)]
 pub struct Session {
     /// The router to the storage nodes.
-    pub router: Router,
+    pub router: AccountRouter,
     /// The session's credentials.
     pub caller: Caller,
     clock: Arc<SimEnvironment>,
@@ -80,7 +80,7 @@ pub struct Session {
 impl Session {
     /// Returns the session of a login.
     #[must_use]
-    pub fn new(router: Router, login: &Login, clock: Arc<SimEnvironment>) -> Self {
+    pub fn new(router: AccountRouter, login: &Login, clock: Arc<SimEnvironment>) -> Self {
         Self {
             router,
             caller: login.caller(),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -50,7 +51,7 @@ pub(crate) fn first_placement(layout: &Layout, nodes: &[String], this: &str) -> 
 pub(crate) fn govern(
     (machine, running): (&Machine, &RunningNode),
     layout: &Layout,
-    (access, router): (TopologyAccess, Router),
+    (access, router): (TopologyAccess, AccountRouter),
     process: &CancellationToken,
 ) -> JoinSet<()> {
     let replicas = running.replicas.clone();
@@ -74,7 +75,7 @@ pub(crate) fn govern(
         members: Members::default(),
     };
     let mut work = JoinSet::new();
-    let router = router.with_topology(access.clone());
+    let router = router.map_router(|router| router.with_topology(access.clone()));
     if machine.options.gives_offload_commands {
         work.spawn(crate::offload::keep_operating(router.clone(), replicas.clone()));
     }

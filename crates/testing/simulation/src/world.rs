@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::{AccountDefaults, AccountRouter};
 use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::ids::{GroupId, SLOT_COUNT, Slot};
@@ -18,8 +19,7 @@ use mailstore::{AccountId, StoreError};
 use parking_lot::Mutex;
 use replicas::Environment;
 use router::{
-    AccountDefaults, Layout, Nodes, RetryPolicy, Router, RouterOptions, SpoolOptions, TopologyAccess,
-    TopologyCache,
+    Layout, Nodes, RetryPolicy, Router, RouterOptions, SpoolOptions, TopologyAccess, TopologyCache,
 };
 use sim_disk::SimDisk;
 use smarthost::Smarthost;
@@ -377,19 +377,20 @@ impl World {
         let random = self.random.lock().fork();
         let environment = Arc::new(SimEnvironment::new(self.origin, random));
         let options = proxies::options(name, public_account);
-        self.proxies.start(options, router, environment, process);
+        self.proxies
+            .start(options, Router::clone(&router), environment, process);
     }
 
     /// Returns the router that a newly started proxy would have. With one machine it calls the currently running node
     /// directly; otherwise it goes over the network.
     #[must_use]
-    pub fn router(&self) -> Router {
+    pub fn router(&self) -> AccountRouter {
         self.router_of(PROXY, &CancellationToken::new(), in_memory())
     }
 
     /// Returns a router whose spool has these limits.
     #[must_use]
-    pub fn router_with_spool(&self, spool: SpoolOptions) -> Router {
+    pub fn router_with_spool(&self, spool: SpoolOptions) -> AccountRouter {
         self.router_of(PROXY, &CancellationToken::new(), spool)
     }
 
@@ -413,7 +414,7 @@ impl World {
         )
     }
 
-    fn router_of(&self, proxy: &str, process: &CancellationToken, spool: SpoolOptions) -> Router {
+    fn router_of(&self, proxy: &str, process: &CancellationToken, spool: SpoolOptions) -> AccountRouter {
         let attempts = Arc::default();
         let nodes = self.nodes.iter().filter_map(|name| {
             let node: Arc<dyn StorageNode> = match self.nodes.len() {
@@ -431,7 +432,6 @@ impl World {
         let options = RouterOptions {
             retry_policy: self.retry_policy,
             spool,
-            accounts: defaults(),
             clock: Arc::new(move || Environment::now(&*clock)),
         };
         let random = Arc::clone(&self.random);
@@ -442,9 +442,9 @@ impl World {
             let access = access((&self.network, proxy), &self.nodes, known, process);
             let follow = follow(router.clone(), nodes, access.clone(), process.clone());
             self.followers.lock().spawn(follow);
-            return router.with_topology(access);
+            return AccountRouter::new(router.with_topology(access), defaults());
         }
-        router
+        AccountRouter::new(router, defaults())
     }
 
     /// Returns the proxies' clock.

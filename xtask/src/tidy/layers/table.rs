@@ -64,6 +64,7 @@ pub const TABLE: &[Row] = &[
             "wal",
         ],
     ),
+    row(3, "accounts", &["mailstore", "router", "topology"]),
     row(2, "cluster-state", &["rpc", "mailstore", "topology"]),
     row(2, "listener", &["mailstore", "throttle", "tls", "trace-context"]),
     row(
@@ -114,6 +115,7 @@ pub const TABLE: &[Row] = &[
         4,
         "account-store",
         &[
+            "accounts",
             "consensus",
             "mail-message",
             "mailstore",
@@ -132,10 +134,10 @@ pub const TABLE: &[Row] = &[
         "authentication",
         &[
             "account-store",
+            "accounts",
             "mailstore",
             "mailstore-engine",
             "replicas",
-            "router",
             "sasl",
             "throttle",
             "topology",
@@ -146,13 +148,13 @@ pub const TABLE: &[Row] = &[
         "backup-service",
         &[
             "account-store",
+            "accounts",
             "backup",
             "bulkhead",
             "consensus",
             "mailstore",
             "mailstore-engine",
             "replicas",
-            "router",
             "rpc",
             "throttle",
             "topology",
@@ -163,12 +165,12 @@ pub const TABLE: &[Row] = &[
         "delivery",
         &[
             "account-store",
+            "accounts",
             "consensus",
             "mail-message",
             "mailstore",
             "mailstore-engine",
             "replicas",
-            "router",
             "sieve",
             "smarthost",
             "tls",
@@ -212,6 +214,7 @@ pub const TABLE: &[Row] = &[
         "storage-node",
         &[
             "account-store",
+            "accounts",
             "authentication",
             "backup-service",
             "consensus",
@@ -334,6 +337,7 @@ pub const TABLE: &[Row] = &[
         6,
         "server",
         &[
+            "accounts",
             "admin-access",
             "admin-http",
             "audit",
@@ -383,6 +387,7 @@ pub const TABLE: &[Row] = &[
         7,
         "cli",
         &[
+            "accounts",
             "admin-cli",
             "autoconfig",
             "blobstore",

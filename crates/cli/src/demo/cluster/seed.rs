@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use consensus::Formats;
 use host::durable_file;
 use host::exit::{Exit, Failure, OrExit};
 use mailstore::GroupId;
 use mailstore::ports::{Administration, LeaderStatus, NodeStatus};
 use pki::Certificates;
-use router::Router;
 use rpc::{AddressBook, NodeClient};
 use server::compose::static_topology::StaticTopology;
 use server::compose::{ProcessContext, connections};
@@ -77,7 +77,7 @@ pub async fn seed(context: &ProcessContext, admin_socket: Option<&Path>) -> Resu
 /// Delivers the mail to the leader of the account's group.
 async fn deliver(
     context: &ProcessContext,
-    router: &Router,
+    router: &AccountRouter,
     account: mailstore::AccountId,
 ) -> Result<(), Failure> {
     let group = context.topology.layout.slots().group_of(account.slot());
@@ -111,7 +111,10 @@ fn clients(context: &ProcessContext, role: Role) -> Result<BTreeMap<String, Node
 
 /// Returns each group's leader, once every node responds and every group has been seen with one. With many groups, some
 /// leadership transfer is always under way.
-async fn leaders(context: &ProcessContext, router: &Router) -> Result<BTreeMap<GroupId, String>, Failure> {
+async fn leaders(
+    context: &ProcessContext,
+    router: &AccountRouter,
+) -> Result<BTreeMap<GroupId, String>, Failure> {
     let groups = context.topology.layout.slots().groups();
     let elected = async {
         let mut leaders = BTreeMap::new();

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ports::{Caller, StorageNode};
-use mailstore::{GroupId, StoreError};
+use mailstore::{AccountId, GroupId, Reply, StoreError};
 
 use super::{Router, Routes};
 use crate::destination::Destination;
@@ -52,12 +53,24 @@ impl Router {
 
     /// Starts a retry budget. All requests of one port call share it, so that the configured deadline covers the whole
     /// call.
-    pub(crate) fn attempts(&self) -> Attempts {
+    #[must_use]
+    pub fn attempts(&self) -> Attempts {
         Attempts::new(self.inner.retry_policy, self.inner.retry_waits.clone())
     }
 
-    /// Runs `call` on the group leader under the configured retry policy.
-    pub(crate) async fn at_leader<T, C, F>(
+    /// Backs off before the caller repeats a step.
+    ///
+    /// # Errors
+    /// If the pause would reach the deadline.
+    pub async fn pause(&self, attempts: &mut Attempts) -> Result<(), StoreError> {
+        attempts.pause(self.jitter()).await
+    }
+
+    /// Runs `call` on the group leader under the configured retry policy. A write must carry a request id or be idempotent.
+    ///
+    /// # Errors
+    /// That of the call, or why no leader has served it in time.
+    pub async fn at_leader<T, C, F>(
         &self,
         destination: impl Into<Destination>,
         call: C,
@@ -67,6 +80,34 @@ impl Router {
         F: Future<Output = Result<T, StoreError>>,
     {
         self.at_leader_within(&mut self.attempts(), destination, call)
+            .await
+    }
+
+    /// Commits a command once, however often it has to be sent.
+    ///
+    /// # Errors
+    /// Its rejection, or if the commit is not confirmed.
+    pub async fn propose(&self, subject: Subject, command: Command) -> Result<Reply, StoreError> {
+        // A group header cannot be changed through the router.
+        let slot = subject.slot().ok_or(StoreError::Unauthorized)?;
+        let (subject, command, request) = (&subject, &command, self.new_request());
+        self.at_leader(slot, |node| async move {
+            node.propose(subject.clone(), Some(request), command.clone())
+                .await
+        })
+        .await
+    }
+
+    /// Like [`propose`](Self::propose), for a command on an account.
+    ///
+    /// # Errors
+    /// Its rejection, or if the commit is not confirmed.
+    pub async fn propose_account(
+        &self,
+        account: AccountId,
+        command: AccountCommand,
+    ) -> Result<Reply, StoreError> {
+        self.propose(Subject::Account(account), Command::Account(command))
             .await
     }
 

@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use mailstore::mailbox::SpecialUse;
-use mailstore::name::MailboxName;
-use mailstore::ports::Administration;
 use testkit::RecordedMetrics;
 
 use super::fake::FakeNode;
-use super::{ACCOUNT, router};
+use super::{create_mailbox, router};
 
 /// Returns the latency in seconds of each request to a node.
 pub(super) fn durations(recorded: &RecordedMetrics, node: &str) -> Vec<f64> {
@@ -20,9 +17,7 @@ async fn latency_is_recorded_per_node() {
     let recorded = RecordedMetrics::default();
     let (down, leader) = (Arc::new(FakeNode::down()), Arc::new(FakeNode::leading()));
     let router = router(&[&down, &leader]).with_meter(&recorded.meter());
-    let name = MailboxName::parse("x").expect("a name");
-    let made = router.mailbox_create(&ACCOUNT, name, SpecialUse::NONE).await;
-    made.expect("the leader creates it");
+    create_mailbox(&router).await.expect("the leader creates it");
     let asked = leader.requests.lock().len();
     assert_eq!(durations(&recorded, "node-1").len(), asked);
     assert!(

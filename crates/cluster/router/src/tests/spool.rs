@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mailstore::address::Address;
 use mailstore::ids::AccountId;
-use mailstore::ports::{Delivery, DeliveryEnvelope, DeliveryUpload, Recipient};
+use mailstore::ports::{DeliveryEnvelope, DeliveryUpload, Recipient};
 
 use super::fake::{FakeNode, STEP};
 use super::router;
@@ -26,7 +26,7 @@ fn recipient(number: u8) -> Recipient {
 }
 
 async fn begin(router: &Router, recipients: &[Recipient]) -> Box<dyn DeliveryUpload> {
-    let begun = router.upload(recipients, MESSAGE_BYTES_MAX).await;
+    let begun = router.begin_delivery(recipients, MESSAGE_BYTES_MAX).await;
     begun.expect("the spool has free space")
 }
 

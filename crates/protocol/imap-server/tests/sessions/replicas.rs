@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use mailstore::account::{Credentials, QuotaLimits};
+use mailstore::account::Credentials;
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::backend::BackendServer;
@@ -36,7 +36,7 @@ use mailstore::{
     AccountId, BlobId, GroupId, MailboxId, ModSeq, Reply, RequestId, SessionId, StoreError, UidSet,
 };
 use parking_lot::Mutex;
-use router::{AccountDefaults, Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
+use router::{Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
 use testkit::MemoryStore;
 
 use tokio_util::sync::CancellationToken;
@@ -147,11 +147,6 @@ impl Replicas {
         let options = RouterOptions {
             retry_policy: RetryPolicy::default(),
             spool,
-            accounts: AccountDefaults {
-                limits: QuotaLimits::default(),
-                mailboxes: Vec::new(),
-                retention: Duration::ZERO,
-            },
             clock: Arc::new(|| Timestamp(1_767_225_600_000)),
         };
         Router::with_random(

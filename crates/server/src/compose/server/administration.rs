@@ -40,9 +40,11 @@ impl Server {
         let members = storage.members.clone();
         let router = self.following_router(Some(&node))?;
         let mut services = Services::default();
-        let acting = router.clone().with_topology(self.access.clone());
+        let acting = router
+            .clone()
+            .map_router(|router| router.with_topology(self.access.clone()));
         let backups = BackupService::new(node, acting.clone());
-        let router = Arc::new(router);
+        let router = Arc::new(Router::clone(&router));
         let privileged = options::admin::privileged_accounts(&self.context.settings);
         let ports = Arc::new(Ports::new(
             move |agent| acting.acting_for(agent),

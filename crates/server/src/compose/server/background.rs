@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use data_dir::at_rest::rotation::KeyRotation;
 use data_dir::blob_maintenance;
 use host::exit::{Exit, Failure, OrExit};
 use replicas::{BackgroundJob, Content, Controller, Environment};
-use router::{Router, find_moved_nodes};
+use router::find_moved_nodes;
 use storage_node::{Membership, Node};
 
 use super::Server;
@@ -59,7 +60,7 @@ impl Server {
         };
         let router = self
             .following_router(Some(&node))?
-            .with_topology(self.access.clone());
+            .map_router(|router| router.with_topology(self.access.clone()));
         let Some(storage) = &self.storage else {
             return Ok(());
         };
@@ -126,7 +127,7 @@ impl Server {
     }
 
     /// Returns a router for the storage node's own use that follows the topology.
-    pub(super) fn following_router(&mut self, local: Option<&Node>) -> Result<Router, Failure> {
+    pub(super) fn following_router(&mut self, local: Option<&Node>) -> Result<AccountRouter, Failure> {
         let router = connections::router(&self.context, tls::Role::Storage, local)?;
         let following = connections::follow(
             &self.context,

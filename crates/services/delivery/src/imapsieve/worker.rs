@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use account_store::ScriptWork;
+use accounts::AccountRouter;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use mailstore::command::{Command, Subject};
@@ -11,7 +12,6 @@ use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{AccountId, ErrorKind, Rejection, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
-use router::Router;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -43,7 +43,7 @@ impl ImapSieve {
     pub fn run<'a>(
         &'a self,
         due: &'a AllQueuesDue,
-        router: &'a Router,
+        router: &'a AccountRouter,
         stop: &'a CancellationToken,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
@@ -68,7 +68,7 @@ impl ImapSieve {
 
     /// Processes an account's events in order until none is left, or until leadership or the account moves. The new
     /// leader discovers the queue itself.
-    async fn drain_account_events(&self, router: &Router, queue: AccountQueue, permits: &Semaphore) {
+    async fn drain_account_events(&self, router: &AccountRouter, queue: AccountQueue, permits: &Semaphore) {
         let mut failures = 0;
         while self.store.replication().leads(queue.group) {
             // The semaphore is never closed.
@@ -97,7 +97,7 @@ impl ImapSieve {
     /// event, or the account is not active. After enough `failures`, unreadable messages are skipped.
     async fn handle_next_event(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         failures: u32,
     ) -> Result<Option<Duration>, StoreError> {
@@ -129,7 +129,7 @@ impl ImapSieve {
     /// Runs scripts on the messages of an event until the turn is over. Returns those that still have to be dequeued.
     async fn run_scripts_for_event(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         owner: Owner<'_>,
         event: &ImapSieveEvent,
         failures: u32,
@@ -212,7 +212,7 @@ fn gives_up(error: &StoreError, failures: u32) -> bool {
 }
 
 /// Returns the address of the user who caused an event, or an empty string if their account is gone.
-async fn address_of(router: &Router, user: AccountId) -> Result<String, StoreError> {
+async fn address_of(router: &AccountRouter, user: AccountId) -> Result<String, StoreError> {
     match router.account_show(&AccountSelector::Id(user)).await {
         Ok(info) => Ok(info.account.address.to_string()),
         Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(String::new()),

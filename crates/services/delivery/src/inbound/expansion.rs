@@ -3,6 +3,7 @@
 //! The targets are looked up before the scripts run, and the copies are added to their decision. The site's scripts can thus keep
 //! spam from being passed on.
 
+use accounts::{FoundTarget, Reach};
 use futures::{StreamExt, stream};
 use mailstore::account::{Account, AccountState};
 use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery, Subject};
@@ -14,7 +15,6 @@ use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::target::Target;
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
-use router::{FoundTarget, Reach};
 use topology::FeatureLevel;
 
 use super::Inbound;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use mailstore::command::{Command, Subject};
 use mailstore::outgoing::Route;
 use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, OutgoingRecipient};
@@ -11,7 +12,6 @@ use mailstore::{AccountId, ErrorKind, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use opentelemetry::KeyValue;
-use router::Router;
 use smarthost::{Connection, Message, RecipientResult, Refusal, SmarthostError};
 
 use super::original::Original;
@@ -87,7 +87,7 @@ impl Outbox {
     /// If no attempt was made.
     pub(super) async fn send_next(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         kept: &mut Option<Box<dyn Connection>>,
     ) -> Result<(), SendFailure> {
@@ -152,7 +152,7 @@ impl Outbox {
 
     /// Gives up an account's expired mail while the smarthost is unreachable. One extra retry delay allows for a brief
     /// outage. Returns whether any mail was given up.
-    async fn give_up_overdue(&self, router: &Router, queue: AccountQueue) -> bool {
+    async fn give_up_overdue(&self, router: &AccountRouter, queue: AccountQueue) -> bool {
         let options = &self.options;
         let (mut after, mut has_given_up) = (None, false);
         loop {
@@ -245,7 +245,7 @@ impl Outbox {
     /// their failure could be reported.
     pub(super) async fn finish_attempt(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         attempt: &Attempt,
         results: Vec<RecipientResult>,
@@ -310,7 +310,7 @@ impl Outbox {
     /// is retried until the attempt's claim expires.
     async fn commit_statuses(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         attempt: &Attempt,
         (recipients, mut report): (Vec<String>, Option<OutgoingMail>),

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use accounts::AccountRouter;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::command::{Command, Subject};
@@ -16,7 +17,6 @@ use mailstore::ports::{
 use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
 use replicas::random;
-use router::Router;
 use smarthost::{RecipientResult, Refusal};
 use tokio_util::sync::CancellationToken;
 
@@ -32,7 +32,7 @@ const PIECE_BYTES_MAX: usize = 64 * 1024;
 
 impl Outbox {
     /// Passes on one entry at a time, earliest due first, until the token is cancelled.
-    pub(super) async fn run_local_sender(&self, router: &Router, stop: &CancellationToken) {
+    pub(super) async fn run_local_sender(&self, router: &AccountRouter, stop: &CancellationToken) {
         let next = || stop.run_until_cancelled(self.local_schedule.next(|| self.store.steady_now()));
         while let Some(queue) = next().await {
             let Some(passed) = stop
@@ -51,7 +51,7 @@ impl Outbox {
         }
     }
 
-    async fn pass_on_next(&self, router: &Router, queue: AccountQueue) -> Result<(), StoreError> {
+    async fn pass_on_next(&self, router: &AccountRouter, queue: AccountQueue) -> Result<(), StoreError> {
         let next = self
             .outgoing_in(queue, Route::Local)
             .await?
@@ -161,7 +161,7 @@ impl Outbox {
     /// Delivers the message, and replaces the outcome of each recipient that has one.
     async fn store_copies(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         (queue, mail, key): (AccountQueue, &OutgoingMail, MessageKey),
         recipients: &[Recipient],
         outcomes: &mut [RecipientResult],
@@ -225,7 +225,7 @@ impl Outbox {
     /// backlog cannot fill the queue for good. Returns whether it did.
     pub(super) async fn give_up_throttled(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         outgoing: &Outgoing,
     ) -> bool {
@@ -248,7 +248,7 @@ impl Outbox {
 
 /// Returns the local recipient of a copy, and binds the target to its account. Returns `None` for the smarthost.
 async fn resolve(
-    router: &Router,
+    router: &AccountRouter,
     target: &mut OutgoingRecipient,
 ) -> Result<Option<Recipient>, RecipientRefusal> {
     let Some(recipient) = router.resolve_copy(&target.address, target.account).await? else {

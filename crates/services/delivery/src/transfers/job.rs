@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::MailEvent;
+use accounts::AccountRouter;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::command::{Command, Subject};
 use mailstore::ports::{AccountSelector, Administration};
@@ -12,7 +13,6 @@ use mailstore::transfer::{
 };
 use mailstore::{BlobId, Rejection, StoreError};
 use mailstore_engine::read;
-use router::Router;
 
 use super::Transfers;
 use crate::queues::AccountQueue;
@@ -55,7 +55,7 @@ impl Transfers {
     /// Tells another account whether mailboxes are shared with it, and commits the acknowledgement.
     pub(super) async fn send_sharing_notice(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         notice: SharingNotice,
     ) -> Result<(), StoreError> {
@@ -75,7 +75,7 @@ impl Transfers {
     /// If a step has to be retried. After enough `failures`, unreadable content fails the transfer instead.
     pub(super) async fn execute_transfer(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         transfer: Transfer,
         failures: u32,
@@ -146,7 +146,7 @@ impl Transfers {
     /// with the blob ids that apply there.
     async fn copy_contents(
         &self,
-        router: &Router,
+        router: &AccountRouter,
         queue: AccountQueue,
         transfer: Transfer,
     ) -> Result<TransferPayload, StoreError> {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use mailstore::StoreError;
 use mailstore_engine::read;
-use router::Router;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
@@ -30,7 +30,7 @@ impl Transfers {
     pub fn run<'a>(
         &'a self,
         due: &'a AllQueuesDue,
-        router: &'a Router,
+        router: &'a AccountRouter,
         stop: &'a CancellationToken,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
@@ -50,7 +50,7 @@ impl Transfers {
 
     /// Executes an account's transfers in order until none is left, or until leadership or the account moves. The new
     /// leader discovers the queue itself.
-    async fn drain_transfers(&self, router: &Router, queue: AccountQueue, permits: &Semaphore) {
+    async fn drain_transfers(&self, router: &AccountRouter, queue: AccountQueue, permits: &Semaphore) {
         let mut failures = 0;
         while self.store.replication().leads(queue.group) {
             // The semaphore is never closed.

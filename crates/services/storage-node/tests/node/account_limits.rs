@@ -387,10 +387,7 @@ async fn removed_account_sends_nothing_and_is_purged_with_its_queue() {
         .with_maintenance(tokio::time::sleep(Duration::from_secs(60)))
         .await;
     let node = &site.world.first_running().node;
-    assert_eq!(
-        node.purge_due_accounts(&router, &router.mail_groups()).await,
-        Ok(1)
-    );
+    assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
     assert_eq!(site.smarthost.recipients(), [""; 0]);
 }
 

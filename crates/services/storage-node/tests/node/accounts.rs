@@ -251,19 +251,10 @@ async fn a_removed_account_can_be_restored_until_it_is_purged() {
         .await
         .expect("removed");
     let node = &world.first_running().node;
-    assert_eq!(
-        node.purge_due_accounts(&router, &router.mail_groups()).await,
-        Ok(0)
-    );
+    assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(0));
     tokio::time::advance(week).await;
-    assert_eq!(
-        node.purge_due_accounts(&router, &router.mail_groups()).await,
-        Ok(1)
-    );
-    assert_eq!(
-        node.purge_due_accounts(&router, &router.mail_groups()).await,
-        Ok(0)
-    );
+    assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
+    assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(0));
     let gone = router.account_show(&AccountSelector::Id(id)).await;
     assert_eq!(gone.err(), Some(Rejection::NoSuchAccount.into()));
     // The address is free again, and leads to an account without the old one's mail.
@@ -359,7 +350,7 @@ async fn the_address_of_a_purged_account_is_free_in_a_cluster_too() {
     for name in world.names() {
         let node = &world.running(name).expect("the node is running").node;
         purged += node
-            .purge_due_accounts(&router, &router.mail_groups())
+            .purge_due_accounts(&router, &router.groups())
             .await
             .expect("purged");
     }

@@ -109,7 +109,7 @@ async fn interrupted_rename_is_completed_or_rolled_back() {
             assert_eq!(taken, Err(Rejection::AddressTaken.into()), "{case}");
         }
         let (node, mut unsettled) = (&world.first_running().node, UnsettledAddresses::default());
-        let groups = router.mail_groups();
+        let groups = router.groups();
         let first = node.settle_addresses(&router, &mut unsettled, &groups).await;
         assert_eq!(first, Ok(0), "{case}: the rename may still be in progress");
         let settled = node.settle_addresses(&router, &mut unsettled, &groups).await;
@@ -153,7 +153,7 @@ async fn interrupted_alias_change_is_completed_or_rolled_back() {
     for count in 0..=steps.len() {
         let (world, account) = changed_by(&steps[..count]).await;
         let (router, mut unsettled) = (world.router(), UnsettledAddresses::default());
-        let groups = router.mail_groups();
+        let groups = router.groups();
         for _ in 0..2 {
             let settled = world
                 .first_running()
@@ -220,7 +220,7 @@ async fn interrupted_creation_is_completed_or_rolled_back() {
     for with_account in [false, true] {
         let world = partially_added(with_account).await;
         let (router, mut unsettled) = (world.router(), UnsettledAddresses::default());
-        let groups = router.mail_groups();
+        let groups = router.groups();
         let node = &world.first_running().node;
         for settled in [0, 1, 0] {
             let done = node.settle_addresses(&router, &mut unsettled, &groups).await;

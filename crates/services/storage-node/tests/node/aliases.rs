@@ -2,20 +2,23 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use mailstore::ports::{AccountSelector, Administration, Delivery, RecipientRefusal};
 use mailstore::{AccountId, Rejection};
-use router::Router;
 use simulation::log_in;
 
 use crate::support::{DEMO, PASSWORD, address, by_address, world};
 
 /// Returns the account that an address delivers to, and the subaddress detail.
-async fn recipient(router: &Router, text: &str) -> Result<(AccountId, Option<String>), RecipientRefusal> {
+async fn recipient(
+    router: &AccountRouter,
+    text: &str,
+) -> Result<(AccountId, Option<String>), RecipientRefusal> {
     let recipient = router.resolve(&address(text).into(), 0).await?;
     Ok((recipient.account, recipient.detail))
 }
 
-async fn logs_in(router: &Router, text: &str) -> bool {
+async fn logs_in(router: &AccountRouter, text: &str) -> bool {
     log_in(router, text, PASSWORD).await.expect("a response").is_ok()
 }
 

@@ -1,12 +1,12 @@
 //! App passwords, login rules, and password hashes imported from other servers.
 
+use accounts::AccountRouter;
 use futures::StreamExt;
 use mailstore::login::{AppPasswordError, AppPasswordName, LoginRule, LoginRules, Protocols};
 use mailstore::ports::{
     Administration, Authentication, LoginFailure, LoginRequest, SaslOutcome, SecretChange, SessionNotice,
 };
 use mailstore::{Rejection, SessionId, StoreError};
-use router::Router;
 use simulation::{log_in, login_request};
 
 use crate::login::{scram_accepts, set_password};
@@ -16,20 +16,20 @@ fn named(name: &str) -> AppPasswordName {
     AppPasswordName::parse(name).expect("a name")
 }
 
-async fn add(router: &Router, name: &str, protocols: Protocols) -> String {
+async fn add(router: &AccountRouter, name: &str, protocols: Protocols) -> String {
     let added = router
         .app_password_add(&by_address(DEMO), named(name), protocols)
         .await;
     added.expect("an app password").to_string()
 }
 
-async fn remove(router: &Router, name: &str) -> Result<(), StoreError> {
+async fn remove(router: &AccountRouter, name: &str) -> Result<(), StoreError> {
     router.app_password_remove(&by_address(DEMO), &named(name)).await
 }
 
 /// Attempts a login with a protocol and a peer address.
 async fn attempt(
-    router: &Router,
+    router: &AccountRouter,
     password: &str,
     protocol: &'static str,
     peer: &str,
@@ -48,12 +48,12 @@ async fn attempt(
     }
 }
 
-async fn set_hash(router: &Router, hash: &str) -> Result<(), StoreError> {
+async fn set_hash(router: &AccountRouter, hash: &str) -> Result<(), StoreError> {
     let secret = SecretChange::Hash(hash.to_owned());
     router.account_set_secret(&by_address(DEMO), secret).await
 }
 
-async fn sessions(router: &Router) -> Vec<SessionId> {
+async fn sessions(router: &AccountRouter) -> Vec<SessionId> {
     let listed = router.session_list(Some(&by_address(DEMO))).await;
     listed.expect("a list").iter().map(|info| info.session).collect()
 }

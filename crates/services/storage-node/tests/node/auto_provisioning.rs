@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use futures::TryStreamExt;
 use futures::future::join_all;
@@ -16,7 +17,6 @@ use mailstore::ports::{
 };
 use mailstore::source_key::SourceKey;
 use parking_lot::Mutex;
-use router::Router;
 use sasl::{
     AuthError, ExternalVerifiers, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Secret,
     StoredAccounts, TokenHint, TokenIssuer, UserProfile,
@@ -95,12 +95,12 @@ async fn world(machines: usize, source: &Arc<FakeSource>) -> World {
 }
 
 /// Logs in, and returns the address of the account.
-async fn login(router: &Router, name: &str, password: &str) -> Result<String, LoginFailure> {
+async fn login(router: &AccountRouter, name: &str, password: &str) -> Result<String, LoginFailure> {
     let login = log_in(router, name, password).await.expect("a response");
     login.map(|login| login.address.to_string())
 }
 
-async fn accounts(router: &Router) -> usize {
+async fn accounts(router: &AccountRouter) -> usize {
     let accounts = router.account_list().await.expect("a list");
     accounts.try_collect::<Vec<_>>().await.expect("a list").len()
 }

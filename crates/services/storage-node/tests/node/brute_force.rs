@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use futures::future::join_all;
 use mailstore::ports::{Authentication, LoginFailure, LoginLimit, LoginRequest, SaslOutcome};
-use router::Router;
 use simulation::login_request;
 
 use crate::login::{begin, respond, set_password};
 use crate::support::{DEMO, PASSWORD, world};
 
 /// Attempts a login from an address, and returns why it failed.
-async fn attempt(router: &Router, user: &str, password: &str, from: &str) -> Result<(), LoginFailure> {
+async fn attempt(router: &AccountRouter, user: &str, password: &str, from: &str) -> Result<(), LoginFailure> {
     let request = LoginRequest {
         peer: from.parse().expect("an address"),
         ..login_request(user, "PLAIN")
@@ -32,7 +32,7 @@ async fn attempt(router: &Router, user: &str, password: &str, from: &str) -> Res
 const BY_USER: Result<(), LoginFailure> = Err(LoginFailure::Limited(LoginLimit::FailuresPerUser));
 
 /// Tries distinct wrong passwords until the user is rate-limited, and returns the number of attempts allowed.
-async fn guess(router: &Router, user: &str, from: &str) -> usize {
+async fn guess(router: &AccountRouter, user: &str, from: &str) -> usize {
     for number in 0..100 {
         match attempt(router, user, &format!("guess {number} from {from}"), from).await {
             Err(LoginFailure::Credentials) => {}

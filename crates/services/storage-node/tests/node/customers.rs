@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use admin_access::{Authority, Guard, Ports};
 use audit::{Actor, Via};
 use backup_service::BackupService;
@@ -15,7 +16,6 @@ use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange, TenantAdministration};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
-use router::Router;
 use simulation::{World, WorldOptions, log_in};
 use topology::{AdminRole, ApiToken, ApiTokenHash, Command, FeatureLevel};
 
@@ -33,7 +33,7 @@ const INFO: &str = "info@acme.example";
 /// A cluster with the guarded ports that the REST API calls.
 pub(crate) struct Site {
     pub(crate) world: World,
-    pub(crate) router: Router,
+    pub(crate) router: AccountRouter,
     ports: Arc<Ports>,
 }
 
@@ -51,7 +51,9 @@ impl Site {
         world.send_through(&(Arc::new(FakeSmarthost::default()) as _));
         world.filter_deliveries(&(filter(&[]) as _));
         world.boot_all().await.expect("the nodes boot");
-        let router = world.router().with_topology(world.administrator());
+        let router = world
+            .router()
+            .map_router(|router| router.with_topology(world.administrator()));
         until("the topology", async || world.topology()).await;
         until("the domain index", async || router.domain_list().await.ok()).await;
         let backups = BackupService::new(world.first_running().node.clone(), router.clone());

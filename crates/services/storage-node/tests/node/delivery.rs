@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -20,7 +21,6 @@ use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::{BlobId, Rejection, StoreError};
 use mailstore_engine::read;
 use replicas::{Environment, Replication};
-use router::Router;
 use simulation::{Session, World, WorldOptions};
 use smarthost::Smarthost;
 use storage_node::{Decision, DeliveryFilter, Incoming, Keep};
@@ -31,7 +31,7 @@ use crate::support::{
     name, no_flags, uid, uids_in, world,
 };
 
-pub(crate) async fn resolve(router: &Router, text: &str) -> Result<Recipient, RecipientRefusal> {
+pub(crate) async fn resolve(router: &AccountRouter, text: &str) -> Result<Recipient, RecipientRefusal> {
     let address = EnvelopeAddress::parse(text).expect("an address");
     router.resolve(&address, 0).await
 }
@@ -48,7 +48,7 @@ pub(crate) fn envelope(world: &World, number: u8) -> DeliveryEnvelope {
 }
 
 pub(crate) async fn deliver(
-    router: &Router,
+    router: &AccountRouter,
     recipients: &[Recipient],
     message: &[u8],
     envelope: &DeliveryEnvelope,

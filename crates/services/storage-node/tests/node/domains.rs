@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::account::{AccountState, QuotaLimits};
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -14,7 +15,6 @@ use mailstore::ports::{
 };
 use mailstore::slots::SlotSet;
 use mailstore::{AccountId, GroupId, StoreError};
-use router::Router;
 use simulation::{World, WorldOptions};
 use topology::FeatureLevel;
 
@@ -32,7 +32,7 @@ pub(crate) fn domain(name: &str) -> DomainName {
     DomainName::parse(name).expect("a domain")
 }
 
-async fn site(machines: usize) -> (World, Router) {
+async fn site(machines: usize) -> (World, AccountRouter) {
     let mut world = World::new(&WorldOptions {
         machines,
         groups: 3,
@@ -49,7 +49,7 @@ async fn add(world: &World, user: &str) -> Result<AccountId, StoreError> {
 
 /// Changes settings of a domain, and waits until they have reached its accounts.
 pub(crate) async fn configure(
-    router: &Router,
+    router: &AccountRouter,
     name: &str,
     change: impl FnOnce(&mut DomainSettings),
 ) -> Result<(), StoreError> {
@@ -61,17 +61,17 @@ pub(crate) async fn configure(
     steps.try_collect::<Vec<_>>().await.map(drop)
 }
 
-async fn suspend(router: &Router, is_suspended: bool) {
+async fn suspend(router: &AccountRouter, is_suspended: bool) {
     configure(router, ORG, |settings| settings.is_suspended = is_suspended)
         .await
         .expect("changed");
 }
 
-async fn shown(router: &Router, name: &str) -> Domain {
+async fn shown(router: &AccountRouter, name: &str) -> Domain {
     router.domain_show(&domain(name)).await.expect("a domain")
 }
 
-async fn listed(router: &Router, name: &str, page: AccountPage) -> Vec<AccountId> {
+async fn listed(router: &AccountRouter, name: &str, page: AccountPage) -> Vec<AccountId> {
     let accounts = router.domain_accounts(&domain(name), page).await.expect("a list");
     accounts
         .map_ok(|info| info.account.id)
@@ -80,7 +80,7 @@ async fn listed(router: &Router, name: &str, page: AccountPage) -> Vec<AccountId
         .expect("all accounts")
 }
 
-async fn state(router: &Router, user: &str) -> AccountState {
+async fn state(router: &AccountRouter, user: &str) -> AccountState {
     router
         .account_show(&by_address(user))
         .await
@@ -414,7 +414,7 @@ async fn daily_scan_corrects_the_index_but_spares_operations_in_progress() {
     suspend(&router, true).await;
     let counts = async || {
         let node = &world.first_running().node;
-        node.reconcile_domains(&router, &router.mail_groups())
+        node.reconcile_domains(&router, &router.groups())
             .await
             .expect("reconciled");
         let found = shown(&router, ORG).await;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
@@ -15,7 +16,6 @@ use mailstore::ports::{
     LoginLimit, LoginRequest, SaslOutcome, SessionNotice,
 };
 use mailstore::{Reply, StoreError};
-use router::Router;
 use sasl::{AuthError, CertificateNames, ExternalVerifiers, Secret, TokenHint, TokenIssuer};
 use simulation::{Session, World, WorldOptions, login_request};
 use storage_node::SessionShare;
@@ -86,7 +86,11 @@ async fn world_at(feature_level: FeatureLevel, machines: usize) -> World {
 }
 
 /// Runs an exchange to completion, giving the same response to every challenge.
-async fn run_exchange(router: &Router, request: LoginRequest, first: &str) -> Result<Login, LoginFailure> {
+async fn run_exchange(
+    router: &AccountRouter,
+    request: LoginRequest,
+    first: &str,
+) -> Result<Login, LoginFailure> {
     let mut exchange = router.begin_login(request).await.expect("an exchange");
     let mut message = Bytes::copy_from_slice(first.as_bytes());
     loop {
@@ -100,7 +104,7 @@ async fn run_exchange(router: &Router, request: LoginRequest, first: &str) -> Re
     }
 }
 
-async fn by_token(router: &Router, named: &str, token: &str) -> Result<String, LoginFailure> {
+async fn by_token(router: &AccountRouter, named: &str, token: &str) -> Result<String, LoginFailure> {
     let message = format!("user={named}\u{1}auth=Bearer {token}\u{1}\u{1}");
     let login = run_exchange(router, login_request(named, "XOAUTH2"), &message).await;
     login.map(|login| login.address.to_string())
@@ -190,7 +194,7 @@ async fn unnamed_tokens_are_counted_by_address() {
 }
 
 async fn by_password(
-    router: &Router,
+    router: &AccountRouter,
     acts_for: &str,
     user: &str,
     password: &str,

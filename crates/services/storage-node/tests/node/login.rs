@@ -1,5 +1,6 @@
 //! Logins and the session registry.
 
+use accounts::AccountRouter;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,12 +11,11 @@ use mailstore::ports::{
     Administration, Authentication, LoginFailure, LoginLimit, SaslExchange, SaslOutcome, SecretChange,
     SessionInfo, SessionNotice,
 };
-use router::Router;
 use simulation::{log_in, login_request};
 
 use crate::support::{DEMO, PASSWORD, address, by_address, messages_at_most, world};
 
-pub(crate) async fn begin(router: &Router, user: &str, mechanism: &str) -> Box<dyn SaslExchange> {
+pub(crate) async fn begin(router: &AccountRouter, user: &str, mechanism: &str) -> Box<dyn SaslExchange> {
     router
         .begin_login(login_request(user, mechanism))
         .await
@@ -74,7 +74,7 @@ fn sign(key: &[u8], message: &[u8]) -> Vec<u8> {
         .to_vec()
 }
 
-pub(crate) async fn set_password(router: &Router, password: &str) {
+pub(crate) async fn set_password(router: &AccountRouter, password: &str) {
     let secret = SecretChange::password(password);
     router
         .account_set_secret(&by_address(DEMO), secret)
@@ -82,7 +82,7 @@ pub(crate) async fn set_password(router: &Router, password: &str) {
         .expect("a password");
 }
 
-async fn scram(router: &Router, user: &str, password: &str) -> (SaslOutcome, Option<Scram>) {
+async fn scram(router: &AccountRouter, user: &str, password: &str) -> (SaslOutcome, Option<Scram>) {
     let mut exchange = begin(router, user, "SCRAM-SHA-256").await;
     let first = format!("n={user},r=clientnonce");
     let challenge = match respond(&mut exchange, format!("n,,{first}")).await {
@@ -95,7 +95,7 @@ async fn scram(router: &Router, user: &str, password: &str) -> (SaslOutcome, Opt
 }
 
 /// Returns whether SCRAM accepts a password.
-pub(crate) async fn scram_accepts(router: &Router, user: &str, password: &str) -> bool {
+pub(crate) async fn scram_accepts(router: &AccountRouter, user: &str, password: &str) -> bool {
     let (outcome, _) = scram(router, user, password).await;
     matches!(outcome, SaslOutcome::Success { .. })
 }
@@ -157,7 +157,7 @@ async fn wrong_passwords_and_unknown_users_are_refused_alike() {
 }
 
 /// Returns the salt that SCRAM gives a client for a name.
-async fn salt(router: &Router, user: &str) -> String {
+async fn salt(router: &AccountRouter, user: &str) -> String {
     let mut exchange = begin(router, user, "SCRAM-SHA-256").await;
     let outcome = respond(&mut exchange, format!("n,,n={user},r=clientnonce")).await;
     let challenge = match &outcome {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -15,7 +16,7 @@ use mailstore::ports::{
     LoginRequest, Mail, RecipientRefusal, SaslExchange, SaslOutcome, SessionNotice,
 };
 use parking_lot::Mutex;
-use router::{Router, SpoolOptions};
+use router::SpoolOptions;
 use simulation::{log_in, login_request};
 
 use crate::delivery::{deliver, envelope, resolve};
@@ -32,13 +33,13 @@ fn everybody() -> DefaultBackends {
     DefaultBackends::new([("*".to_owned(), old())])
 }
 
-async fn change(router: &Router, change: BackendChange) {
+async fn change(router: &AccountRouter, change: BackendChange) {
     let changed = router.account_change_backend(&by_address(DEMO), change).await;
     changed.expect("a valid transition");
 }
 
 /// Starts a login through a proxy that supports passthrough, up to the referral to a backend.
-async fn referred(router: &Router, user: &str) -> (Box<dyn SaslExchange>, SaslOutcome) {
+async fn referred(router: &AccountRouter, user: &str) -> (Box<dyn SaslExchange>, SaslOutcome) {
     let request = LoginRequest {
         supports_passthrough: true,
         ..login_request(user, "PLAIN")
@@ -48,7 +49,7 @@ async fn referred(router: &Router, user: &str) -> (Box<dyn SaslExchange>, SaslOu
     (exchange, outcome)
 }
 
-async fn admitted(router: &Router, user: &str) -> Login {
+async fn admitted(router: &AccountRouter, user: &str) -> Login {
     let (mut exchange, outcome) = referred(router, user).await;
     assert_eq!(outcome, SaslOutcome::Passthrough(old()));
     match respond(&mut exchange, BackendLoginResult::Accepted.message()).await {
@@ -149,7 +150,9 @@ async fn logins_wait_during_cutover() {
 #[tokio::test(start_paused = true)]
 async fn unknown_users_go_to_default_backend() {
     let (world, _) = world().await;
-    let router = world.router().with_default_backends(everybody());
+    let router = world
+        .router()
+        .map_router(|router| router.with_default_backends(everybody()));
     let login = admitted(&router, UNKNOWN_USER).await;
     assert_eq!(login.address, address(UNKNOWN_USER));
     let _notices = router.session_notices(&login.caller()).await.expect("notices");
@@ -197,8 +200,10 @@ async fn mail_is_delivered_to_each_recipients_backend() {
     let here = "here@example.org";
     world.add_account(here, PASSWORD).await.expect("an account");
     let old_server = Arc::new(FakeBackend::default());
-    let router = world.router().with_default_backends(everybody());
-    let router = router.with_backend_delivery(Arc::clone(&old_server) as _);
+    let router = world
+        .router()
+        .map_router(|router| router.with_default_backends(everybody()));
+    let router = router.map_router(|router| router.with_backend_delivery(Arc::clone(&old_server) as _));
     change(&router, BackendChange::Proxy(old())).await;
     let unknown = resolve(&router, "nobody@example.org").await;
     assert_eq!(unknown, Err(RecipientRefusal::Unknown));
@@ -245,8 +250,10 @@ async fn full_spool_share_of_a_backend_defers_only_its_recipients() {
         ..SpoolOptions::default()
     };
     let old_server = Arc::new(FakeBackend::default());
-    let router = world.router_with_spool(spool).with_default_backends(everybody());
-    let router = router.with_backend_delivery(Arc::clone(&old_server) as _);
+    let router = world
+        .router_with_spool(spool)
+        .map_router(|router| router.with_default_backends(everybody()));
+    let router = router.map_router(|router| router.with_backend_delivery(Arc::clone(&old_server) as _));
     let mut recipients = Vec::new();
     for name in [UNKNOWN_USER, DEMO] {
         recipients.push(resolve(&router, name).await.expect("a recipient"));

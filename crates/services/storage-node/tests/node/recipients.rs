@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use accounts::AccountRouter;
 use async_trait::async_trait;
 use mailstore::backend::{BackendServer, DefaultBackends};
 use mailstore::command::MailboxCommand;
@@ -14,7 +15,6 @@ use mailstore::ports::{
     RecipientRefusal, TenantAdministration,
 };
 use mailstore::subaddress::Delimiters;
-use router::Router;
 use sasl::UserProfile;
 use simulation::{World, WorldOptions};
 
@@ -101,24 +101,26 @@ async fn site(remote: Remote, filing: Option<NameStyle>) -> World {
     world
 }
 
-async fn alias(router: &Router, account: &str, alias: &str) {
+async fn alias(router: &AccountRouter, account: &str, alias: &str) {
     let added = router.alias_add(&by_address(account), address(alias)).await;
     added.expect("an alias");
 }
 
-fn router_of(world: &World, remote: Remote, delimiters: Delimiters) -> Router {
+fn router_of(world: &World, remote: Remote, delimiters: Delimiters) -> AccountRouter {
     let router = world.router().with_delimiters(delimiters);
     if matches!(remote, Remote::Nowhere | Remote::Source | Remote::SourceDown) {
         return router;
     }
     let old = BackendServer::parse("old.example").expect("a server");
-    router
-        .with_default_backends(DefaultBackends::new([("a.example".to_owned(), old)]))
-        .with_backend_delivery(Arc::new(remote))
+    router.map_router(|router| {
+        router
+            .with_default_backends(DefaultBackends::new([("a.example".to_owned(), old)]))
+            .with_backend_delivery(Arc::new(remote))
+    })
 }
 
 /// Returns `USER`, `USER/DETAIL`, `>LOCAL-PART` for the backend, `550` or `451`.
-async fn outcome(router: &Router, to: &str) -> String {
+async fn outcome(router: &AccountRouter, to: &str) -> String {
     let local = |address: &str| address.rsplit_once('@').expect("a domain").0.to_owned();
     match resolve(router, to).await {
         Ok(found) if found.backend.is_some() => format!(">{}", local(found.address.as_str())),
@@ -280,7 +282,7 @@ async fn domain_is_hosted_while_it_exists_or_has_its_own_backend() {
     let backends = ["Bücher.example", "*"].map(|domain| (domain.to_owned(), old.clone()));
     let router = world
         .router()
-        .with_default_backends(DefaultBackends::new(backends));
+        .map_router(|router| router.with_default_backends(DefaultBackends::new(backends)));
     for name in ["a.example", "b.example", "xn--bcher-kva.example"] {
         assert_eq!(router.hosts_domain(&domain(name)).await, Ok(true), "{name}");
     }

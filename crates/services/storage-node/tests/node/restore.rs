@@ -126,7 +126,7 @@ impl Site {
     async fn back_up(&self) {
         // Only a leader makes a run, so wait for the elections.
         let router = self.world.router();
-        for group in router.mail_groups() {
+        for group in router.groups() {
             let request = BackupRequest {
                 since: Timestamp(0),
                 account: None,

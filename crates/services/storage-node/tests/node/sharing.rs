@@ -453,12 +453,7 @@ async fn removed_accounts_leave_no_shares_or_rights() {
     until("Bob's ACL entry is removed", async || {
         for running in world.names().iter().filter_map(|name| world.running(name)) {
             // The leaders of other groups have nothing to do.
-            drop(
-                running
-                    .node
-                    .purge_due_accounts(&router, &router.mail_groups())
-                    .await,
-            );
+            drop(running.node.purge_due_accounts(&router, &router.groups()).await);
         }
         let acl = ada.ok("GETACL Work").await;
         (acl == [format!("* ACL Work {ADA} lrswipkxteacd")]).then_some(())

@@ -500,7 +500,10 @@ async fn users_of_a_backend_get_their_copies_through_the_smarthost() {
 
     // Only the default backend of the domain knows this user.
     let defaults = DefaultBackends::new([("*".to_owned(), backend)]);
-    office.router = office.world.router().with_default_backends(defaults);
+    office.router = office
+        .world
+        .router()
+        .map_router(|router| router.with_default_backends(defaults));
     office.team(SALES, &[ANNE]).await.expect("a team");
     assert_eq!(office.listed(SALES).await, [ANNE, "", ""]);
     assert_eq!(office.router.resolve_copy(ANNE, None).await, Ok(None));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use accounts::AccountRouter;
 use futures::TryStreamExt;
 use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::forwarding::{ForwardingError, TargetChange, Targets};
@@ -14,7 +15,6 @@ use mailstore::ports::{
 };
 use mailstore::ports::{DeliveryContent, ScriptAdministration};
 use mailstore::{Rejection, StoreError};
-use router::Router;
 use sasl::UserProfile;
 use simulation::{World, WorldOptions, log_in};
 
@@ -35,7 +35,7 @@ pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 /// One node with Anna and Ben.
 pub(crate) struct Office {
     pub(crate) world: World,
-    pub(crate) router: Router,
+    pub(crate) router: AccountRouter,
     pub(crate) smarthost: FakeSmarthost,
     pub(crate) source: Arc<FakeSource>,
     /// The envelope sender of the next messages.

@@ -65,7 +65,7 @@ async fn every_replica_serves_ticket_or_reports_missing_content() {
     // Wait for the follower that was not part of the quorum.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let router = world.router();
-    let ticket = ticket(&session, &router).await;
+    let ticket = ticket(&session, &*router).await;
     let node = |name: &str| world.running(name).expect("the node is running").node.clone();
     for name in MACHINES {
         let read = read(&node(name), &session.caller, &ticket, 1).await;
@@ -98,7 +98,7 @@ async fn whole_chunks_travel_packed_and_every_range_reads_the_same() {
     // Wait for the follower that was not part of the quorum.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let (router, mailbox) = (world.router(), mailbox_id(&session, "INBOX").await);
-    let ticket = ticket(&session, &router).await;
+    let ticket = ticket(&session, &*router).await;
     for name in MACHINES {
         let packed = ContentTicket {
             accepts_packed: true,

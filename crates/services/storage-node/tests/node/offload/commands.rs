@@ -19,7 +19,10 @@ impl Site {
     /// Gives a command, and returns its totals or its first failure.
     pub(super) async fn command(&self, task: OffloadTask) -> Result<OffloadProgress, String> {
         let access = self.world.administrator();
-        let router = self.world.router().with_topology(access.clone());
+        let router = self
+            .world
+            .router()
+            .map_router(|router| router.with_topology(access.clone()));
         let steps = async { router.offload(task).await?.try_collect::<Vec<_>>().await };
         let steps = tokio::select! {
             steps = steps => steps,

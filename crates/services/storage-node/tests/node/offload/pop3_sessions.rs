@@ -19,7 +19,7 @@ use crate::support::{DEMO, PASSWORD};
 fn role(site: &Site) -> Service {
     let mut options = Pop3Options::default();
     options.service.logins.plaintext_on_loopback = true;
-    let router = Arc::new(site.session.router.clone());
+    let router = Arc::new(router::Router::clone(&site.session.router));
     let parts = ServiceParts {
         authentication: router.clone(),
         environment: Arc::new(FixedEnvironment::default()),

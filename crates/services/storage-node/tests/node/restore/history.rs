@@ -1,5 +1,6 @@
 //! Random histories of an account.
 
+use accounts::AccountRouter;
 use mailstore::annotation::{Annotate, AnnotationChange, EntryName};
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand, NewDelivery};
@@ -17,7 +18,6 @@ use mailstore::script::{ScriptCommand, ScriptName, TrackingKey, TrackingRecord};
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::virtual_mailbox::{SavedSearch, SearchChange};
 use mailstore::{AccountId, ModSeq, StoreError, UidSet, UidValidity};
-use router::Router;
 use simulation::Random;
 
 use crate::support::{address, flagged, mail, messages_at_most, name, uid};
@@ -41,7 +41,7 @@ pub(super) fn grant(mailbox: MailboxName, account: AccountId, to: &str) -> Mailb
 
 /// Makes random changes to `owner`, which shares mailboxes with `friend`.
 pub(super) struct History {
-    pub(super) router: Router,
+    pub(super) router: AccountRouter,
     pub(super) random: Random,
     pub(super) owner: AccountId,
     pub(super) friend: AccountId,

@@ -50,7 +50,7 @@ async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
         account: None,
     };
     let progress = router
-        .save_group(router.group_of(id), request)
+        .save_group(router.group_at(id), request)
         .await
         .expect("a leader");
     assert!(!progress.is_done, "{progress:?}");

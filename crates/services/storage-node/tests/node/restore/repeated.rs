@@ -109,7 +109,7 @@ async fn interrupted_restore_is_a_problem_until_it_is_repeated() {
         tokio::time::sleep(Duration::from_secs(2)).await;
         let status = running
             .replicas
-            .group_status(site.world.router().mail_groups()[0])
+            .group_status(site.world.router().groups()[0])
             .await;
         let problem = status.expect("a status").backup.and_then(|backup| backup.problem);
         problem.is_some_and(|problem| problem.contains(&format!("the restore of {DEMO} is unfinished")))

@@ -155,7 +155,7 @@ impl AccountRows {
             .world
             .first_running()
             .replicas
-            .rows_at_leader(router.group_of(ids[0]), ids[0])
+            .rows_at_leader(router.group_at(ids[0]), ids[0])
             .await;
         Self {
             rows: rows.expect("rows"),

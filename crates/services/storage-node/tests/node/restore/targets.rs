@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use accounts::AccountToProvision;
 use mailstore::ports::{Administration, DeliveryOutcome, ForwardingAdministration, MtaDirectory};
-use router::AccountToProvision;
 use tokio_util::sync::CancellationToken;
 
 use super::domains::mark_indexed;

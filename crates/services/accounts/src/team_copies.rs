@@ -5,11 +5,11 @@ use mailstore::domain::Hosting;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Recipient, RecipientRefusal};
 
+use crate::AccountRouter;
 use crate::delivery::refusal;
 use crate::recipients::{Purpose, temporary};
-use crate::router::Router;
 
-impl Router {
+impl AccountRouter {
     /// Returns the recipient of a copy, for the account that it is bound to or else for whoever has the address. Returns `None` if the
     /// copy has to go to the smarthost.
     ///

@@ -6,12 +6,13 @@ use mailstore::domain::{DomainName, Hosting};
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{MtaDirectory, RecipientRefusal};
 use mailstore::{Rejection, StoreError};
+use router::AWAITS_INITIAL_NODE;
 
-use crate::recipients::{AWAITS_INITIAL_NODE, Purpose, temporary};
-use crate::router::Router;
+use crate::AccountRouter;
+use crate::recipients::{Purpose, temporary};
 
 #[async_trait]
-impl MtaDirectory for Router {
+impl MtaDirectory for AccountRouter {
     async fn hosts_domain(&self, name: &DomainName) -> Result<bool, RecipientRefusal> {
         if self.backends().default_backends.names(name) {
             return Ok(true);

@@ -10,9 +10,9 @@ use mailstore::domain::{
 use mailstore::links::LinkKind;
 use mailstore::{Rejection, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
-impl Router {
+impl AccountRouter {
     /// Returns whether the feature level allows bound targets and domains that are not hosted.
     pub(crate) async fn has_identities(&self, address: &Address) -> Result<bool, StoreError> {
         match DomainName::of(address).or_else(|| DomainName::parse("invalid")) {

@@ -9,9 +9,9 @@ use mailstore::ports::{AccountSelector, SecretChange, SecretOwner};
 use mailstore::{AccountId, Rejection, StoreError};
 use zeroize::Zeroizing;
 
-use crate::router::Router;
+use crate::AccountRouter;
 
-impl Router {
+impl AccountRouter {
     /// Derives credentials on the group leader, which knows the account's existing ones.
     pub(crate) async fn derive(
         &self,

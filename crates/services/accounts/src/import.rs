@@ -18,13 +18,13 @@ use mailstore::ports::{
 use mailstore::script::{Script, ScriptCommand};
 use mailstore::{AccountId, BlobId, MailboxId, Rejection, Reply, StoreError, Uid, UidSet};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
 /// Maximum batches of one call in flight, so that the next ones arrive while the storage waits for fsync.
 const CONCURRENT_BATCHES_MAX: usize = 4;
 
 #[async_trait]
-impl Import for Router {
+impl Import for AccountRouter {
     async fn import_mailbox(
         &self,
         account: &AccountSelector,
@@ -142,7 +142,7 @@ impl Import for Router {
     }
 }
 
-impl Router {
+impl AccountRouter {
     /// Imports any number of messages. A tracked import has an origin.
     async fn import_batches(
         &self,

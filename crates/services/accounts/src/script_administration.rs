@@ -9,9 +9,9 @@ use mailstore::outgoing::{OutgoingCommand, OutgoingNumber, QueueFilter, QueueRem
 use mailstore::ports::{AccountSelector, BoxStream, QueueScope, ScriptAdministration, ScriptDiagnostic};
 use mailstore::script::{Script, ScriptCommand, ScriptList, ScriptName};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
-impl Router {
+impl AccountRouter {
     async fn change_scripts_of(
         &self,
         account: &AccountSelector,
@@ -23,7 +23,7 @@ impl Router {
 }
 
 #[async_trait]
-impl ScriptAdministration for Router {
+impl ScriptAdministration for AccountRouter {
     async fn script_list(&self, account: &AccountSelector) -> Result<ScriptList, StoreError> {
         let account = self.select(account).await?;
         self.at_leader(account, |node| async move { node.scripts_of(account).await })

@@ -1,7 +1,7 @@
 //! Keeps accounts and their domain in step: the domain's index of accounts, and each account's copy of the domain's policy.
 //!
 //! An account is admitted before it is created or its quota changes, and released after it has left. An interruption can therefore
-//! leave a stale entry but no missing one, and [`Router::reconcile_domain`] corrects it.
+//! leave a stale entry but no missing one, and [`AccountRouter::reconcile_domain`] corrects it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,14 +12,12 @@ use futures::{Stream, StreamExt, TryFutureExt, TryStreamExt, stream};
 use mailstore::account::{Account, QuotaLimits};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command, Subject};
-use mailstore::domain::{
-    Domain, DomainCommand, DomainLookup, DomainName, DomainPolicy, Member, MemberChange, MemberCheck,
-};
+use mailstore::domain::{Domain, DomainCommand, DomainName, DomainPolicy, Member, MemberChange, MemberCheck};
 use mailstore::ports::BoxStream;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
 /// Entries of an index that are read at once.
 const PAGE_MEMBERS: u32 = 256;
@@ -42,20 +40,7 @@ const BATCH_ACCOUNTS: usize = 4_096;
 /// Upper bound on the duration of an operation on an account, including clock skew.
 pub(crate) const OPERATION_TIME_MAX: Duration = Duration::from_mins(5);
 
-impl Router {
-    pub(crate) async fn look_up_domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
-        self.at_leader(name.id().slot(), |node| async move { node.domain(name).await })
-            .await
-    }
-
-    /// Returns the domain of an address, if it has one that exists.
-    pub(crate) async fn domain_of(&self, address: &Address) -> Result<Option<Domain>, StoreError> {
-        match DomainName::of(address) {
-            Some(name) => Ok(self.look_up_domain(&name).await?.domain),
-            None => Ok(None),
-        }
-    }
-
+impl AccountRouter {
     /// Returns the quota of a new account with this address.
     pub(crate) async fn default_limits(&self, address: &Address) -> Result<QuotaLimits, StoreError> {
         let of_domain = self

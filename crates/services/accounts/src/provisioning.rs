@@ -7,8 +7,8 @@ use mailstore::login::LoginRules;
 use mailstore::ports::AccountSelector;
 use mailstore::{Rejection, StoreError};
 
+use crate::AccountRouter;
 use crate::addresses::passthrough_command;
-use crate::router::Router;
 
 /// Maximum lookups of an account that is being created concurrently. With backoff this takes a few seconds.
 const LOOKUPS_MAX: usize = 12;
@@ -26,7 +26,7 @@ pub struct AccountToProvision {
     pub aliases: Vec<Address>,
 }
 
-impl Router {
+impl AccountRouter {
     /// Returns the record of the account that has this address as login name or alias, creating the account if there is
     /// none. Concurrent calls create only one account.
     ///
@@ -39,7 +39,7 @@ impl Router {
                 return Ok(record);
             }
             match Box::pin(self.provision(user)).await {
-                Err(StoreError::Rejected(Rejection::AddressTaken)) => attempts.pause(self.jitter()).await?,
+                Err(StoreError::Rejected(Rejection::AddressTaken)) => self.pause(&mut attempts).await?,
                 made => return made,
             }
         }

@@ -9,10 +9,10 @@ use mailstore::source_key::SourceKey;
 use mailstore::target::{Binding, Target};
 use mailstore::{AccountId, Rejection, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 use crate::targets::FoundTarget;
 
-impl Router {
+impl AccountRouter {
     /// Returns the account that is tied to a user.
     ///
     /// # Errors

@@ -4,10 +4,10 @@ use async_trait::async_trait;
 use mailstore::StoreError;
 use mailstore::ports::{AccountSelector, Export, ExportQuery, ExportedMessage};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
 #[async_trait]
-impl Export for Router {
+impl Export for AccountRouter {
     async fn export_messages(
         &self,
         account: &AccountSelector,

@@ -16,11 +16,11 @@ use mailstore::query::AccountInfo;
 use mailstore::target::{BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 use crate::targets::{FoundTarget, Reach};
 
 #[async_trait]
-impl ForwardingAdministration for Router {
+impl ForwardingAdministration for AccountRouter {
     async fn team_add(&self, address: Address, targets: Targets) -> Result<AccountId, StoreError> {
         if targets.is_empty() {
             return Err(ForwardingError::NoTargets.into());
@@ -104,7 +104,7 @@ impl ForwardingAdministration for Router {
     }
 }
 
-impl Router {
+impl AccountRouter {
     /// Returns the stored targets that a change removes: those that are listed under the removed addresses or are their accounts, and
     /// the former holders of the added ones.
     async fn removed_by(

@@ -11,10 +11,10 @@ use mailstore::login::LoginRules;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
+use crate::AccountRouter;
 use crate::addresses::AccountCreation;
-use crate::router::Router;
 
-impl Router {
+impl AccountRouter {
     /// Creates `account` in place of the unfinished creation `displaced`, if any. `first` is applied before it becomes reachable.
     pub(crate) async fn create_exclusively(
         &self,

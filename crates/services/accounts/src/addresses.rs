@@ -22,7 +22,7 @@ use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, Rejection, Reply, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
 /// The MODSEQ of a newly created account.
 const NEW: ModSeq = ModSeq(1);
@@ -62,7 +62,7 @@ fn expected_state(address: &Address, info: &AccountInfo) -> Option<AddressState>
     known.find_map(|(known, state)| (known == address).then_some(state))
 }
 
-impl Router {
+impl AccountRouter {
     pub(crate) async fn propose_address(
         &self,
         address: &Address,

@@ -32,52 +32,10 @@ use mailstore::undelete::{DeletedMail, DeletedQuery, UndeleteCommand};
 use mailstore::{AccountId, GroupId, Rejection, Reply, StoreError};
 use zeroize::Zeroizing;
 
+use crate::AccountRouter;
 use crate::addresses::{AccountCreation, addresses_of, key_mark, passthrough_command};
-use crate::retry::is_no_response;
-use crate::router::Router;
 
-impl Router {
-    pub(crate) async fn propose(&self, subject: Subject, command: Command) -> Result<Reply, StoreError> {
-        // A group header cannot be changed through the router.
-        let slot = subject.slot().ok_or(StoreError::Unauthorized)?;
-        let (subject, command, request) = (&subject, &command, self.new_request());
-        self.at_leader(slot, |node| async move {
-            node.propose(subject.clone(), Some(request), command.clone())
-                .await
-        })
-        .await
-    }
-
-    pub(crate) async fn propose_account(
-        &self,
-        account: AccountId,
-        command: AccountCommand,
-    ) -> Result<Reply, StoreError> {
-        self.propose(Subject::Account(account), Command::Account(command))
-            .await
-    }
-
-    /// Lists all accounts and team addresses. An unavailable group yields an error, and the others follow.
-    #[must_use]
-    pub fn accounts_and_teams(&self) -> BoxStream<Result<AccountInfo, StoreError>> {
-        let router = self.clone();
-        let groups = self
-            .groups()
-            .into_iter()
-            .map(move |group| (router.clone(), group));
-        let lists = futures::stream::iter(groups).then(|(router, group)| async move {
-            let list = router.at_leader(group, |node| async move { node.accounts(group).await });
-            match list.await {
-                Ok(list) => list,
-                Err(error) => {
-                    tracing::warn!(group = group.0, %error, "failed to list the accounts of a group");
-                    futures::stream::iter([Err(error)]).boxed()
-                }
-            }
-        });
-        lists.flatten().boxed()
-    }
-
+impl AccountRouter {
     /// Returns an account without looking up its targets.
     ///
     /// # Errors
@@ -87,22 +45,10 @@ impl Router {
         self.at_leader(account, |node| async move { node.account(account).await })
             .await
     }
-
-    pub(crate) async fn select(&self, selector: &AccountSelector) -> Result<AccountId, StoreError> {
-        match selector {
-            AccountSelector::Id(account) => Ok(*account),
-            AccountSelector::Address(address) => {
-                let record = self.record_named(&mut self.attempts(), address.as_str()).await?;
-                record
-                    .map(|record| record.account)
-                    .ok_or_else(|| Rejection::NoSuchAccount.into())
-            }
-        }
-    }
 }
 
 #[async_trait]
-impl Administration for Router {
+impl Administration for AccountRouter {
     async fn account_add(&self, add: AccountAdd) -> Result<AccountId, StoreError> {
         let AccountAdd {
             address,
@@ -467,15 +413,7 @@ impl Administration for Router {
     }
 
     async fn session_list(&self, account: Option<&AccountSelector>) -> Result<Vec<SessionInfo>, StoreError> {
-        let account = match account {
-            Some(selector) => Some(self.select(selector).await?),
-            None => None,
-        };
-        let lists = self
-            .at_every_node(|node| async move { node.sessions(account).await })
-            .await;
-        let lists = NodeResponses::of(lists, "failed to list sessions on a storage node").partial()?;
-        Ok(lists.into_iter().flatten().collect())
+        self.list_sessions(account).await
     }
 
     async fn session_kick(
@@ -483,26 +421,11 @@ impl Administration for Router {
         account: &AccountSelector,
         session: Option<SessionId>,
     ) -> Result<u64, StoreError> {
-        let account = self.select(account).await?;
-        // A session may be registered on a former leader.
-        let ended = self
-            .at_every_node(|node| async move { node.kick(account, session).await })
-            .await;
-        let ended = NodeResponses::of(ended, "failed to end sessions on a storage node");
-        let count = ended.answers.iter().sum();
-        if session.is_none() || count == 0 {
-            ended.all("sessions were ended only on the nodes that responded")?;
-        }
-        Ok(count)
+        self.kick_sessions(account, session).await
     }
 
     async fn text_index_list(&self, group: Option<GroupId>) -> Result<Vec<TextIndexStatus>, StoreError> {
-        let lists = self
-            .at_every_node(|node| async move { node.text_index_status(group).await })
-            .await;
-        let lists =
-            NodeResponses::of(lists, "failed to get full-text index status from a storage node").partial()?;
-        Ok(lists.into_iter().flatten().collect())
+        self.list_text_indexes(group).await
     }
 
     async fn text_index_rebuild(
@@ -510,16 +433,7 @@ impl Administration for Router {
         group: GroupId,
         node: Option<&str>,
     ) -> Result<Vec<String>, StoreError> {
-        let mut names = self.candidates(group);
-        names.retain(|name| node.is_none_or(|node| node == name));
-        names.sort_unstable();
-        let begun = self.at_nodes(names, |node| async move { node.rebuild_text_index(group).await });
-        let begun = begun.await.into_iter();
-        let begun = begun.map(|(name, begun)| (name.clone(), begun.map(|begun| begun.then_some(name))));
-        let log_message = "failed to start the full-text index rebuild on a storage node";
-        let begun = NodeResponses::of(begun.collect(), log_message)
-            .all("the rebuild began only on the nodes that responded")?;
-        Ok(begun.into_iter().flatten().collect())
+        self.rebuild_text_index(group, node).await
     }
 
     async fn offload(
@@ -530,61 +444,6 @@ impl Administration for Router {
     }
 
     async fn status(&self) -> Result<Vec<NodeStatus>, StoreError> {
-        let statuses = self
-            .at_every_node(|node| async move { node.node_status().await })
-            .await;
-        NodeResponses::of(statuses, "failed to get status from a storage node").partial()
-    }
-}
-
-/// The responses of several nodes to one call.
-struct NodeResponses<T> {
-    answers: Vec<T>,
-    failures: Vec<(String, StoreError)>,
-}
-
-impl<T> NodeResponses<T> {
-    fn of(results: Vec<(String, Result<T, StoreError>)>, log_message: &'static str) -> Self {
-        let (mut answers, mut failures) = (Vec::new(), Vec::new());
-        for (name, result) in results {
-            match result {
-                Ok(answer) => answers.push(answer),
-                Err(error) => {
-                    tracing::warn!(node = name, %error, "{log_message}");
-                    failures.push((name, error));
-                }
-            }
-        }
-        Self { answers, failures }
-    }
-
-    /// Returns the responses if every node gave one. Otherwise the error names the other nodes and states the consequence.
-    fn all(self, consequence: &str) -> Result<Vec<T>, StoreError> {
-        if self.failures.is_empty() && !self.answers.is_empty() {
-            return Ok(self.answers);
-        }
-        let mut causes = Vec::new();
-        for (node, error) in self.failures {
-            causes.push(match error {
-                _ if is_no_response(&error) => format!("no response from {node}"),
-                StoreError::Unavailable(cause) => format!("{cause} ({node})"),
-                error => return Err(error),
-            });
-        }
-        match causes.is_empty() {
-            true => Err(StoreError::unavailable("no storage node is known")),
-            false => Err(StoreError::Unavailable(
-                format!("{consequence}: {}", causes.join(", ")).into(),
-            )),
-        }
-    }
-
-    /// Returns the responses of the nodes that are up, for lists that must work during an outage. The caller has to report the
-    /// other nodes.
-    fn partial(self) -> Result<Vec<T>, StoreError> {
-        match self.answers.is_empty() {
-            true => self.all("no storage node is available"),
-            false => Ok(self.answers),
-        }
+        self.node_statuses().await
     }
 }

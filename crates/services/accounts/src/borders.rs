@@ -1,7 +1,5 @@
 //! Keeps customers apart: what each agent may undo, what a rename may carry, and what ends with a domain.
 
-use std::sync::Arc;
-
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::AccountState;
 use mailstore::address::Address;
@@ -15,31 +13,15 @@ use mailstore::target::Binding;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 
+use crate::AccountRouter;
 use crate::addresses::is_removed;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
-use crate::router::Router;
 use crate::targets::FoundTarget;
-use crate::topology_access::TopologyAccess;
 
 const SLOTS_MOVE: StoreError =
     StoreError::unavailable("accounts are moving between groups; try again afterwards");
 
-impl Router {
-    /// Lets the removal of a domain reach the API tokens, and lets offloading be driven and waited for.
-    #[must_use]
-    pub fn with_topology(mut self, topology: TopologyAccess) -> Self {
-        self.topology = Some(Arc::new(topology));
-        self
-    }
-
-    /// Returns a router that makes administrative calls on behalf of this agent.
-    #[must_use]
-    pub fn acting_for(&self, agent: Agent) -> Self {
-        let mut router = self.clone();
-        router.agent = agent;
-        router
-    }
-
+impl AccountRouter {
     /// Returns whether the feature level allows the commands of [`mailstore::border`]. Asks the group of the address's domain.
     pub(crate) async fn keeps_borders(&self, address: &Address) -> Result<bool, StoreError> {
         match DomainName::of(address).or_else(|| DomainName::parse("invalid")) {
@@ -197,12 +179,12 @@ impl Router {
     /// must exist until this has succeeded, so that an interrupted call can be repeated and no customer gets it before.
     pub(crate) async fn release_domain(&self, name: &DomainName) -> Result<(), StoreError> {
         // An account that moves during the scan could be missed in both groups.
-        let slots = || match self.topology.as_ref().and_then(|topology| topology.known().get()) {
+        let slots = || match self.topology().and_then(|topology| topology.known().get()) {
             Some(known) if !known.moves.is_empty() => Err(SLOTS_MOVE),
             known => Ok(known.map(|known| known.slots.clone())),
         };
         let before = slots()?;
-        if let Some(topology) = &self.topology {
+        if let Some(topology) = self.topology() {
             let revoked = topology
                 .submit_and_learn(&topology::Command::RevokeDomain(name.clone()))
                 .await?;

@@ -9,16 +9,13 @@ use mailstore::envelope_address::{EnvelopeAddress, Reading};
 use mailstore::ports::{BackendDelivery, Recipient, RecipientRefusal};
 use mailstore::{AccountId, StoreError};
 
-use crate::delivery::{log_outage, refusal};
-use crate::router::Router;
+use router::log_outage;
+
+use crate::AccountRouter;
+use crate::delivery::refusal;
 
 /// A user and detail that nobody has, with which a backend is asked what it accepts.
 const UNUSED: &str = "facteur.probe";
-
-/// Why mail and logins for an unknown domain are deferred.
-pub(crate) const AWAITS_INITIAL_NODE: StoreError = StoreError::unavailable(
-    "the domain is unknown, and a node of `cluster.nodes` has never joined this cluster",
-);
 
 /// One reading of the address as it was sent, and the same reading in the target of its alias domain.
 #[derive(Clone, Copy)]
@@ -54,7 +51,7 @@ pub(crate) enum Reached {
     Nobody,
 }
 
-impl Router {
+impl AccountRouter {
     /// Finds the recipient of an address.
     pub(crate) async fn resolve_recipient(
         &self,
@@ -289,15 +286,6 @@ impl Router {
             self.check_not_awaited(&any).await.map_err(temporary)?;
         }
         Err(RecipientRefusal::Unknown)
-    }
-
-    /// Fails if the whole domain of an unknown address may be on a node that has not joined.
-    pub(crate) async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
-        let is_awaited = self.awaits_initial_node() && address.domain().is_some();
-        match is_awaited && self.domain_of(address).await?.is_none() {
-            true => Err(AWAITS_INITIAL_NODE),
-            false => Ok(()),
-        }
     }
 
     async fn accept_recipient(

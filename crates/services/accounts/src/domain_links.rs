@@ -9,8 +9,8 @@ use mailstore::links::{Link, LinkChange, LinkKey, LinkKind};
 use mailstore::ports::BoxStream;
 use mailstore::query::AccountInfo;
 
+use crate::AccountRouter;
 use crate::domain_index::{CONCURRENT_CALLS_MAX, OPERATION_TIME_MAX, in_rounds};
-use crate::router::Router;
 
 /// Links that are read at once.
 const PAGE_LINKS: u32 = 256;
@@ -20,7 +20,7 @@ const NOT_SUPPORTED: StoreError =
 const NOT_INDEXED: StoreError =
     StoreError::unavailable("the existing aliases and removed accounts are still being sorted into domains");
 
-impl Router {
+impl AccountRouter {
     /// Adds a link to the domain of an address, unless the cluster has no links yet.
     pub(crate) async fn link(&self, address: &Address, link: Link) -> Result<(), StoreError> {
         match DomainName::of(address) {

@@ -13,9 +13,9 @@ use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
-impl Router {
+impl AccountRouter {
     /// Gives the account that `before` describes another login address.
     pub(crate) async fn rename(
         &self,

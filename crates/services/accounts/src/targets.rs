@@ -1,6 +1,6 @@
 //! Binds the [targets](mailstore::target) of team addresses and forwards to accounts, and finds whom they stand for now.
 //!
-//! Deliveries, listings and the right to send as a team address all use [`Router::look_up_targets`], which also stores what it finds.
+//! Deliveries, listings and the right to send as a team address all use [`AccountRouter::look_up_targets`], which also stores what it finds.
 
 use std::time::Duration;
 
@@ -19,10 +19,10 @@ use mailstore::target::{Binding, BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 use tokio::time::{Instant, timeout_at};
 
+use crate::AccountRouter;
 use crate::addresses::is_removed;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::recipients::{Purpose, Reached};
-use crate::router::Router;
 
 /// How long the lookups of one list of targets may take, so that an unavailable group delays nobody else's copy for long.
 const LOOKUP_TIME_MAX: Duration = Duration::from_secs(5);
@@ -74,7 +74,7 @@ impl Reach {
     }
 }
 
-impl Router {
+impl AccountRouter {
     /// Looks up the targets of an account, and stores their new addresses and bindings. One that cannot be looked up stays as it is,
     /// and counts as live.
     pub fn look_up_targets<'a>(

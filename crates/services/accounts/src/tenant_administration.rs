@@ -14,15 +14,15 @@ use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::{AccountId, Rejection, StoreError};
 
+use crate::AccountRouter;
 use crate::domain_index::{CONCURRENT_CALLS_MAX, in_rounds};
-use crate::router::Router;
 
 const NOT_SUPPORTED: StoreError = StoreError::unavailable("domains need `facteur cluster finalize-upgrade`");
 const NOT_INDEXED: StoreError =
     StoreError::unavailable("the existing accounts are still being sorted into domains");
 
 #[async_trait]
-impl TenantAdministration for Router {
+impl TenantAdministration for AccountRouter {
     async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError> {
         let known = self.indexed_domain(name).await?;
         if known
@@ -166,7 +166,7 @@ impl TenantAdministration for Router {
     }
 }
 
-impl Router {
+impl AccountRouter {
     /// Returns a domain once the index has all accounts. In a new cluster, that takes a moment.
     pub(crate) async fn indexed_domain(&self, name: &DomainName) -> Result<Option<Domain>, StoreError> {
         let found = self.at_leader(name.id().slot(), |node| async move {
@@ -304,15 +304,13 @@ impl Router {
         let Some(address) = address else {
             return Ok(Some(Grantee::Anyone));
         };
-        Ok(
-            match self.record_named(&mut self.attempts(), address.as_str()).await? {
-                Some(record) => Some(Grantee::Account {
-                    account: record.account,
-                    address: address.clone(),
-                }),
-                None => Grantee::for_wildcard(address),
-            },
-        )
+        Ok(match self.record_named(address.as_str()).await? {
+            Some(record) => Some(Grantee::Account {
+                account: record.account,
+                address: address.clone(),
+            }),
+            None => Grantee::for_wildcard(address),
+        })
     }
 
     /// Replaces the rights and the negative rights of a grantee, as far as the change has them.

@@ -5,9 +5,9 @@ use mailstore::command::AccountCommand;
 use mailstore::ports::AccountSelector;
 use mailstore::{Rejection, StoreError};
 
-use crate::router::Router;
+use crate::AccountRouter;
 
-impl Router {
+impl AccountRouter {
     pub(crate) async fn add_alias(
         &self,
         selector: &AccountSelector,

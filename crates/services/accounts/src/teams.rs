@@ -14,10 +14,10 @@ use mailstore::ports::{AccountSelector, ForwardingAdministration};
 use mailstore::target::{Binding, BoundTargets, Target};
 use mailstore::{AccountId, Rejection, StoreError};
 
+use crate::AccountRouter;
 use crate::addresses::AccountCreation;
 use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::recipients::Reached;
-use crate::router::Router;
 use crate::targets::NO_LOOKUP;
 
 /// Maximum number of addresses that the search for a circle looks up. Beyond it, the targets are refused as too many.
@@ -25,7 +25,7 @@ const FOLLOWED_TARGETS_MAX: usize = 10_000;
 /// Maximum attempts to create a team address that others are creating too.
 const CREATIONS_MAX: usize = 12;
 
-impl Router {
+impl AccountRouter {
     pub(crate) async fn create_team(
         &self,
         address: Address,
@@ -90,7 +90,7 @@ impl Router {
             let targets = targets.iter().cloned().map(Target::from).collect();
             match Box::pin(self.create_team(address.clone(), targets, true)).await {
                 Ok(_) => {}
-                Err(StoreError::Rejected(Rejection::AddressTaken)) => attempts.pause(self.jitter()).await?,
+                Err(StoreError::Rejected(Rejection::AddressTaken)) => self.pause(&mut attempts).await?,
                 Err(error) => return Err(error),
             }
         }

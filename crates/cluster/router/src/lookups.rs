@@ -1,0 +1,108 @@
+//! Reads the records by which a name leads to an account or a domain.
+
+use std::sync::Arc;
+
+use mailstore::address::{Address, AddressRecord, AddressState};
+use mailstore::domain::{Domain, DomainLookup, DomainName};
+use mailstore::ports::{AccountSelector, StorageNode};
+use mailstore::{AccountId, Rejection, StoreError};
+
+use crate::retry::Attempts;
+use crate::router::Router;
+
+/// Why mail and logins for an unknown domain are deferred.
+pub const AWAITS_INITIAL_NODE: StoreError = StoreError::unavailable(
+    "the domain is unknown, and a node of `cluster.nodes` has never joined this cluster",
+);
+
+impl Router {
+    /// Reads an address record from its group.
+    ///
+    /// # Errors
+    /// If that group is unavailable.
+    pub async fn address_record(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
+        self.address_record_within(&mut self.attempts(), address).await
+    }
+
+    pub(crate) async fn address_record_within(
+        &self,
+        attempts: &mut Attempts,
+        address: &Address,
+    ) -> Result<Option<AddressRecord>, StoreError> {
+        let read = |node: Arc<dyn StorageNode>| async move { node.address_record(address).await };
+        self.at_leader_within(attempts, address.slot(), read).await
+    }
+
+    /// Returns the address record for a user name, trying each of its [`Address::candidates`]. Aliases do not match.
+    ///
+    /// # Errors
+    /// If the group of a candidate is unavailable.
+    pub async fn record_named(&self, name: &str) -> Result<Option<AddressRecord>, StoreError> {
+        self.record_named_within(&mut self.attempts(), name).await
+    }
+
+    pub(crate) async fn record_named_within(
+        &self,
+        attempts: &mut Attempts,
+        name: &str,
+    ) -> Result<Option<AddressRecord>, StoreError> {
+        for address in Address::candidates(name) {
+            let record = self.address_record_within(attempts, &address).await?;
+            if record
+                .as_ref()
+                .is_some_and(|record| record.state != AddressState::Alias)
+            {
+                return Ok(record);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the ID of the selected account, which need not exist.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAccount`] for an unknown address, or if its group is unavailable.
+    pub async fn select(&self, selector: &AccountSelector) -> Result<AccountId, StoreError> {
+        match selector {
+            AccountSelector::Id(account) => Ok(*account),
+            AccountSelector::Address(address) => {
+                let record = self.record_named(address.as_str()).await?;
+                record
+                    .map(|record| record.account)
+                    .ok_or_else(|| Rejection::NoSuchAccount.into())
+            }
+        }
+    }
+
+    /// Reads a domain from its group.
+    ///
+    /// # Errors
+    /// If that group is unavailable.
+    pub async fn look_up_domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
+        self.at_leader(name.id().slot(), |node| async move { node.domain(name).await })
+            .await
+    }
+
+    /// Returns the domain of an address, if it has one that exists.
+    ///
+    /// # Errors
+    /// If its group is unavailable.
+    pub async fn domain_of(&self, address: &Address) -> Result<Option<Domain>, StoreError> {
+        match DomainName::of(address) {
+            Some(name) => Ok(self.look_up_domain(&name).await?.domain),
+            None => Ok(None),
+        }
+    }
+
+    /// Fails if the whole domain of an unknown address may be on a node that has not joined.
+    ///
+    /// # Errors
+    /// A transient error in that case.
+    pub async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
+        let is_awaited = self.awaits_initial_node() && address.domain().is_some();
+        match is_awaited && self.domain_of(address).await?.is_none() {
+            true => Err(AWAITS_INITIAL_NODE),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The site's settings for accounts, and the router that applies them.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mailstore::account::QuotaLimits;
+use mailstore::border::Agent;
+use mailstore::mailbox::SpecialUse;
+use mailstore::name::MailboxName;
+use mailstore::subaddress::Delimiters;
+use router::Router;
+
+/// Defaults for new accounts, and the retention of removed ones.
+#[derive(Clone, Debug)]
+pub struct AccountDefaults {
+    /// Quota limits.
+    pub limits: QuotaLimits,
+    /// Mailboxes created and subscribed in addition to INBOX.
+    pub mailboxes: Vec<(MailboxName, SpecialUse)>,
+    /// How long a removed account can be restored.
+    pub retention: Duration,
+}
+
+/// A [`Router`] that also knows the rules of accounts, domains and team addresses. Cheap to clone.
+#[derive(Clone)]
+pub struct AccountRouter {
+    router: Router,
+    rules: Arc<SiteRules>,
+    /// On whose behalf it makes administrative calls.
+    pub(crate) agent: Agent,
+}
+
+#[derive(Clone)]
+struct SiteRules {
+    defaults: AccountDefaults,
+    delimiters: Delimiters,
+}
+
+impl AccountRouter {
+    /// Returns one that acts for the site.
+    #[must_use]
+    pub fn new(router: Router, defaults: AccountDefaults) -> Self {
+        let rules = SiteRules {
+            defaults,
+            delimiters: Delimiters::default(),
+        };
+        Self {
+            router,
+            rules: Arc::new(rules),
+            agent: Agent::default(),
+        }
+    }
+
+    /// Sets the recipient delimiters.
+    #[must_use]
+    pub fn with_delimiters(mut self, delimiters: Delimiters) -> Self {
+        Arc::make_mut(&mut self.rules).delimiters = delimiters;
+        self
+    }
+
+    /// Configures the underlying router.
+    #[must_use]
+    pub fn map_router(self, configure: impl FnOnce(Router) -> Router) -> Self {
+        Self {
+            router: configure(self.router),
+            ..self
+        }
+    }
+
+    /// Returns one that makes administrative calls on behalf of this agent.
+    #[must_use]
+    pub fn acting_for(&self, agent: Agent) -> Self {
+        Self {
+            agent,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn account_defaults(&self) -> &AccountDefaults {
+        &self.rules.defaults
+    }
+
+    pub(crate) fn delimiters(&self) -> &Delimiters {
+        &self.rules.delimiters
+    }
+}
+
+impl Deref for AccountRouter {
+    type Target = Router;
+
+    fn deref(&self) -> &Router {
+        &self.router
+    }
+}

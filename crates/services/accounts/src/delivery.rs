@@ -1,0 +1,117 @@
+//! The delivery port, and what a sender is told of a failure.
+
+use async_trait::async_trait;
+use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::ports::{Delivery, DeliveryUpload, Recipient, RecipientRefusal};
+use mailstore::{Rejection, StoreError};
+
+use crate::AccountRouter;
+use crate::recipients::Purpose;
+
+#[async_trait]
+impl Delivery for AccountRouter {
+    async fn resolve(&self, address: &EnvelopeAddress, size: u64) -> Result<Recipient, RecipientRefusal> {
+        Box::pin(self.resolve_recipient(address, Purpose::Delivery(size))).await
+    }
+
+    async fn upload(
+        &self,
+        recipients: &[Recipient],
+        size: u64,
+    ) -> Result<Box<dyn DeliveryUpload>, StoreError> {
+        self.begin_delivery(recipients, size).await
+    }
+}
+
+pub(crate) fn refusal(error: &StoreError) -> RecipientRefusal {
+    match error {
+        StoreError::Rejected(rejection) => rejected(rejection),
+        StoreError::NoSpace => RecipientRefusal::NoSpace,
+        StoreError::Unauthorized
+        | StoreError::Unavailable(_)
+        | StoreError::NotLeader { .. }
+        | StoreError::WrongGroup { .. }
+        | StoreError::Overloaded
+        | StoreError::OutcomeUnknown
+        | StoreError::ContentUnavailable
+        | StoreError::OffloadUnavailable
+        | StoreError::Limit(_)
+        | StoreError::AmbiguousAddress(_)
+        | StoreError::Internal(_) => RecipientRefusal::Temporary,
+    }
+}
+
+/// Only a nonexistent account bounces mail. Any other rejection may be transient, so the sending MTA retries.
+fn rejected(rejection: &Rejection) -> RecipientRefusal {
+    match rejection {
+        Rejection::OverQuota => RecipientRefusal::OverQuota,
+        Rejection::NoSuchAccount
+        | Rejection::NoSuchAddress
+        | Rejection::AccountNotActive
+        | Rejection::AccountState => RecipientRefusal::Unknown,
+        Rejection::AccountExists
+        | Rejection::AddressTaken
+        | Rejection::NoSuchMailbox
+        | Rejection::NoSuchMessage
+        | Rejection::MailboxExists
+        | Rejection::MailboxHasChildren
+        | Rejection::Inbox
+        | Rejection::Name(_)
+        | Rejection::RenameBelowItself
+        | Rejection::SpecialUseTaken
+        | Rejection::TooManyKeywords
+        | Rejection::TooManyMailboxes
+        | Rejection::TooManyMessages
+        | Rejection::UidsExhausted
+        | Rejection::Secret
+        | Rejection::MessageTooLarge
+        | Rejection::OutcomeUnknown
+        | Rejection::MessagesInTransfer
+        | Rejection::TransferQueueFull
+        | Rejection::ContentLost
+        | Rejection::AnnotationTooLarge
+        | Rejection::TooManyAnnotations
+        | Rejection::NotPermitted
+        | Rejection::TooManyGrants
+        | Rejection::VirtualMailbox
+        | Rejection::MailboxHasMessages
+        | Rejection::NoSuchScript
+        | Rejection::ScriptExists
+        | Rejection::ScriptActive
+        | Rejection::ScriptTooLarge
+        | Rejection::TooManyScripts
+        | Rejection::TooManyAliases
+        | Rejection::AppPassword(_)
+        | Rejection::DecisionConflict
+        | Rejection::OutgoingQueueFull
+        | Rejection::ImapSieveQueueFull
+        | Rejection::BeingRestored
+        | Rejection::ImpliedMessageLimit
+        | Rejection::Border(_)
+        | Rejection::Forwarding(_)
+        | Rejection::Domain(_)
+        | Rejection::SlotMoving
+        | Rejection::WrongGroup
+        | Rejection::SlotStep => RecipientRefusal::Temporary,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// RFC 2033 §4.2 requires an accurate reply per recipient: a permanent failure makes the sending MTA give up.
+    #[test]
+    fn only_missing_account_is_permanent_failure() {
+        let check = |error: StoreError, expected: RecipientRefusal| assert_eq!(refusal(&error), expected);
+        check(Rejection::NoSuchAccount.into(), RecipientRefusal::Unknown);
+        check(Rejection::AccountNotActive.into(), RecipientRefusal::Unknown);
+        check(Rejection::OverQuota.into(), RecipientRefusal::OverQuota);
+        check(Rejection::UidsExhausted.into(), RecipientRefusal::Temporary);
+        check(Rejection::NoSuchMailbox.into(), RecipientRefusal::Temporary);
+        check(StoreError::NoSpace, RecipientRefusal::NoSpace);
+        check(StoreError::unavailable("x"), RecipientRefusal::Temporary);
+        check(StoreError::Overloaded, RecipientRefusal::Temporary);
+        check(StoreError::Internal("x".to_owned()), RecipientRefusal::Temporary);
+    }
+}

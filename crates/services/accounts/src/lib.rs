@@ -1,0 +1,38 @@
+//! The rules of accounts, addresses, domains and team addresses.
+//!
+//! These live in different groups, so no entry changes two of them. [`AccountRouter`] makes each such change as a sequence of
+//! idempotent steps, and decides whom a recipient address belongs to. It implements the administration ports and delivery on top
+//! of a [`router::Router`].
+//!
+//! Not here: finding leaders and retrying, what one entry does, and who may make a call. Start reading in `addresses.rs`.
+
+mod account_router;
+mod addresses;
+mod administration;
+mod aliases;
+mod borders;
+mod creation;
+mod delivery;
+mod domain_index;
+mod domain_links;
+mod export;
+mod forwarding_administration;
+mod hosting;
+mod import;
+mod logins;
+mod migration;
+mod mta_directory;
+mod provisioning;
+mod recipients;
+mod rename;
+mod restoration;
+mod script_administration;
+mod source_keys;
+mod targets;
+mod team_copies;
+mod teams;
+mod tenant_administration;
+
+pub use account_router::{AccountDefaults, AccountRouter};
+pub use provisioning::AccountToProvision;
+pub use targets::{FoundTarget, Reach};
