@@ -7,8 +7,7 @@ use std::process::ExitCode;
 
 use mailstore::domain::DomainError;
 use mailstore::login::AppPasswordError;
-use mailstore::ports::backup::{NO_BACKUPS, NO_SUCH_CLUSTER};
-use mailstore::{Rejection, StoreError};
+use mailstore::{Outage, Rejection, StoreError};
 use rpc::RpcError;
 
 use crate::account_file::AccountFileError;
@@ -333,8 +332,10 @@ impl CliError {
 /// Explains an error whose own text is part of the wire format, or is too general for an administrator.
 fn explain(error: &StoreError) -> String {
     let explanation = match error {
-        _ if error.has_cause(NO_BACKUPS) => "backups are not enabled: `backup.destination` is not set",
-        _ if error.has_cause(NO_SUCH_CLUSTER) => {
+        StoreError::Unavailable(Outage::NoBackups) => {
+            "backups are not enabled: `backup.destination` is not set"
+        }
+        StoreError::Unavailable(Outage::NoSuchCluster) => {
             "the destination has no backups of that cluster; `facteur backup list` shows the clusters that it has"
         }
         StoreError::NoSpace => {
@@ -442,6 +443,7 @@ fn exit_of_rejection(rejection: &Rejection) -> Exit {
         | Rejection::RenameBelowItself
         | Rejection::TooManyMessages
         | Rejection::Secret
+        | Rejection::UnusableAddress
         | Rejection::AppPassword(AppPasswordError::Missing)
         | Rejection::ContentLost
         | Rejection::AnnotationTooLarge
@@ -482,7 +484,7 @@ mod tests {
 
     #[test]
     fn missing_backup_destination_names_the_setting() {
-        let error = CliError::Store(StoreError::unavailable(NO_BACKUPS));
+        let error = CliError::Store(StoreError::Unavailable(Outage::NoBackups));
         assert_eq!(
             error.line(),
             "backups are not enabled: `backup.destination` is not set"
@@ -490,7 +492,7 @@ mod tests {
         assert_eq!(error.exit(), Exit::Unavailable);
         let error = CliError::Account {
             account: "ada@example.org".to_owned(),
-            source: StoreError::unavailable(NO_BACKUPS),
+            source: StoreError::Unavailable(Outage::NoBackups),
         };
         assert_eq!(
             error.line(),

@@ -113,7 +113,7 @@ async fn serve_with(inputs: &ServeOptions<'_>, settings: Settings) -> Result<(),
     telemetry.install().or_exit(Exit::TemporaryFailure, "telemetry")?;
     tracing::info!(version = inputs.build.version, "starting");
     options::memory::MemoryBudget::of(&settings).log(&settings.server.roles);
-    for warning in otlp.warnings {
+    for warning in otlp.warnings.into_iter().chain(settings::ignored_variables()) {
         tracing::warn!("{warning}");
     }
     host::raise_open_files();

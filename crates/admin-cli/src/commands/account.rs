@@ -235,8 +235,20 @@ async fn restore(
     format: Format,
     (service, console): CommandContext<'_, '_, '_>,
 ) -> Result<(), CliError> {
-    service.account_restore(account).await?;
-    confirm(format, console, &format!("Restored {}.", named(account)))
+    let name = named(account);
+    let restored = service.account_restore(account).await;
+    if let Err(error @ StoreError::Rejected(Rejection::NoSuchAccount)) = &restored
+        && service.account_show(account).await.is_ok()
+    {
+        return Err(CliError::Explained {
+            message: format!(
+                "the retention period of {name} is over; `facteur restore` brings it back from a backup"
+            ),
+            exit: CliError::from(error.clone()).exit(),
+        });
+    }
+    restored?;
+    confirm(format, console, &format!("Restored {name}."))
 }
 
 /// Converts an error, adding the reason if the service rejected a password hash.
@@ -492,8 +504,8 @@ async fn purge(
             format!("Purged {name}; its addresses are free.")
         }
         _ => format!(
-            "The addresses of {name} are free. Its data is not deleted yet: that follows in the background, once its queued mail and \
-             webhook events are sent or dropped."
+            "The addresses of {name} are free. Its data is not deleted yet: that follows in the background, once its queued mail is \
+             sent and its shares are withdrawn."
         ),
     };
     confirm(format, console, &sentence)

@@ -181,7 +181,6 @@ pub(crate) async fn run(
             format!("Changed {}.", domain.domain)
         }
         DomainCommand::Suspend(argument) => {
-            check_has_accounts(&argument.domain, service).await?;
             set(suspension(&argument.domain, true), service).await?;
             format!("Suspended {} and its accounts.", argument.domain)
         }
@@ -213,18 +212,6 @@ fn suspension(name: &DomainName, is_suspended: bool) -> DomainChange {
             ..DomainSettings::default()
         },
         fields: vec![DomainField::Suspended],
-    }
-}
-
-/// Rejects an alias domain, whose suspension would have no effect.
-async fn check_has_accounts(name: &DomainName, service: &dyn Administration) -> Result<(), CliError> {
-    let domain = service
-        .domain_show(name)
-        .await
-        .map_err(|error| explain(error, name))?;
-    match domain.settings.alias_of {
-        Some(_) => Err(explain(DomainError::IsAlias.into(), name)),
-        None => Ok(()),
     }
 }
 

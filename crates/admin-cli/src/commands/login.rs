@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use ipnet::IpNet;
-use mailstore::login::{AppPasswordName, LoginRules, Protocols};
+use mailstore::login::{AppPasswordName, LoginRules, Protocols, RulesChange};
 use mailstore::ports::Administration;
 use serde_json::json;
 
@@ -73,6 +73,7 @@ pub(super) async fn allow(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let account = &arguments.account.account;
+    // A server of an earlier version sets the kept rules too.
     let before = service.account_show(account).await?.login_rules;
     let rules = LoginRules {
         protocols: arguments.protocols.unwrap_or(before.protocols),
@@ -81,7 +82,12 @@ pub(super) async fn allow(
             None => before.networks,
         },
     };
-    service.account_allow(account, rules).await?;
+    let change = RulesChange {
+        rules,
+        keeps_protocols: arguments.protocols.is_none(),
+        keeps_networks: arguments.networks.is_none(),
+    };
+    service.account_allow(account, change).await?;
     let name = named(account);
     confirm(format, console, &format!("Changed the login rules of {name}."))
 }

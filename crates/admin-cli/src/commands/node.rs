@@ -72,18 +72,7 @@ pub enum NodeCommand {
         force: ForceArguments,
     },
     /// Move a node's replicas to other nodes, then remove it from the cluster
-    Decommission {
-        #[command(flatten)]
-        node: NodeArgument,
-        #[command(flatten)]
-        wait: WaitArguments,
-        #[command(flatten)]
-        consent: ConsentArguments,
-        #[command(flatten)]
-        reuse: ReuseArguments,
-        #[command(flatten)]
-        force: ForceArguments,
-    },
+    Decommission(DecommissionArguments),
     /// Declare a node's disk permanently lost, so that its replicas are rebuilt on other nodes
     Replace {
         #[command(flatten)]
@@ -93,6 +82,21 @@ pub enum NodeCommand {
         #[command(flatten)]
         force: ForceArguments,
     },
+}
+
+/// Arguments of `node decommission`.
+#[derive(Clone, Debug, Args)]
+pub struct DecommissionArguments {
+    #[command(flatten)]
+    node: NodeArgument,
+    #[command(flatten)]
+    wait: WaitArguments,
+    #[command(flatten)]
+    consent: ConsentArguments,
+    #[command(flatten)]
+    reuse: ReuseArguments,
+    #[command(flatten)]
+    force: ForceArguments,
 }
 
 /// The node that a command operates on.
@@ -139,16 +143,7 @@ pub(crate) async fn run(
             quorum::submit(Command::SetNodeState(id, NodeState::Drained), *force, service).await?;
             drain((id, &node.name), *wait, format, (service, console)).await
         }
-        NodeCommand::Decommission {
-            node,
-            wait,
-            consent,
-            reuse,
-            force,
-        } => {
-            let arguments = (*wait, *consent, *reuse, *force);
-            decommission(&node.name, arguments, format, (service, console)).await
-        }
+        NodeCommand::Decommission(arguments) => decommission(arguments, format, service, console).await,
         NodeCommand::Replace { node, consent, force } => {
             replace(&node.name, (*consent, *force), format, (service, console)).await
         }
@@ -306,11 +301,19 @@ fn successor(snapshot: &ClusterSnapshot, id: GroupId, (group, from): (&Group, No
 }
 
 async fn decommission(
-    name: &str,
-    (wait, consent, reuse, force): (WaitArguments, ConsentArguments, ReuseArguments, ForceArguments),
+    arguments: &DecommissionArguments,
     format: Format,
-    (service, console): CommandContext<'_, '_, '_>,
+    service: &dyn ClusterService,
+    console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let DecommissionArguments {
+        ref node,
+        wait,
+        consent,
+        reuse,
+        force,
+    } = *arguments;
+    let name = node.name.as_str();
     let snapshot = ClusterSnapshot::take(service).await?;
     let id = named(&snapshot.topology, name)?;
     let others = snapshot.others_usable(id);
@@ -462,7 +465,13 @@ async fn replace(
     }
     quorum::submit(Command::SetNodeState(id, NodeState::Lost), force, service).await?;
     // The usual next step is a new disk in the same machine.
-    allow_rejoin(name, service).await?;
+    if let Err(error) = allow_rejoin(name, service).await {
+        writeln!(
+            console.errors,
+            "facteur: a new node may not take the name yet ({}); run `facteur node uncordon {name}`",
+            error.line()
+        )?;
+    }
     confirm(format, console, &lost_node_message(&topology, id, name, count))
 }
 

@@ -7,8 +7,9 @@ use clap::Args;
 use cluster_state::Counting;
 pub(super) use cluster_state::Disruption;
 use mailstore::StoreError;
+use mailstore::ids::NodeId;
 use tokio::time::Instant;
-use topology::{Command, CommandApplied};
+use topology::{Command, CommandApplied, NodeState};
 
 use super::node::POLL_INTERVAL;
 use crate::cluster_service::ClusterService;
@@ -18,6 +19,8 @@ use crate::snapshot::ClusterSnapshot;
 
 /// How long a command waits for voters that are catching up, as they do after a restart or an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long it looks for the effect of a change whose reply was lost.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Whether to skip the safety check.
 #[derive(Clone, Copy, Debug, Args)]
@@ -61,10 +64,42 @@ pub(super) async fn submit(
     service: &dyn ClusterService,
 ) -> Result<CommandApplied, CliError> {
     let submitted = service.submit_with(command.clone(), force.force).await;
+    if let (Err(StoreError::OutcomeUnknown), Command::SetNodeState(node, state)) = (&submitted, &command) {
+        return await_state(*node, *state, service).await;
+    }
     if let Err(StoreError::Unavailable(_)) = &submitted
         && let Ok(snapshot) = ClusterSnapshot::take(service).await
     {
         snapshot.check_command(&command, (!force.force).then_some(Counting::UpToDate))?;
     }
     Ok(submitted??)
+}
+
+/// Finds out from the topology whether a change whose reply was lost has been made.
+async fn await_state(
+    node: NodeId,
+    state: NodeState,
+    service: &dyn ClusterService,
+) -> Result<CommandApplied, CliError> {
+    let deadline = Instant::now() + OUTCOME_TIMEOUT;
+    // A node that was lost or leaving may be gone already.
+    let may_be_gone = matches!(state, NodeState::Lost | NodeState::Leaving);
+    while Instant::now() < deadline {
+        if let Ok(Some(topology)) = service.topology().await
+            && topology
+                .nodes
+                .get(&node)
+                .map_or(may_be_gone, |known| known.state == state)
+        {
+            return Ok(CommandApplied {
+                epoch: topology.epoch,
+                node: None,
+            });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Err(CliError::Explained {
+        message: "the reply was lost, and the change may have been made; check `facteur cluster members` on another node".to_owned(),
+        exit: CliError::from(StoreError::OutcomeUnknown).exit(),
+    })
 }

@@ -1,7 +1,7 @@
 //! `facteur quota`.
 
 use clap::{Args, Subcommand};
-use mailstore::account::QuotaLimits;
+use mailstore::account::{QuotaChange, QuotaLimits};
 use mailstore::ports::{AccountSelector, Administration};
 
 use super::named;
@@ -42,12 +42,9 @@ pub struct LimitArguments {
 }
 
 impl LimitArguments {
-    /// The number of limit options.
-    pub(crate) const COUNT: usize = 3;
-
     /// Returns how many limits were given.
     pub(crate) fn given(&self) -> usize {
-        let all: [_; Self::COUNT] = [self.storage, self.messages, self.mailboxes];
+        let all = [self.storage, self.messages, self.mailboxes];
         all.iter().flatten().count()
     }
 }
@@ -103,14 +100,18 @@ async fn set(
     limits: &LimitArguments,
     service: &dyn Administration,
 ) -> Result<(), CliError> {
-    let before = match limits.given() {
-        0 => return Err(CliError::NothingToSet),
-        LimitArguments::COUNT => QuotaLimits::default(),
-        _ => service.account_show(account).await?.account.limits,
+    if limits.given() == 0 {
+        return Err(CliError::NothingToSet);
+    }
+    // A server of an earlier version sets the kept limits too.
+    let before = service.account_show(account).await?.account.limits;
+    let change = QuotaChange {
+        limits: changed(before, limits),
+        keeps_storage: limits.storage.is_none(),
+        keeps_messages: limits.messages.is_none(),
+        keeps_mailboxes: limits.mailboxes.is_none(),
     };
-    service
-        .account_set_limits(account, changed(before, limits))
-        .await?;
+    service.account_set_limits(account, change).await?;
     Ok(())
 }
 

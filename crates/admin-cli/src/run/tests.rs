@@ -182,7 +182,11 @@ async fn transfers() {
             messages,
             ..QuotaLimits::default()
         };
-        let changed = node.world.router().account_set_limits(&account, limits).await;
+        let changed = node
+            .world
+            .router()
+            .account_set_limits(&account, limits.into())
+            .await;
         changed.expect("limits");
     }
     node.world.with_maintenance(check(&node, "transfer")).await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, HOST, USER_AGENT};
-use http::{HeaderValue, Request, Response, StatusCode, Uri};
+use http::{HeaderValue, Request, Response, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -65,7 +65,7 @@ impl HttpClient {
         Ok(Response::from_parts(head, body.to_bytes()))
     }
 
-    /// Sends a request and returns the status of the response. It uses the `idle` connection if that still works, and leaves
+    /// Sends a request and returns the response without its body. It uses the `idle` connection if that still works, and leaves
     /// one there if the service keeps it open. A request that fails on an idle connection is sent again.
     ///
     /// # Errors
@@ -75,7 +75,7 @@ impl HttpClient {
         endpoint: &Endpoint,
         request: Request<Bytes>,
         idle: &mut Option<HttpConnection>,
-    ) -> Result<StatusCode, HttpError> {
+    ) -> Result<Response<()>, HttpError> {
         let request = addressed(request, endpoint)?.map(Full::new);
         let mut answered = None;
         if let Some(mut connection) = idle.take()
@@ -98,7 +98,7 @@ impl HttpClient {
             Limited::new(body, self.response_bytes_max).collect(),
         );
         *idle = matches!(rest.await, Ok(Ok(_))).then_some(connection);
-        Ok(head.status)
+        Ok(Response::from_parts(head, ()))
     }
 
     async fn connect(&self, endpoint: &Endpoint) -> Result<HttpConnection, HttpError> {

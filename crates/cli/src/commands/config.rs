@@ -29,7 +29,8 @@ pub fn run(arguments: &SettingsArguments, command: &ConfigCommand) -> Result<(),
             let warnings = MemoryBudget::of(&settings)
                 .warnings()
                 .into_iter()
-                .chain(Otlp::of(&settings).warnings);
+                .chain(Otlp::of(&settings).warnings)
+                .chain(settings::ignored_variables());
             let warnings = warnings.map(|warning| format!("warning: {warning}"));
             let lines = std::iter::once("settings are valid".to_owned())
                 .chain(warnings)
@@ -121,7 +122,7 @@ fn as_json(option: &Effective) -> serde_json::Value {
     serde_json::json!({
         "key": option.released_key(),
         "primary_key": option.key,
-        "value": option.value,
+        "value": option.shown_value(),
         "origin": option.origin.to_string(),
     })
 }

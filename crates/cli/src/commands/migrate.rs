@@ -19,8 +19,8 @@ use import::{
 };
 use mailstore::name::MailboxName;
 use mailstore::ports::AccountSelector;
-use mailstore::ports::backup::{Backups, NO_BACKUPS};
-use mailstore::{ClusterId, StoreError};
+use mailstore::ports::backup::Backups;
+use mailstore::{ClusterId, Outage, StoreError};
 use tls::{Clock, MailClient};
 use tokio::sync::{OnceCell, Semaphore};
 
@@ -72,7 +72,7 @@ impl Cluster {
                         .iter()
                         .map(|other| other.cluster.to_string())
                         .collect()),
-                    Err(error) if error.has_cause(NO_BACKUPS) => Ok(Vec::new()),
+                    Err(mailstore::StoreError::Unavailable(Outage::NoBackups)) => Ok(Vec::new()),
                     Err(error) => Err(error),
                 });
         Ok(listed.await.clone()?.iter().any(|known| known == other))

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rpc::AddressBook;
+use throttle::Backoff;
 use tokio::time::Instant;
 
 /// Delay between discovery rounds. It backs off while the same nodes stay unreachable.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(15);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(15));
 /// How long a node is unreachable before a warning is logged: longer than a restart takes.
 const WARN_AFTER: Duration = Duration::from_secs(10);
 
@@ -27,12 +27,12 @@ pub trait AddressSources: Send + Sync {
 
 /// Runs address discovery whenever a storage node is unreachable at its known address. Never returns.
 pub async fn find_moved_nodes(book: &AddressBook, sources: &dyn AddressSources) {
-    let (mut search, mut pause) = (UnreachableNodes::default(), PAUSE_MIN);
+    let (mut search, mut rounds) = (UnreachableNodes::default(), 0_u32);
     loop {
         let missed = book.unreachable_nodes().await;
-        pause = match search.update(missed, Instant::now()) {
-            true => (pause * 2).min(PAUSE_MAX),
-            false => PAUSE_MIN,
+        rounds = match search.update(missed, Instant::now()) {
+            true => rounds.saturating_add(1),
+            false => 0,
         };
         for (node, address) in sources.exchange().await {
             if search.since.contains_key(&node) && book.learn(&node, &address) {
@@ -51,7 +51,7 @@ pub async fn find_moved_nodes(book: &AddressBook, sources: &dyn AddressSources) 
                  one of them and each must have the right `cluster.advertise`"
             );
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(BACKOFF.pause(rounds)).await;
     }
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use mailstore::ids::SessionId;
-use mailstore::{GroupId, StoreError};
-use throttle::{Wait, WaitLog};
+use mailstore::{GroupId, Outage, StoreError};
+use throttle::{Backoff, Wait, WaitLog};
 use tokio::time::Instant;
 
 use crate::request_limiter::LoginStep;
@@ -47,9 +47,9 @@ pub(crate) fn group_unavailable(group: GroupId, failures: &[(String, StoreError)
         (None, Some(silent)) => format!("group {group} has no leader yet ({silent})"),
         (Some((node, error)), silent) => {
             let cause = match error {
-                StoreError::Unavailable(cause) => cause.as_ref(),
-                StoreError::Overloaded => "overloaded",
-                _ => "its slots are moving",
+                StoreError::Unavailable(cause) => cause.to_string(),
+                StoreError::Overloaded => "overloaded".to_owned(),
+                _ => "its slots are moving".to_owned(),
             };
             let silent = silent.map(|silent| format!("; {silent}")).unwrap_or_default();
             format!("group {group}: {cause} ({node}){silent}")
@@ -60,7 +60,10 @@ pub(crate) fn group_unavailable(group: GroupId, failures: &[(String, StoreError)
 
 /// Returns whether an error means that the node did not respond.
 pub(crate) fn is_no_response(error: &StoreError) -> bool {
-    [rpc::UNREACHABLE, StoreError::OutcomeUnknown].contains(error)
+    matches!(
+        error,
+        StoreError::Unavailable(Outage::Unreachable) | StoreError::OutcomeUnknown
+    )
 }
 
 /// The retry state of one call.
@@ -68,7 +71,7 @@ pub struct Attempts {
     deadline: Instant,
     /// How long after the deadline a request in flight may still be answered.
     overtime: Duration,
-    pause: Duration,
+    pauses: u32,
     retry_policy: RetryPolicy,
     /// The calling session, if any.
     session: Option<SessionId>,
@@ -84,7 +87,7 @@ impl Attempts {
         Self {
             deadline: Instant::now() + retry_policy.total,
             overtime: Duration::ZERO,
-            pause: retry_policy.pause_min,
+            pauses: 0,
             retry_policy,
             session: None,
             login_step: None,
@@ -139,12 +142,13 @@ impl Attempts {
             self.is_long = true;
             self.waits.record(Wait::Long);
         }
-        if self.pause >= left {
+        let pause = Backoff::new(self.retry_policy.pause_min, self.retry_policy.pause_max).pause(self.pauses);
+        if pause >= left {
             self.waits.record(Wait::TimedOut);
             return Err(StoreError::unavailable("timed out waiting for a leader"));
         }
-        tokio::time::sleep(self.pause.mul_f64(0.5 + 0.5 * jitter)).await;
-        self.pause = (self.pause * 2).min(self.retry_policy.pause_max);
+        tokio::time::sleep(pause.mul_f64(0.5 + 0.5 * jitter)).await;
+        self.pauses += 1;
         Ok(())
     }
 }

@@ -17,7 +17,7 @@ use crate::spool_file::SpoolFile;
 /// Timeout for a node to accept the next chunk.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The error after a timeout.
-pub(crate) const STALLED: StoreError = StoreError::unavailable("the storage node stalled");
+pub(crate) const STALLED: StoreError = StoreError::Unavailable(mailstore::Outage::Stalled);
 
 /// An upload that takes longer gives its shared memory back, because a slow client would hold it for long.
 const SHARED_MEMORY_TIME_MAX: Duration = Duration::from_secs(2);

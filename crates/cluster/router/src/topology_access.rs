@@ -9,13 +9,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
-use mailstore::StoreError;
 use mailstore::ports::BoxStream;
+use mailstore::{Outage, StoreError};
 use rpc::{Clocks, DirectoryClient, NodeDescription, Submission};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use topology::{Command, CommandApplied, Epoch, Rejection, Topology, codec};
 
+use crate::retry::is_no_response;
 use crate::topology_cache::TopologyCache;
 
 /// How long to watch a node without an update before trying another. The node may be stale too: partitioned, or unaware
@@ -197,8 +198,8 @@ impl TopologyAccess {
                     refusal = match (refusal, error) {
                         (StoreError::OutcomeUnknown, _) => StoreError::OutcomeUnknown,
                         (_, error @ (StoreError::OutcomeUnknown | StoreError::NoSpace)) => error,
-                        (StoreError::Unavailable(_), ref error @ StoreError::Unavailable(ref cause))
-                            if *error != rpc::UNREACHABLE =>
+                        (StoreError::Unavailable(_), StoreError::Unavailable(cause))
+                            if cause != Outage::Unreachable =>
                         {
                             StoreError::Unavailable(format!("group 0: {cause}").into())
                         }
@@ -315,7 +316,7 @@ impl TopologyAccess {
                 Err(error) => {
                     tracing::debug!(%error, "failed to watch the topology on a node");
                     self.lost.notify_one();
-                    if error != rpc::UNREACHABLE && error != StoreError::OutcomeUnknown {
+                    if !is_no_response(&error) {
                         // If the node has another cluster or takeover number, its refusal of this call tells the process.
                         let _ = tokio::time::timeout(DESCRIBE_TIMEOUT, node.describe()).await;
                     }

@@ -390,6 +390,13 @@ pub struct AccountSetLimitsRequest {
     pub account: ::core::option::Option<Selector>,
     #[prost(message, optional, tag = "2")]
     pub limits: ::core::option::Option<Limits>,
+    /// These limits keep their values, whatever `limits` says. A server of an earlier version ignores that.
+    #[prost(bool, tag = "3")]
+    pub keep_storage_bytes: bool,
+    #[prost(bool, tag = "4")]
+    pub keep_messages: bool,
+    #[prost(bool, tag = "5")]
+    pub keep_mailboxes: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccountAllowRequest {
@@ -397,6 +404,11 @@ pub struct AccountAllowRequest {
     pub account: ::core::option::Option<Selector>,
     #[prost(message, optional, tag = "2")]
     pub login_rules: ::core::option::Option<LoginRules>,
+    /// These rules keep their values, whatever `login_rules` says. A server of an earlier version ignores that.
+    #[prost(bool, tag = "3")]
+    pub keep_protocols: bool,
+    #[prost(bool, tag = "4")]
+    pub keep_networks: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppPasswordAddRequest {

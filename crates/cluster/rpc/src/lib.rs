@@ -55,7 +55,6 @@ pub use shared_settings::{SettingDigest, SettingsMismatch};
 pub use slots::{
     ContentProgress, CopyProgress, SlotControl, SlotMove, SlotSubject, SlotsClient, SubjectRows,
 };
-pub use status::UNREACHABLE;
 pub use tls::{ClusterFiles, LogRate, LogThrottle};
 pub use topology::{DirectoryClient, NodeDescription, Submission, TopologyHandler};
 pub use transport::{

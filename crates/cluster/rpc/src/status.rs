@@ -3,13 +3,10 @@
 use std::error::Error as _;
 
 use mailstore::codec::{decode_store_error, encode_store_error};
-use mailstore::{ErrorKind, StoreError};
+use mailstore::{ErrorKind, Outage, StoreError};
 use tonic::{Code, Status};
 
 use crate::wire::Wire;
-
-/// The error of a call that was never sent because there is no connection.
-pub const UNREACHABLE: StoreError = StoreError::unavailable("the storage node cannot be reached");
 
 /// Encodes an error as a status: a code for people and gRPC proxies, and the exact error in the details for
 /// [`store_error`].
@@ -90,7 +87,7 @@ pub(crate) fn store_error(status: &Status) -> StoreError {
 /// Like [`store_error`], for the status of the call itself: a call that was never sent has a known outcome.
 pub(crate) fn call_error(status: &Status) -> StoreError {
     match was_never_sent(status) {
-        true => UNREACHABLE,
+        true => Outage::Unreachable.into(),
         false => store_error(status),
     }
 }

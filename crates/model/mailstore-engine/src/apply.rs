@@ -1,8 +1,8 @@
 //! The state machine: the only code that changes the model.
 //!
 //! [`apply`] is deterministic: rows and entry in, rows and outcome out. Bad input yields a rejection, which changes
-//! only the account's applied index, its log time and the request record. An error means that the tables are no longer
-//! usable, never that the entry was bad.
+//! only the account's applied index, its log time, the request record and the webhook's queue. An error means that the
+//! tables are no longer usable, never that the entry was bad.
 //!
 //! Each family of commands operates on a workspace, which reads rows once, buffers changes in memory and is written
 //! back only if the command is accepted.
@@ -60,7 +60,8 @@ use mailstore::ids::AccountId;
 use mailstore::limits::QUOTA_WARNING_HYSTERESIS_PERCENT;
 use mailstore::policy::EntryPolicy;
 use mailstore::reply::Reply;
-use webhook::journal::{self, Journal};
+use webhook::journal::Journal;
+use webhook::report::{self, Outline};
 use workspace::{Changes, Workspace};
 
 /// Why an entry could not be applied.
@@ -216,6 +217,9 @@ fn apply_to_account(
                     Changes::default(),
                 )));
             }
+            if rejection == Rejection::OverQuota {
+                report::refused(&mut work, command)?;
+            }
             Err(rejection)
         }
     };
@@ -251,18 +255,14 @@ fn run_with_policy(
     work.has_wide_limits = policy.is_some_and(|policy| policy.has_wide_limits);
     work.records_release = policy.is_some_and(|policy| policy.records_release);
     work.origin = policy.and_then(|policy| policy.origin);
-    work.journal = Journal::begin(
-        work,
-        command,
-        policy.map(|policy| policy.events).unwrap_or_default(),
-    );
+    work.journal = Journal::begin(work, command, policy);
+    let before = Outline::of(work);
     let assigned = work.counters.special_uses;
     let reply = run(work, command)?;
     if let Some(policy) = policy {
         special_names::rebind(work, &policy.special_names, assigned)?;
     }
-    let events = journal::events(work)?;
-    webhook::enqueue(work, events)?;
+    report::accepted(work, &before, command, policy)?;
     Ok(reply)
 }
 

@@ -1050,6 +1050,7 @@ pub enum Rejection {
     NoSmarthost = 295,
     RedirectsOff = 296,
     SendingOff = 297,
+    UnusableAddress = 298,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1133,6 +1134,7 @@ impl Rejection {
             Self::NoSmarthost => "REJECTION_NO_SMARTHOST",
             Self::RedirectsOff => "REJECTION_REDIRECTS_OFF",
             Self::SendingOff => "REJECTION_SENDING_OFF",
+            Self::UnusableAddress => "REJECTION_UNUSABLE_ADDRESS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1213,6 +1215,7 @@ impl Rejection {
             "REJECTION_NO_SMARTHOST" => Some(Self::NoSmarthost),
             "REJECTION_REDIRECTS_OFF" => Some(Self::RedirectsOff),
             "REJECTION_SENDING_OFF" => Some(Self::SendingOff),
+            "REJECTION_UNUSABLE_ADDRESS" => Some(Self::UnusableAddress),
             _ => None,
         }
     }
@@ -1820,9 +1823,12 @@ pub struct SettleOutgoing {
     pub number: u64,
     #[prost(string, repeated, tag = "2")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A failure DSN to queue for the sender.
+    /// A failure DSN to queue for the sender, or the new mail of `recipients`.
     #[prost(message, optional, tag = "3")]
     pub report: ::core::option::Option<OutgoingMail>,
+    /// Says that it is the latter. The effect is the same.
+    #[prost(bool, tag = "4")]
+    pub is_requeue: bool,
 }
 /// An entry in the outgoing queue, as shown to administrators.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2678,7 +2684,7 @@ pub mod transfer_state {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WebhookCommand {
-    #[prost(oneof = "webhook_command::Kind", tags = "1, 2")]
+    #[prost(oneof = "webhook_command::Kind", tags = "1, 2, 3")]
     pub kind: ::core::option::Option<webhook_command::Kind>,
 }
 /// Nested message and enum types in `WebhookCommand`.
@@ -2691,6 +2697,9 @@ pub mod webhook_command {
         /// The time before which events are dropped.
         #[prost(uint64, tag = "2")]
         Expire(u64),
+        /// From feature level 12 on: a message was refused because of the quota.
+        #[prost(message, tag = "3")]
+        ReportRefusal(super::Unit),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2744,6 +2753,16 @@ pub struct WebhookQueue {
     pub lost_through: u64,
     #[prost(uint64, tag = "6")]
     pub lost_time: u64,
+    /// From feature level 12 on: the changes without an event, and the number and time of the last one.
+    #[prost(uint64, tag = "7")]
+    pub unreported: u64,
+    #[prost(uint64, tag = "8")]
+    pub unreported_through: u64,
+    #[prost(uint64, tag = "9")]
+    pub unreported_time: u64,
+    /// From feature level 12 on: the last quota event was QuotaExceed.
+    #[prost(bool, tag = "10")]
+    pub is_over_quota: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Entry {
@@ -2783,6 +2802,9 @@ pub struct EntryPolicy {
     /// Set from feature level 12 on. The end of a hold on the outgoing queue is recorded.
     #[prost(bool, tag = "5")]
     pub records_release: bool,
+    /// Set from feature level 12 on. Selects that level's rules for webhook events.
+    #[prost(bool, tag = "6")]
+    pub has_complete_events: bool,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2838,7 +2860,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -2990,7 +3012,21 @@ pub mod command {
         AccountSkipAhead(super::Unit),
         #[prost(message, tag = "286")]
         AccountRestoreIds(super::RestoreIds),
+        #[prost(message, tag = "287")]
+        AccountChangeLimits(super::QuotaChange),
     }
+}
+/// Sets the limits that are not kept.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaChange {
+    #[prost(message, optional, tag = "1")]
+    pub limits: ::core::option::Option<QuotaLimits>,
+    #[prost(bool, tag = "2")]
+    pub keeps_storage: bool,
+    #[prost(bool, tag = "3")]
+    pub keeps_messages: bool,
+    #[prost(bool, tag = "4")]
+    pub keeps_mailboxes: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NewAccount {
@@ -3045,7 +3081,7 @@ pub struct NewMailbox {
 /// A change of login rules or app passwords.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoginChange {
-    #[prost(oneof = "login_change::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "login_change::Kind", tags = "1, 2, 3, 4, 5, 6")]
     pub kind: ::core::option::Option<login_change::Kind>,
 }
 /// Nested message and enum types in `LoginChange`.
@@ -3064,7 +3100,20 @@ pub mod login_change {
         /// From feature level 11 on: the time of a login.
         #[prost(uint64, tag = "5")]
         RecordLogin(u64),
+        /// From feature level 12 on.
+        #[prost(message, tag = "6")]
+        ChangeRules(super::RulesChange),
     }
+}
+/// Sets the rules that are not kept.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RulesChange {
+    #[prost(message, optional, tag = "1")]
+    pub rules: ::core::option::Option<LoginRules>,
+    #[prost(bool, tag = "2")]
+    pub keeps_protocols: bool,
+    #[prost(bool, tag = "3")]
+    pub keeps_networks: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewAppPassword {

@@ -38,6 +38,41 @@ pub struct QuotaLimits {
     pub mailboxes: Option<u64>,
 }
 
+/// A change of some quota limits. The others keep their values, also under concurrent changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct QuotaChange {
+    /// The new values of the limits that are not kept.
+    pub limits: QuotaLimits,
+    /// Whether the storage limit stays as it is.
+    pub keeps_storage: bool,
+    /// Whether the message limit does.
+    pub keeps_messages: bool,
+    /// Whether the mailbox limit does.
+    pub keeps_mailboxes: bool,
+}
+
+impl From<QuotaLimits> for QuotaChange {
+    fn from(limits: QuotaLimits) -> Self {
+        Self {
+            limits,
+            ..Self::default()
+        }
+    }
+}
+
+impl QuotaChange {
+    /// Returns the limits after the change.
+    #[must_use]
+    pub fn applied_to(self, old: QuotaLimits) -> QuotaLimits {
+        let source = |is_kept| if is_kept { old } else { self.limits };
+        QuotaLimits {
+            storage_bytes: source(self.keeps_storage).storage_bytes,
+            messages: source(self.keeps_messages).messages,
+            mailboxes: source(self.keeps_mailboxes).mailboxes,
+        }
+    }
+}
+
 /// The unit of `STORAGE` (RFC 9208 §5.1).
 const STORAGE_UNIT_BYTES: u64 = 1024;
 

@@ -9,7 +9,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::account::{Credentials, NewAccount, QuotaLimits, QuotaUsage, Restoration};
+use crate::account::{Credentials, NewAccount, QuotaChange, QuotaLimits, QuotaUsage, Restoration};
 use crate::address::Address;
 use crate::annotation::Annotate;
 use crate::backend::BackendChange;
@@ -264,6 +264,8 @@ pub enum AccountCommand {
     RemoveAlias(Address),
     /// Replaces the quota limits.
     SetLimits(QuotaLimits),
+    /// Changes some of the quota limits.
+    ChangeLimits(QuotaChange),
     /// Marks the account as removed and retains its data.
     Remove {
         /// The earliest time at which the data may be purged.

@@ -147,6 +147,11 @@ pub enum Rejection {
     /// The account has reached the maximum number of aliases.
     #[error("too many aliases")]
     TooManyAliases,
+    /// A new address could get no mail, or could not log in.
+    #[error(
+        "an address must have at most 254 bytes, and a login name must not contain `auth.master_separator`"
+    )]
+    UnusableAddress,
     /// The account's outgoing queue is full.
     #[error("outgoing queue is full")]
     OutgoingQueueFull,
@@ -185,7 +190,7 @@ pub enum StoreError {
     Unauthorized,
     /// There was no leader, quorum or connection before the caller's timeout.
     #[error("storage is not available: {0}")]
-    Unavailable(Cow<'static, str>),
+    Unavailable(Outage),
     /// The node is not the leader of the group. Only routers see this.
     #[error("not the leader of this group")]
     NotLeader {
@@ -226,6 +231,36 @@ pub enum StoreError {
     Internal(String),
 }
 
+/// Why storage is not available. Callers handle the named causes individually. Released versions recognise those by their texts,
+/// which therefore never change.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Outage {
+    /// The call was never sent, because there is no connection.
+    #[error("the storage node cannot be reached")]
+    Unreachable,
+    /// The node has stopped taking an upload. Only its router sees this.
+    #[error("the storage node stalled")]
+    Stalled,
+    /// The account is frozen for a slot move, or has not arrived yet.
+    #[error("the account is being moved")]
+    AccountMoving,
+    /// No backup destination is configured.
+    #[error("`backup.place` names no place for backups")]
+    NoBackups,
+    /// The named cluster has no backups at the destination.
+    #[error("no cluster of that id has saved there; `facteur backup list` names those that have")]
+    NoSuchCluster,
+    /// Any other, with its description.
+    #[error("{0}")]
+    Described(Cow<'static, str>),
+}
+
+impl From<String> for Outage {
+    fn from(description: String) -> Self {
+        Self::Described(description.into())
+    }
+}
+
 /// Which limit a call has reached. Callers handle the named ones individually.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, thiserror::Error)]
 pub enum ReachedLimit {
@@ -238,6 +273,12 @@ pub enum ReachedLimit {
     /// An identity source has used up the time of a login.
     #[error("identity source timed out")]
     SourceTimeout,
+    /// Several users of an identity source share the address, so it names none of them.
+    #[error("several users of the identity source share the address")]
+    SharedAddress,
+    /// An identity source returns only some of the users who share an alias. Delivering to them would lose the mail of the others.
+    #[error("the identity source does not return all users of the alias")]
+    IncompleteAlias,
     /// A user's address belongs to the account of another user, until an operator decides.
     #[error("the account belongs to another user of the identity source")]
     OtherOwner,
@@ -344,6 +385,7 @@ impl Rejection {
             Self::NoSuchAccount
             | Self::AccountExists
             | Self::TooManyAliases
+            | Self::UnusableAddress
             | Self::AccountNotActive
             | Self::AccountState
             | Self::AddressTaken
@@ -390,6 +432,12 @@ impl Rejection {
     }
 }
 
+impl From<Outage> for StoreError {
+    fn from(outage: Outage) -> Self {
+        Self::Unavailable(outage)
+    }
+}
+
 impl From<ReachedLimit> for StoreError {
     fn from(limit: ReachedLimit) -> Self {
         Self::Limit(limit)
@@ -413,19 +461,13 @@ impl StoreError {
     /// Returns [`Unavailable`](Self::Unavailable) with a fixed cause.
     #[must_use]
     pub const fn unavailable(cause: &'static str) -> Self {
-        Self::Unavailable(Cow::Borrowed(cause))
+        Self::Unavailable(Outage::Described(Cow::Borrowed(cause)))
     }
 
     /// Returns [`Limit`](Self::Limit) with a fixed description of the limit.
     #[must_use]
     pub const fn limit(limit: &'static str) -> Self {
         Self::Limit(ReachedLimit::Described(Cow::Borrowed(limit)))
-    }
-
-    /// Returns whether this is [`Unavailable`](Self::Unavailable) with exactly this cause.
-    #[must_use]
-    pub fn has_cause(&self, cause: &str) -> bool {
-        matches!(self, Self::Unavailable(own) if own == cause)
     }
 
     /// Returns the error class.

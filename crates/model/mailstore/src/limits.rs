@@ -112,5 +112,7 @@ pub const TEAM_TARGETS_MAX: usize = 1_000;
 pub const FORWARD_TARGETS_MAX: usize = 10;
 /// Maximum number of queued webhook events per account. Beyond it, the oldest are dropped.
 pub const WEBHOOK_EVENTS_MAX: u32 = 10_000;
-/// Maximum total size of those events, in bytes. Only events with many scattered UIDs reach it.
+/// Maximum number of UID ranges in one event, whose JSON then has at most 12 kB of them.
+pub const WEBHOOK_EVENT_RANGES_MAX: usize = 500;
+/// Maximum total size of an account's queued events, in bytes. Only events with many scattered UIDs reach it.
 pub const WEBHOOK_BYTES_MAX: u64 = 8 * 1024 * 1024;

@@ -98,6 +98,38 @@ impl Default for LoginRules {
     }
 }
 
+/// A change of some login rules. The others keep their values, also under concurrent changes.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RulesChange {
+    /// The new values of the rules that are not kept.
+    pub rules: LoginRules,
+    /// Whether the protocols stay as they are.
+    pub keeps_protocols: bool,
+    /// Whether the networks do.
+    pub keeps_networks: bool,
+}
+
+impl From<LoginRules> for RulesChange {
+    fn from(rules: LoginRules) -> Self {
+        Self {
+            rules,
+            ..Self::default()
+        }
+    }
+}
+
+impl RulesChange {
+    /// Returns the rules after the change.
+    #[must_use]
+    pub fn applied_to(&self, old: &LoginRules) -> LoginRules {
+        let source = |is_kept| if is_kept { old } else { &self.rules };
+        LoginRules {
+            protocols: source(self.keeps_protocols).protocols,
+            networks: source(self.keeps_networks).networks.clone(),
+        }
+    }
+}
+
 /// The rule that a login violates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LoginRule {
@@ -191,6 +223,8 @@ pub struct AppPassword {
 pub enum LoginChange {
     /// Replaces the rules. If they differ, all sessions end, and clients that are still allowed log in again.
     SetRules(LoginRules),
+    /// Like [`SetRules`](Self::SetRules), for some of the rules.
+    ChangeRules(RulesChange),
     /// Adds an app password.
     AddAppPassword(NewAppPassword),
     /// Records a login with an app password.

@@ -328,16 +328,24 @@ pub enum OutgoingCommand {
         /// A failure DSN to queue for the sender.
         report: Option<Box<OutgoingMail>>,
     },
+    /// Moves recipients to a new entry, such as one on another route.
+    Requeue {
+        /// The mail that has them now.
+        number: OutgoingNumber,
+        /// The new mail, with those recipients.
+        mail: Box<OutgoingMail>,
+    },
 }
 
 impl OutgoingCommand {
     /// Returns the blobs of the mail that the command queues.
     pub fn new_blobs(&self) -> impl Iterator<Item = BlobId> {
-        let report = match self {
+        let queued = match self {
             Self::RecordAttempt { .. } | Self::Retry(_) => None,
             Self::Settle { report, .. } => report.as_ref(),
+            Self::Requeue { mail, .. } => Some(mail),
         };
-        report.into_iter().flat_map(|mail| mail.blobs())
+        queued.into_iter().flat_map(|mail| mail.blobs())
     }
 }
 

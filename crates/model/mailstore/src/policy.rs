@@ -25,6 +25,9 @@ pub struct EntryPolicy {
     pub events: EventKinds,
     /// Whether the end of a hold on the outgoing queue is recorded, as from feature level 12 on.
     pub records_release: bool,
+    /// Whether the webhook follows the rules of feature level 12: large events are split, refusals and changes without an event are
+    /// reported, and no event delays a purge.
+    pub has_complete_events: bool,
 }
 
 /// Who caused an entry.
@@ -62,6 +65,7 @@ impl EntryPolicy {
             has_wide_limits: self.has_wide_limits,
             events: self.events,
             records_release: self.records_release,
+            has_complete_events: self.has_complete_events,
         }
     }
 }

@@ -24,7 +24,7 @@ pub use admin::{
 };
 pub use content::{BlobUpload, Packer, Piece, StoredBlob, push_content, store_content};
 pub use delivery::{
-    BackendDelivery, BackendMail, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
+    Acceptance, BackendDelivery, BackendMail, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     DeliveryUpload, MessageKey, MtaDirectory, Overlap, Recipient, RecipientRefusal,
 };
 pub use export::{Export, ExportQuery, ExportedMessage};

@@ -36,7 +36,7 @@ pub enum EventKind {
     MailboxDelete,
     /// A mailbox was renamed.
     MailboxRename,
-    /// The account has reached its quota.
+    /// The account has reached its quota, or a message was refused because of it.
     QuotaExceed,
     /// It is below its quota again.
     QuotaWithin,
@@ -166,9 +166,21 @@ pub struct EventQueue {
     pub bytes: u64,
     /// The dropped events, until the receiver has been told of them.
     pub lost: Option<LostEvents>,
+    /// The changes that have no event, such as an import, until the receiver has been told of them.
+    pub unreported: Option<LostEvents>,
+    /// Whether the last event of the quota is [`EventKind::QuotaExceed`].
+    pub is_over_quota: bool,
 }
 
-/// Events that were dropped from a queue.
+impl EventQueue {
+    /// Returns whether the receiver has been told everything.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.waiting == 0 && self.lost.is_none() && self.unreported.is_none()
+    }
+}
+
+/// Events that the receiver does not get. It is told to read the account again instead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LostEvents {
     /// How many. The receiver may have some of them, if their acknowledgement was not committed yet.
@@ -179,11 +191,13 @@ pub struct LostEvents {
     pub time: Timestamp,
 }
 
-/// Commands on the queue. Both are idempotent.
+/// Commands on the queue. All are idempotent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WebhookCommand {
     /// Removes the events up to this one, which the receiver has.
     Acknowledge(EventNumber),
     /// Drops the events from before this time.
     Expire(Timestamp),
+    /// Reports that a message was refused because of the quota, before it had an entry.
+    ReportRefusal,
 }

@@ -8,12 +8,13 @@ use axum::extract::{Path, State};
 use axum::http::header::LOCATION;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
-use mailstore::account::{AccountState, QuotaLimits};
+use mailstore::account::AccountState;
 use mailstore::address::Address;
 use mailstore::forwarding::ForwardingError;
 use mailstore::login::LoginRules;
 use mailstore::ports::{AccountAdd, AccountSelector, Administration};
 use mailstore::query::AccountInfo;
+use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
@@ -84,10 +85,13 @@ fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
     let AccountState::Removed { purge_after } = info.account.state else {
         return Ok(info);
     };
-    let detail = format!(
-        "the account was removed, and can be restored until {}",
-        Time::from(purge_after).0
-    );
+    let detail = match purge_after == Timestamp(0) {
+        true => "the account is being purged".to_owned(),
+        false => format!(
+            "the account was removed; its retention period lasts until {}",
+            Time::from(purge_after).0
+        ),
+    };
     Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail))
 }
 
@@ -135,7 +139,7 @@ async fn create_account(
         secret: input::secret(new.password, new.password_hash)?,
         limits: new
             .quota
-            .map(|quota| quota.over(QuotaLimits::default()))
+            .map(|quota| quota.change().map(|change| change.limits))
             .transpose()?,
         login_rules: LoginRules::default(),
         idempotency_key: idempotency_key(&headers)?,
@@ -178,9 +182,16 @@ async fn delete_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> R
 
 /// Restore a removed account
 #[utoipa::path(post, path = "/v1/accounts/{account}/restore", tag = "accounts", params(AccountPath),
-    responses((status = 204, description = "The account is back.")))]
+    responses((status = 204, description = "The account is back, or was not removed.")))]
 async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
-    ports.account_restore(&path.selector()?).await?;
+    let account = path.selector()?;
+    match ports.account_restore(&account).await {
+        // The request is repeated, or the retention period is over.
+        Err(StoreError::Rejected(Rejection::AccountState | Rejection::NoSuchAccount)) => {
+            existing(&ports, &account).await.map(drop)?
+        }
+        restored => restored?,
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -235,19 +246,13 @@ async fn rename_account(
 #[utoipa::path(patch, path = "/v1/accounts/{account}/quota", tag = "accounts", params(AccountPath),
     request_body = Quota, responses((status = 200, description = "The new quota.", body = Quota)))]
 async fn update_quota(
-    State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,
     Path(path): Path<AccountPath>,
-    Body(change): Body<Quota>,
+    Body(quota): Body<Quota>,
 ) -> Result<Json<Quota>, Problem> {
-    let account = path.selector()?;
-    let _lock = shared
-        .locks
-        .lock(existing(&ports, &account).await?.account.id)
-        .await;
-    let limits = change.over(existing(&ports, &account).await?.account.limits)?;
-    ports.account_set_limits(&account, limits).await?;
-    Ok(Json(limits.into()))
+    let account = AccountSelector::Id(existing(&ports, &path.selector()?).await?.account.id);
+    ports.account_set_limits(&account, quota.change()?).await?;
+    Ok(Json(ports.account_show(&account).await?.account.limits.into()))
 }
 
 /// Add an alias

@@ -6,7 +6,6 @@ use axum::http::StatusCode;
 use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, future};
-use mailstore::account::QuotaLimits;
 use mailstore::domain::{self, DomainChange, DomainError, DomainField, DomainName, DomainSettings, Hosting};
 use mailstore::ports::TenantAdministration;
 use mailstore::sharing::SharingPolicy;
@@ -172,7 +171,7 @@ impl DomainUpdate {
             .flatten()
             .map(|name| input::domain("alias_of", &name));
         let settings = DomainSettings {
-            default_limits: quota.over(QuotaLimits::default())?,
+            default_limits: quota.change()?.limits,
             accounts_max: self.accounts_max.flatten(),
             assigned_bytes_max: self.assigned_bytes_max.flatten(),
             is_suspended: self.suspended.unwrap_or_default(),
@@ -228,10 +227,7 @@ async fn create_domain(
     let name = DomainName::for_new_domain(&new.name).ok_or_else(|| input::not_a_domain("name"))?;
     let alias_of = new.alias_of.map(|name| input::domain("alias_of", &name));
     let settings = DomainSettings {
-        default_limits: new
-            .default_quota
-            .unwrap_or_default()
-            .over(QuotaLimits::default())?,
+        default_limits: new.default_quota.unwrap_or_default().change()?.limits,
         accounts_max: new.accounts_max,
         assigned_bytes_max: new.assigned_bytes_max,
         is_suspended: false,

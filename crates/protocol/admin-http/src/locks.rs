@@ -1,4 +1,4 @@
-//! Serializes this node's requests that read an account and then change it.
+//! Serializes this node's requests that create the same account.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 

@@ -135,6 +135,7 @@ impl From<Rejection> for Problem {
             }
             Rejection::Forwarding(ForwardingError::TooManyTargets | ForwardingError::NoTargets)
             | Rejection::Secret
+            | Rejection::UnusableAddress
             | Rejection::Name(_) => return Self::invalid(rejection.to_string()),
             _ => (conflict, "conflict"),
         };

@@ -1,5 +1,7 @@
 //! Team addresses.
 
+use std::collections::BTreeSet;
+
 use admin_access::Guard;
 use axum::Json;
 use axum::extract::{Path, Query};
@@ -8,7 +10,8 @@ use axum::http::header::LOCATION;
 use axum::response::IntoResponse;
 use futures::TryStreamExt;
 use mailstore::account::AccountState;
-use mailstore::forwarding::TargetChange;
+use mailstore::address::Address;
+use mailstore::forwarding::{TargetChange, Targets};
 use mailstore::limits::TEAM_TARGETS_MAX;
 use mailstore::ports::{AccountSelector, Administration, ForwardingAdministration};
 use mailstore::query::AccountInfo;
@@ -95,6 +98,19 @@ impl From<AccountInfo> for Team {
     }
 }
 
+impl Team {
+    /// Returns whether an administrator has given it these targets and no others.
+    fn has_exactly(&self, targets: &Targets) -> bool {
+        let own: BTreeSet<_> = self
+            .targets
+            .iter()
+            .chain(&self.inactive)
+            .map(String::as_str)
+            .collect();
+        !self.from_source && own == targets.iter().map(Address::as_str).collect()
+    }
+}
+
 async fn shown(ports: &Guard, team: &AccountSelector) -> Result<Team, Problem> {
     let info = ports.account_show(team).await.map_err(problem)?;
     let is_team = info.account.is_team() && !matches!(info.account.state, AccountState::Removed { .. });
@@ -121,19 +137,25 @@ pub(crate) fn routes() -> Routes {
 
 /// Create a team address
 #[utoipa::path(post, path = "/v1/teams", tag = "teams", request_body = NewTeam,
-    responses((status = 201, description = "The team address.", body = Team)))]
+    responses(
+        (status = 201, description = "The new team address.", body = Team),
+        (status = 200, description = "The team address already exists with exactly these targets.", body = Team)))]
 async fn create_team(Admin(ports): Admin, Body(new): Body<NewTeam>) -> Result<impl IntoResponse, Problem> {
-    let (address, targets) = (
-        input::new_address("address", &new.address)?,
-        input::targets("targets", &new.targets, TEAM_TARGETS_MAX)?,
-    );
-    let id = ports.team_add(address, targets).await?;
-    let team = shown(&ports, &AccountSelector::Id(id)).await?;
-    Ok((
-        StatusCode::CREATED,
-        [(LOCATION, format!("/v1/teams/{id}"))],
-        Json(team),
-    ))
+    let address = input::new_address("address", &new.address)?;
+    let targets = input::targets("targets", &new.targets, TEAM_TARGETS_MAX)?;
+    let (status, team) = match ports.team_add(address.clone(), targets.clone()).await {
+        Ok(id) => (
+            StatusCode::CREATED,
+            shown(&ports, &AccountSelector::Id(id)).await?,
+        ),
+        Err(taken @ StoreError::Rejected(Rejection::AddressTaken)) => {
+            let existing = shown(&ports, &AccountSelector::Address(address)).await;
+            let same = existing.ok().filter(|team| team.has_exactly(&targets));
+            (StatusCode::OK, same.ok_or(taken)?)
+        }
+        Err(error) => return Err(error.into()),
+    };
+    Ok((status, [(LOCATION, format!("/v1/teams/{}", team.id))], Json(team)))
 }
 
 /// Show a team address

@@ -1,6 +1,6 @@
 //! The JSON objects that several operations share.
 
-use mailstore::account::{AccountState, QuotaLimits};
+use mailstore::account::{AccountState, QuotaChange, QuotaLimits};
 use mailstore::login::{AppPassword as StoredAppPassword, Protocols};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
@@ -70,17 +70,22 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
-    pub(crate) fn over(&self, before: QuotaLimits) -> Result<QuotaLimits, Problem> {
+    pub(crate) fn change(&self) -> Result<QuotaChange, Problem> {
         // Other servers read 0 as unlimited.
         if [self.storage_bytes, self.messages, self.mailboxes].contains(&Some(Some(0))) {
             return Err(Problem::invalid(
                 "a quota of 0 would refuse all mail; send null for no limit",
             ));
         }
-        Ok(QuotaLimits {
-            storage_bytes: self.storage_bytes.unwrap_or(before.storage_bytes),
-            messages: self.messages.unwrap_or(before.messages),
-            mailboxes: self.mailboxes.unwrap_or(before.mailboxes),
+        Ok(QuotaChange {
+            limits: QuotaLimits {
+                storage_bytes: self.storage_bytes.flatten(),
+                messages: self.messages.flatten(),
+                mailboxes: self.mailboxes.flatten(),
+            },
+            keeps_storage: self.storage_bytes.is_none(),
+            keeps_messages: self.messages.is_none(),
+            keeps_mailboxes: self.mailboxes.is_none(),
         })
     }
 }

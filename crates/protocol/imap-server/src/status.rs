@@ -105,6 +105,7 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
         | Rejection::ScriptTooLarge
         | Rejection::TooManyScripts
         | Rejection::TooManyAliases
+        | Rejection::UnusableAddress
         | Rejection::AppPassword(_)
         | Rejection::DecisionConflict
         | Rejection::OutgoingQueueFull => (ResponseCode::ServerBug, "Internal error"),

@@ -126,6 +126,7 @@ impl Status {
             | Rejection::ScriptTooLarge
             | Rejection::TooManyScripts
             | Rejection::TooManyAliases
+            | Rejection::UnusableAddress
             | Rejection::AppPassword(_)
             | Rejection::DecisionConflict
             | Rejection::ImapSieveQueueFull

@@ -91,7 +91,9 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
         .with_near(near.into_iter().collect());
     let defaults = options::accounts::defaults(settings)
         .map_err(|error| Failure::new(Exit::Config, format!("settings: `account.mailboxes`: {error}")))?;
-    Ok(AccountRouter::new(router, defaults).with_delimiters(options::lmtp::subaddresses(settings)))
+    Ok(AccountRouter::new(router, defaults)
+        .with_delimiters(options::lmtp::subaddresses(settings))
+        .with_master_separator(options::logins::names(settings).master_separator))
 }
 
 /// Returns a task that updates a router on each topology change, until the sender is dropped.

@@ -83,7 +83,7 @@ fn credentials(of: &DestinationSettings<'_>) -> Result<S3Credentials, Failure> {
     if let (Some(key_id), (key, Some(file))) = (of.s3_key_id, of.s3_secret_file) {
         return Ok(S3Credentials {
             key_id: key_id.to_owned(),
-            secret: read_secret(key, file)?.expose().clone().into(),
+            secret: read_secret(key, file)?.expose().trim().to_owned().into(),
             token: None,
         });
     }

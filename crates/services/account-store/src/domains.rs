@@ -45,4 +45,15 @@ impl AccountStore {
             .assign_quota(&account, limits, MemberCheck::Limits)
             .await
     }
+
+    /// Records the committed quota of an account of this node in its domain. If that fails, the next reconciliation does it.
+    pub async fn settle_quota(&self, account: AccountId) {
+        let settled = async {
+            let address = self.read_account(account, tables::account).await?.address;
+            self.router()?.settle_member(account, &address).await
+        };
+        if let Err(error) = Box::pin(settled).await {
+            tracing::debug!(%account, %error, "failed to record a quota in its domain");
+        }
+    }
 }

@@ -91,9 +91,9 @@ fn required_level(command: &Command) -> FeatureLevel {
             ImapSieveCommand::ScriptDecision(_) | ImapSieveCommand::Settle { .. } => FeatureLevel::SCRIPTS,
         },
         Command::Import(command) => needed_for_imports(command),
-        Command::Outgoing(OutgoingCommand::Settle {
-            report: Some(mail), ..
-        }) if is_local_forward(mail) => FeatureLevel::IDENTITIES,
+        Command::Outgoing(OutgoingCommand::Requeue { mail, .. }) if is_local_forward(mail) => {
+            FeatureLevel::IDENTITIES
+        }
         Command::Script(
             ScriptCommand::Put { .. }
             | ScriptCommand::Delete { .. }
@@ -103,7 +103,8 @@ fn required_level(command: &Command) -> FeatureLevel {
         | Command::Outgoing(
             OutgoingCommand::RecordAttempt { .. }
             | OutgoingCommand::Retry(_)
-            | OutgoingCommand::Settle { .. },
+            | OutgoingCommand::Settle { .. }
+            | OutgoingCommand::Requeue { .. },
         )
         | Command::Undelete(
             UndeleteCommand::Keep { .. }
@@ -129,6 +130,9 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         AccountCommand::Forwarding(command) => needed_for_forwarding(command),
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })
+        | AccountCommand::ChangeLimits(_)
+        | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_))
+        | AccountCommand::Webhook(WebhookCommand::ReportRefusal)
         | AccountCommand::Numbering(NumberingCommand::SkipAhead | NumberingCommand::RestoreIds { .. }) => {
             FeatureLevel::IDENTITIES
         }

@@ -24,6 +24,7 @@ mod options;
 mod pack_map;
 mod propose;
 mod read;
+mod refusals;
 mod sessions;
 mod staging;
 mod store;

@@ -150,6 +150,7 @@ impl AccountStore {
             EntryPolicy {
                 has_wide_limits,
                 records_release: level >= FeatureLevel::IDENTITIES,
+                has_complete_events: level >= FeatureLevel::IDENTITIES,
                 events: if has_wide_limits {
                     policy.events
                 } else {
@@ -274,6 +275,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::AddAlias(_)
         | AccountCommand::RemoveAlias(_)
         | AccountCommand::SetLimits(_)
+        | AccountCommand::ChangeLimits(_)
         | AccountCommand::Remove { .. }
         | AccountCommand::Restore
         | AccountCommand::Purge

@@ -35,6 +35,7 @@ pub struct AccountRouter {
 struct SiteRules {
     defaults: AccountDefaults,
     delimiters: Delimiters,
+    master_separator: Option<char>,
 }
 
 impl AccountRouter {
@@ -44,6 +45,7 @@ impl AccountRouter {
         let rules = SiteRules {
             defaults,
             delimiters: Delimiters::default(),
+            master_separator: None,
         };
         Self {
             router,
@@ -56,6 +58,13 @@ impl AccountRouter {
     #[must_use]
     pub fn with_delimiters(mut self, delimiters: Delimiters) -> Self {
         Arc::make_mut(&mut self.rules).delimiters = delimiters;
+        self
+    }
+
+    /// Sets the character that separates a user from a master user in a login name.
+    #[must_use]
+    pub fn with_master_separator(mut self, separator: Option<char>) -> Self {
+        Arc::make_mut(&mut self.rules).master_separator = separator;
         self
     }
 
@@ -79,6 +88,10 @@ impl AccountRouter {
 
     pub(crate) fn account_defaults(&self) -> &AccountDefaults {
         &self.rules.defaults
+    }
+
+    pub(crate) fn master_separator(&self) -> Option<char> {
+        self.rules.master_separator
     }
 
     pub(crate) fn delimiters(&self) -> &Delimiters {

@@ -27,6 +27,9 @@ use crate::AccountRouter;
 /// The MODSEQ of a newly created account.
 const NEW: ModSeq = ModSeq(1);
 
+/// Maximum length of a new address, in bytes: no longer one fits into a path (RFC 5321 §4.5.3.1.3).
+const NEW_ADDRESS_BYTES_MAX: usize = 254;
+
 /// Number of bytes of an account id that an idempotency key determines.
 const KEYED_ID_BYTES: usize = 8;
 
@@ -62,7 +65,26 @@ fn expected_state(address: &Address, info: &AccountInfo) -> Option<AddressState>
     known.find_map(|(known, state)| (known == address).then_some(state))
 }
 
+/// Refuses an address at which no mail could arrive.
+pub(crate) fn check_new_address(address: &Address) -> Result<(), Rejection> {
+    match address.as_str().len() > NEW_ADDRESS_BYTES_MAX {
+        true => Err(Rejection::UnusableAddress),
+        false => Ok(()),
+    }
+}
+
 impl AccountRouter {
+    /// Like [`check_new_address`], and refuses a name that a login would split in two.
+    pub(crate) fn check_new_login(&self, address: &Address) -> Result<(), Rejection> {
+        match self
+            .master_separator()
+            .is_some_and(|separator| address.as_str().contains(separator))
+        {
+            true => Err(Rejection::UnusableAddress),
+            false => check_new_address(address),
+        }
+    }
+
     pub(crate) async fn propose_address(
         &self,
         address: &Address,

@@ -7,16 +7,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::ready;
 use futures::{StreamExt, TryStreamExt};
-use mailstore::account::{AccountState, NewAccount, QuotaLimits};
+use mailstore::account::{AccountState, NewAccount, QuotaChange};
 use mailstore::address::{Address, AddressState};
 use mailstore::backend::BackendChange;
 use mailstore::border::{AccountMarks, Agent, BorderCommand, BorderError};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
 use mailstore::domain::{Member, MemberCheck};
-use mailstore::forwarding::ForwardingError;
 use mailstore::ids::{MailboxId, SessionId};
 use mailstore::links::Link;
-use mailstore::login::{AppPasswordName, LoginRules, ProtocolSwitch, Protocols};
+use mailstore::login::{AppPasswordName, LoginChange, ProtocolSwitch, Protocols, RulesChange};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
@@ -33,7 +32,7 @@ use mailstore::{AccountId, GroupId, Rejection, Reply, StoreError};
 use zeroize::Zeroizing;
 
 use crate::AccountRouter;
-use crate::addresses::{AccountCreation, addresses_of, key_mark, passthrough_command};
+use crate::addresses::{AccountCreation, addresses_of, check_new_address, key_mark, passthrough_command};
 
 impl AccountRouter {
     /// Returns an account without looking up its targets.
@@ -57,6 +56,7 @@ impl Administration for AccountRouter {
             login_rules,
             idempotency_key,
         } = add;
+        self.check_new_login(&address)?;
         let key = idempotency_key.as_deref();
         let addition = match key {
             None => self.prepare_creation(&address).await?,
@@ -144,6 +144,9 @@ impl Administration for AccountRouter {
         keeps_links: bool,
     ) -> Result<(), StoreError> {
         let before = self.stored_account(selector).await?;
+        if address != before.account.address {
+            self.check_new_login(&address)?;
+        }
         self.check_not_imposed(&before, true).await?;
         if !keeps_links {
             let targets = self.check_crossing(&before, &address, &[]).await?;
@@ -163,6 +166,7 @@ impl Administration for AccountRouter {
     }
 
     async fn alias_add(&self, account: &AccountSelector, alias: Address) -> Result<(), StoreError> {
+        check_new_address(&alias)?;
         self.add_alias(account, alias).await
     }
 
@@ -198,7 +202,7 @@ impl Administration for AccountRouter {
         let Some(info) = self.existing_account(account).await? else {
             return Ok(purge_after);
         };
-        self.release(&info.account.address, account).await?;
+        self.settle_member(account, &info.account.address).await?;
         if retention.is_zero() {
             self.purge(&info).await?;
         }
@@ -232,7 +236,7 @@ impl Administration for AccountRouter {
         for (address, state) in addresses_of(&info) {
             self.take_address(address, account, state).await?;
         }
-        Ok(())
+        self.settle_member(account, address).await
     }
 
     async fn account_purge(&self, account: &AccountSelector) -> Result<(), StoreError> {
@@ -256,38 +260,20 @@ impl Administration for AccountRouter {
     async fn account_set_limits(
         &self,
         account: &AccountSelector,
-        limits: QuotaLimits,
+        change: QuotaChange,
     ) -> Result<(), StoreError> {
-        let info = self.stored_account(account).await?;
-        if info.account.is_team() {
-            return Err(ForwardingError::IsTeam.into());
-        }
-        let (account, size) = (&info.account, |limits: QuotaLimits| {
-            limits.storage_bytes.unwrap_or(u64::MAX)
-        });
-        if limits.storage_bytes != account.limits.storage_bytes {
-            let set_by_source = self.values_from_source(&info).await?.quota_bytes;
-            if set_by_source.is_some_and(|bytes| bytes != limits.storage_bytes.unwrap_or(0)) {
-                return Err(BorderError::SetBySource.into());
-            }
-        }
-        let is_reduction = size(limits) < size(account.limits);
-        if !is_reduction {
-            self.assign_quota(account, limits, MemberCheck::Limits).await?;
-        }
-        self.propose_account(account.id, AccountCommand::SetLimits(limits))
-            .await?;
-        // Only now is it known how much the account has stored under the old quota.
-        if is_reduction && let Some(now) = self.existing_account(account.id).await? {
-            self.assign_quota(&now.account, now.account.limits, MemberCheck::Nothing)
-                .await?;
-        }
-        Ok(())
+        self.change_quota(&self.stored_account(account).await?, change)
+            .await
     }
 
-    async fn account_allow(&self, account: &AccountSelector, rules: LoginRules) -> Result<(), StoreError> {
-        let account = self.select(account).await?;
-        self.set_login_rules(account, rules).await
+    async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError> {
+        let info = self.stored_account(account).await?;
+        let change = match self.has_identities(&info.account.address).await? {
+            true => LoginChange::ChangeRules(change),
+            // Below feature level 12, an entry can only replace all rules.
+            false => LoginChange::SetRules(change.applied_to(&info.login_rules)),
+        };
+        self.change_login(info.account.id, change).await
     }
 
     async fn account_switch_protocols(

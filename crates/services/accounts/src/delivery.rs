@@ -81,6 +81,7 @@ fn rejected(rejection: &Rejection) -> RecipientRefusal {
         | Rejection::ScriptTooLarge
         | Rejection::TooManyScripts
         | Rejection::TooManyAliases
+        | Rejection::UnusableAddress
         | Rejection::AppPassword(_)
         | Rejection::DecisionConflict
         | Rejection::OutgoingQueueFull

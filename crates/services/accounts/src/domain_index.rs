@@ -37,6 +37,8 @@ pub(crate) fn in_rounds<T>(
 }
 /// Accounts that are indexed together after an upgrade, with one entry for each of their domains.
 const BATCH_ACCOUNTS: usize = 4_096;
+/// An account that keeps changing for longer is left to [`AccountRouter::reconcile_domain`].
+const SETTLING_ROUNDS_MAX: usize = 8;
 /// Upper bound on the duration of an operation on an account, including clock skew.
 pub(crate) const OPERATION_TIME_MAX: Duration = Duration::from_mins(5);
 
@@ -119,6 +121,33 @@ impl AccountRouter {
             }
             None => Ok(()),
         }
+    }
+
+    /// Gives an account the entry that its committed state calls for, after a change that may have overlapped with others. The
+    /// domain of `former` may list it. The account is read again after each write, so the last writer leaves the right entry.
+    ///
+    /// # Errors
+    /// If the group of the account or of its domain is unavailable.
+    pub async fn settle_member(&self, account: AccountId, former: &Address) -> Result<(), StoreError> {
+        let (mut listed_in, mut written) = (DomainName::of(former), None);
+        for _ in 0..SETTLING_ROUNDS_MAX {
+            let info = self.existing_account(account).await?;
+            let entry = info.and_then(|info| Member::of(&info.account));
+            if written.as_ref() == Some(&entry) {
+                break;
+            }
+            let domain = entry.as_ref().map(|(name, _)| name.clone());
+            if let Some(left) = listed_in.filter(|name| Some(name) != domain.as_ref()) {
+                self.change_members(release(left, account, MemberCheck::Nothing))
+                    .await?;
+            }
+            if let Some((name, member)) = entry.clone() {
+                self.change_members(admission(name, vec![member], MemberCheck::Nothing))
+                    .await?;
+            }
+            (listed_in, written) = (domain, Some(entry));
+        }
+        Ok(())
     }
 
     /// Gives an admitted account the policy of its domain, unless its `own` has the same effect. Later changes reach it through the

@@ -17,11 +17,13 @@ use mailstore::target::{BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 
 use crate::AccountRouter;
+use crate::addresses::check_new_address;
 use crate::targets::{FoundTarget, Reach};
 
 #[async_trait]
 impl ForwardingAdministration for AccountRouter {
     async fn team_add(&self, address: Address, targets: Targets) -> Result<AccountId, StoreError> {
+        check_new_address(&address)?;
         if targets.is_empty() {
             return Err(ForwardingError::NoTargets.into());
         }

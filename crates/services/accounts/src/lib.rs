@@ -23,6 +23,7 @@ mod logins;
 mod migration;
 mod mta_directory;
 mod provisioning;
+mod quota;
 mod recipients;
 mod rename;
 mod restoration;

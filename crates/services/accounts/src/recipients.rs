@@ -324,7 +324,7 @@ impl AccountRouter {
             account,
             |node| async move { node.check_delivery(account, size).await },
         );
-        Ok((None, checked.await?))
+        Ok((None, checked.await?.passes_on))
     }
 }
 

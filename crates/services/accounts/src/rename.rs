@@ -45,7 +45,8 @@ impl AccountRouter {
         for former in former.filter(|former| **former != address) {
             Box::pin(self.settle(account, former)).await?;
         }
-        Ok(())
+        // It was admitted with the quota that it had before.
+        Box::pin(self.settle_member(account, &address)).await
     }
 
     async fn change_address_recorded(&self, before: &AccountInfo, to: &Address) -> Result<(), StoreError> {

@@ -3,7 +3,7 @@
 use mailstore::AccountId;
 use mailstore::domain::Hosting;
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::ports::{Recipient, RecipientRefusal};
+use mailstore::ports::{Acceptance, Recipient, RecipientRefusal};
 
 use crate::AccountRouter;
 use crate::delivery::refusal;
@@ -86,11 +86,11 @@ impl AccountRouter {
         }
     }
 
-    /// Checks that an account accepts mail. Returns whether it passes mail on, or `None` if a backend serves it.
+    /// Checks that an account accepts mail. Returns `None` if a backend serves it.
     ///
     /// # Errors
     /// Why it does not.
-    pub async fn check_account(&self, account: AccountId) -> Result<Option<bool>, RecipientRefusal> {
+    pub async fn check_account(&self, account: AccountId) -> Result<Option<Acceptance>, RecipientRefusal> {
         let checked = self.at_leader(account, |node| async move {
             match node.delivery_backend(account).await? {
                 Some(_) => Ok(None),

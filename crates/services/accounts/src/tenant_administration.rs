@@ -73,6 +73,13 @@ impl TenantAdministration for AccountRouter {
         change: DomainChange,
     ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
         let domain = self.domain_show(&change.name).await?;
+        let mut settings = domain.settings.clone();
+        change.apply_to(&mut settings);
+        let suspends = change.fields.contains(&DomainField::Suspended) && settings.is_suspended;
+        // It has no accounts, so that would have no effect.
+        if suspends && settings.alias_of.is_some() {
+            return Err(DomainError::IsAlias.into());
+        }
         if let Some(target) = change
             .settings
             .alias_of

@@ -40,7 +40,7 @@ macro_rules! guarded {
 mailstore::administration_calls!(guarded {
     by administration;
 
-    account_add(add) = logged(Provision, New(&add.address)).with_any(add.limits.map(describe_limits));
+    account_add(add) = logged(Provision, New(&add.address)).with_any(add.limits.map(|limits| describe_limits(limits.into())));
     account_list() = quiet(View, Target::Site);
     account_show(account) = quiet(View, Account(account)).or_owner();
     account_set_secret(account, secret) = logged(Support, Account(account)).or_owner();
@@ -57,9 +57,9 @@ mailstore::administration_calls!(guarded {
     account_restore(account) = logged(Provision, Account(account));
     account_purge(account) = logged(Site, Account(account));
     account_change_backend(account, change) = logged(Site, Account(account)).with(format!("{change:?}"));
-    account_set_limits(account, limits) = logged(Provision, Account(account)).with(describe_limits(limits));
+    account_set_limits(account, change) = logged(Provision, Account(account)).with(describe_limits(change));
     // It would also lift what the site has imposed.
-    account_allow(account, rules) = logged(Site, Account(account)).with(describe_rules(&rules));
+    account_allow(account, change) = logged(Site, Account(account)).with(describe_rules(&change));
     account_switch_protocols(account, switch) = logged(Provision, Account(account)).with(describe_switch(switch));
     // Unlike a new password, an app password would let the help desk read mail without the owner noticing.
     app_password_add(account, name, protocols) = logged(Provision, Account(account)).or_owner().with(name.as_str());

@@ -2,17 +2,25 @@
 
 use std::fmt::Display;
 
-use mailstore::account::QuotaLimits;
+use mailstore::account::QuotaChange;
 use mailstore::address::Address;
 use mailstore::domain::{DomainField, DomainSettings};
 use mailstore::forwarding::{Forward, TargetChange, Targets};
-use mailstore::login::{LoginRules, ProtocolSwitch};
+use mailstore::login::{ProtocolSwitch, RulesChange};
 use mailstore::ports::AclChange;
 
-pub(crate) fn describe_limits(limits: QuotaLimits) -> String {
-    let [bytes, messages, mailboxes] = [limits.storage_bytes, limits.messages, limits.mailboxes]
-        .map(|limit| limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string()));
-    format!("{bytes} bytes, {messages} messages, {mailboxes} mailboxes")
+pub(crate) fn describe_limits(change: QuotaChange) -> String {
+    let describe = |is_kept, limit: Option<u64>| match limit {
+        _ if is_kept => "unchanged".to_owned(),
+        None => "unlimited".to_owned(),
+        Some(limit) => limit.to_string(),
+    };
+    format!(
+        "{} bytes, {} messages, {} mailboxes",
+        describe(change.keeps_storage, change.limits.storage_bytes),
+        describe(change.keeps_messages, change.limits.messages),
+        describe(change.keeps_mailboxes, change.limits.mailboxes)
+    )
 }
 
 pub(crate) fn describe_domain(fields: &[DomainField], settings: &DomainSettings) -> String {
@@ -34,12 +42,13 @@ pub(crate) fn describe_domain(fields: &[DomainField], settings: &DomainSettings)
     pairs.collect::<Vec<_>>().join(", ")
 }
 
-pub(crate) fn describe_rules(rules: &LoginRules) -> String {
-    let protocols: Vec<_> = rules.protocols.names().collect();
+pub(crate) fn describe_rules(change: &RulesChange) -> String {
+    let unless = |is_kept, value| if is_kept { "unchanged".to_owned() } else { value };
+    let protocols: Vec<_> = change.rules.protocols.names().collect();
     format!(
-        "protocols [{}], networks {:?}",
-        protocols.join(", "),
-        rules.networks
+        "protocols {}, networks {}",
+        unless(change.keeps_protocols, format!("[{}]", protocols.join(", "))),
+        unless(change.keeps_networks, format!("{:?}", change.rules.networks))
     )
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use account_store::{AccountStore, tables};
 use accounts::AccountToProvision;
 use futures::future::BoxFuture;
-use mailstore::account::{Account, Credentials, QuotaLimits};
+use mailstore::account::{Account, Credentials, QuotaChange, QuotaLimits};
 use mailstore::address::{Address, AddressRecord, AddressState};
 use mailstore::border::{AccountMarks, SourceValues};
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -36,7 +36,7 @@ impl Provisioner {
     /// Looks a user up in the identity sources. An address that several users share names none.
     ///
     /// # Errors
-    /// [`ReachedLimit::SourceTimeout`], or an internal error if the user's data cannot be decoded.
+    /// [`ReachedLimit::SourceTimeout`], [`ReachedLimit::SharedAddress`], or an internal error if the user's data cannot be decoded.
     pub(crate) async fn look_up_in_sources(
         &self,
         query: &IdentityQuery,
@@ -46,7 +46,7 @@ impl Provisioner {
             Some(KnownUser {
                 profile: Some(shared),
                 ..
-            }) if !shared.members.is_empty() => Err(ReachedLimit::SourceTimeout.into()),
+            }) if !shared.members.is_empty() => Err(ReachedLimit::SharedAddress.into()),
             user => Ok(user),
         }
     }
@@ -193,7 +193,16 @@ impl Provisioner {
             storage_bytes,
             ..account.limits
         };
-        let command = Command::Account(AccountCommand::SetLimits(limits));
+        let change = QuotaChange {
+            limits,
+            keeps_storage: false,
+            keeps_messages: true,
+            keeps_mailboxes: true,
+        };
+        let command = Command::Account(match self.store.feature_level() >= FeatureLevel::IDENTITIES {
+            true => AccountCommand::ChangeLimits(change),
+            false => AccountCommand::SetLimits(limits),
+        });
         let adapted = async {
             self.store.assign_quota(account.id, limits).await?;
             self.store
@@ -201,7 +210,7 @@ impl Provisioner {
                 .await
         };
         match Box::pin(adapted).await {
-            Ok(_) => {}
+            Ok(_) => self.store.settle_quota(account.id).await,
             Err(StoreError::Rejected(Rejection::Domain(error))) => {
                 tracing::warn!(account = %account.id, %error, "the domain refuses the quota from the identity source; the account keeps its own");
             }
@@ -349,7 +358,7 @@ impl Provisioner {
                 Ok(())
             };
             match followed {
-                Err(StoreError::Limit(ReachedLimit::SourceTimeout)) => Ok(()),
+                Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => Ok(()),
                 checked => checked,
             }
         })

@@ -13,10 +13,6 @@ use topology::FeatureLevel;
 
 use crate::provisioning::{NO_DOMAIN, Provisioner, has_address};
 
-/// Delivering to some of the users would lose the mail of the others.
-const INCOMPLETE: StoreError =
-    StoreError::limit("the identity source does not return all users of the alias");
-
 impl Provisioner {
     /// Returns the record of the team address for an alias that several users share, creating it if needed. Returns `None` for
     /// any other address, and while the source is unreachable.
@@ -29,7 +25,7 @@ impl Provisioner {
         }
         let members = match self.members(address).await {
             Ok(Some(members)) => members,
-            Err(error) if error == INCOMPLETE => return Err(error),
+            Err(error @ StoreError::Limit(ReachedLimit::IncompleteAlias)) => return Err(error),
             Ok(None) | Err(_) => return Ok(None),
         };
         let router = self.store.router()?;
@@ -95,7 +91,7 @@ impl Provisioner {
         }
         if shared.has_more_members {
             tracing::warn!(%address, users = shared.members.len(), "an alias has too many users, or the identity source does not return all of them; deferring its mail");
-            return Err(INCOMPLETE);
+            return Err(ReachedLimit::IncompleteAlias.into());
         }
         Ok(Some(shared.members.into_iter().collect()))
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use account_store::AccountStore;
 use futures::future::BoxFuture;
-use mailstore::ports::backup::{BackupProgress, BackupRequest, NO_BACKUPS};
-use mailstore::{GroupId, StoreError};
+use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::{GroupId, Outage, StoreError};
 use replicas::Replicas;
 use tokio_util::sync::CancellationToken;
 
@@ -115,6 +115,6 @@ impl NodeBackups {
     }
 
     pub(crate) fn agent(&self) -> Result<&Arc<BackupAgent>, StoreError> {
-        self.agent.get().ok_or(StoreError::unavailable(NO_BACKUPS))
+        self.agent.get().ok_or(StoreError::Unavailable(Outage::NoBackups))
     }
 }

@@ -10,12 +10,13 @@ use futures::future::try_join_all;
 use futures::{SinkExt, StreamExt, stream};
 use mailstore::ports::backup::{
     BackedUpAccount, BackupFault, BackupList, BackupProgress, BackupQuery, BackupRequest, Backups,
-    ClusterBackups, GroupBackups, NO_SUCH_CLUSTER, RestoreProgress, RestoreRequest, VerifyStep,
+    ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
-use mailstore::{ClusterId, GroupId, Rejection, StoreError};
+use mailstore::{ClusterId, GroupId, Outage, Rejection, StoreError};
+use mailstore_engine::read;
 use topology::Epoch;
 
 use crate::error::store_error;
@@ -91,7 +92,7 @@ impl BackupService {
         };
         let mut all = own.clusters().await.map_err(store_error)?.into_iter();
         let found = all.find(|repository| repository.cluster() == other);
-        found.ok_or(StoreError::unavailable(NO_SUCH_CLUSTER))
+        found.ok_or(StoreError::Unavailable(Outage::NoSuchCluster))
     }
 
     pub(crate) fn as_of(&self, at: Option<PointInTime>) -> Option<Timestamp> {
@@ -169,8 +170,15 @@ impl Backups for BackupService {
         account: Option<&AccountSelector>,
     ) -> Result<BackupList, StoreError> {
         let repository = self.repository(from).await?;
+        let mut created = Timestamp(0);
         let groups = match account {
-            Some(account) => vec![self.find(&repository, account, None).await?.1.group],
+            Some(account) => {
+                let (_, found, _) = self.find(&repository, account, None).await?;
+                // A restored account may have older backups under the same ID.
+                let original = read::account(&found.rows)?.filter(|account| account.restoration.is_none());
+                created = original.map_or(created, |account| account.created);
+                vec![found.group]
+            }
             None => repository
                 .expected_groups(self.last_group(&repository))
                 .await
@@ -179,10 +187,20 @@ impl Backups for BackupService {
         let mut saved = Vec::with_capacity(groups.len());
         for group in groups {
             let overview = repository.group(group).overview().await.map_err(store_error)?;
+            let windows = overview
+                .pitr_windows
+                .into_iter()
+                .filter(|(_, until)| *until >= created);
             saved.push(GroupBackups {
                 group,
-                pitr_windows: overview.pitr_windows,
-                states: overview.states,
+                pitr_windows: windows
+                    .map(|(since, until)| (since.max(created), until))
+                    .collect(),
+                states: overview
+                    .states
+                    .into_iter()
+                    .filter(|state| *state >= created)
+                    .collect(),
                 accounts: overview.accounts,
                 messages: overview.messages,
                 bytes: overview.bytes,

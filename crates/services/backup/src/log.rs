@@ -132,7 +132,7 @@ impl GroupFiles {
     }
 
     pub(crate) async fn delete_segment(&self, line: Timeline, name: &SegmentName) -> Result<()> {
-        self.delete(&path(line, name)).await
+        self.delete(&path(line, name), "it is past the retention").await
     }
 }
 

@@ -371,7 +371,8 @@ impl GroupFiles {
             }
         }
         let count = paths.len() as u64;
-        let deletes = stream::iter(paths).map(|path| async move { self.delete(&path).await });
+        let deletes = stream::iter(paths)
+            .map(|path| async move { self.delete(&path, "its items are unused or repacked").await });
         deletes.buffer_unordered(REQUESTS_MAX).try_collect::<()>().await?;
         Ok(count)
     }

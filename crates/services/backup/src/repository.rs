@@ -361,11 +361,14 @@ impl GroupFiles {
     }
 
     /// Deletes a file. A missing file is not an error.
-    pub(crate) async fn delete(&self, name: &str) -> Result<()> {
+    pub(crate) async fn delete(&self, name: &str, reason: &str) -> Result<()> {
         let path = self.path(name);
         self.repository.check_mounted().await?;
         match self.repository.files.delete(&path).await {
-            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => {
+                tracing::info!(file = %path, reason, "deleted a backup file");
+                Ok(())
+            }
             Err(source) => Err(unreachable(path, source)),
         }
     }

@@ -218,6 +218,6 @@ impl GroupFiles {
     }
 
     pub(crate) async fn delete_run(&self, line: Timeline, name: &RunName) -> Result<()> {
-        self.delete(&path(line, name)).await
+        self.delete(&path(line, name), "it is past the retention").await
     }
 }

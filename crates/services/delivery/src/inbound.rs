@@ -22,7 +22,7 @@ use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::Overlap;
-use mailstore::ports::{DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
+use mailstore::ports::{Acceptance, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
 use mailstore_engine::read;
@@ -60,8 +60,8 @@ pub struct Inbound {
 
 impl Inbound {
     /// Checks that the account accepts a message of this size now, allowing for the quota grace. A message too large for
-    /// any account is rejected as such when it arrives. Returns whether the account passes mail on.
-    pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError> {
+    /// any account is rejected as such when it arrives.
+    pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError> {
         let size = size.min(self.message_bytes_max);
         let size = size.saturating_sub(self.grace_bytes);
         self.store
@@ -81,7 +81,7 @@ impl Inbound {
         let passes_on = self.passes_on(&owner, &forward);
         match accepted {
             Err(StoreError::Rejected(Rejection::OverQuota)) if passes_on && !forward.keeps_copy => {}
-            accepted => accepted?,
+            accepted => self.store.report_refusal(account, accepted).await?,
         }
         if owner.is_team()
             && let Ok(router) = self.store.router()
@@ -90,7 +90,7 @@ impl Inbound {
             tracing::info!(%account, "refusing mail for a team address that has no live target");
             return Err(Rejection::NoSuchAddress.into());
         }
-        Ok(passes_on)
+        Ok(Acceptance { passes_on })
     }
 
     /// Returns the backend that serves the account during a migration, if there is one.

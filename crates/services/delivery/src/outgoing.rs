@@ -32,6 +32,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
 use parking_lot::Mutex;
 use smarthost::{Connection, Smarthost, SmarthostError};
+use throttle::Backoff;
 use tls::{LogRate, LogThrottle};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -46,10 +47,8 @@ use crate::srs::SenderRewriting;
 const FOUND_MAX: usize = 64;
 /// How long an idle connection is kept open.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Initial backoff of a sender task that has no connection or no quorum; doubled on each failure.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Maximum backoff.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pause of a sender task that has no connection or no quorum.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// How long shutdown waits for outstanding SMTP replies. Without them, the next leader sends duplicates.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
@@ -267,7 +266,7 @@ impl Outbox {
                 let now = self.store.steady_now();
                 Some(QueueStatus {
                     lane: Lane::Main,
-                    due: now.after(PAUSE_MIN),
+                    due: now.after(BACKOFF.pause(0)),
                     waiting: 0,
                     oldest: now,
                 })
@@ -318,9 +317,8 @@ impl Outbox {
                 continue;
             };
             self.log_send_failure(&send_error);
-            let pause = PAUSE_MIN.saturating_mul(1 << failures.min(6));
+            let pause = tokio::time::sleep(BACKOFF.pause(failures));
             failures += 1;
-            let pause = tokio::time::sleep(pause.min(PAUSE_MAX));
             let _ = stop.run_until_cancelled(pause).await;
         }
     }

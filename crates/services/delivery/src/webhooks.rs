@@ -20,13 +20,14 @@ use mailstore::time::Timestamp;
 use mailstore::webhook::{EventNumber, WebhookCommand};
 use mailstore_engine::read;
 use parking_lot::Mutex;
+use throttle::Backoff;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use webhook::{Notice, Receiver};
+use webhook::{Notice, Receiver, WebhookError};
 
 use health::Attempts;
 pub use health::WebhookHealth;
-use next::Unconfirmed;
+use next::{Gap, Unconfirmed};
 
 use crate::queues::{AccountQueue, AllQueuesDue, Lane, QueueStatus, Schedule, find_queues};
 
@@ -39,9 +40,13 @@ const COMMIT_DELAY: Duration = Duration::from_secs(10);
 const UNCOMMITTED_MAX: u32 = 1_000;
 /// The age at which an event is dropped.
 const LIFETIME: Duration = Duration::from_hours(3 * 24);
-/// The pause after a failure, which doubles with each further one, and its maximum.
-const PAUSE_MIN: Duration = Duration::from_millis(250);
-const PAUSE_MAX: Duration = Duration::from_secs(15);
+/// How long the receiver may reject an event while it accepts others.
+const REJECTION_TIME_MAX: Duration = Duration::from_hours(1);
+/// Changes without events are announced once they have paused for this long, so that an import causes one notice.
+const QUIET_TIME: Duration = Duration::from_secs(5);
+/// Events that expire this soon are dropped with the oldest.
+const EXPIRY_SLACK: Duration = Duration::from_millis(250);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(15));
 
 /// Where events go.
 #[derive(Clone)]
@@ -71,6 +76,8 @@ struct Progress {
     /// The failures since the last success, and when the next attempt is due.
     failures: u32,
     retry: Timestamp,
+    /// The event that the receiver rejects, and since when.
+    rejected: Option<(EventNumber, Timestamp)>,
     /// The dropped events that the metric has counted.
     counted_lost: u64,
 }
@@ -140,7 +147,7 @@ impl Webhooks {
                     0
                 };
                 progress.retry = if has_failed {
-                    now.after(pause(progress.failures))
+                    progress.retry.max(now.after(BACKOFF.pause(progress.failures)))
                 } else {
                     now
                 };
@@ -151,7 +158,7 @@ impl Webhooks {
                 && lane == Lane::Retry
                 && let Some(failures) = self.attempts.failures_while_down()
             {
-                tokio::time::sleep(pause(failures / SENDERS)).await;
+                tokio::time::sleep(BACKOFF.pause(failures / SENDERS)).await;
             }
         }
     }
@@ -173,27 +180,33 @@ impl Webhooks {
         {
             self.commit(queue, WebhookCommand::Acknowledge(progress.confirmed))
                 .await?;
+            tracing::debug!(account = %queue.account, through = progress.confirmed.0, "dequeued webhook events that the receiver has");
             self.update(queue, |progress| progress.uncommitted = None);
         }
-        let Unconfirmed { queued, lost, first } = self.unconfirmed(queue, progress.confirmed).await?;
+        let Unconfirmed { queued, gap, first } = self.unconfirmed(queue, progress.confirmed).await?;
         if queued.lost.is_none() {
             self.update(queue, |progress| progress.counted_lost = 0);
         }
-        let (number, notice) = match (lost, first) {
+        let account = queue.account;
+        let (number, notice) = match (gap, first) {
             (_, Some(event)) if event.time.after(LIFETIME) <= now => {
-                let expire = WebhookCommand::Expire(now.before(LIFETIME).after(PAUSE_MIN));
+                let expire = WebhookCommand::Expire(now.before(LIFETIME).after(EXPIRY_SLACK));
+                tracing::info!(%account, event = event.number.0, "dropping webhook events that are three days old");
                 return self.commit(queue, expire).await.map(|()| true);
             }
-            (Some((address, lost)), _) => (lost.through, Notice::Lost(queue.account, address, lost)),
+            (Some((_, Gap::Unreported(changes))), None) if changes.time.after(QUIET_TIME) > now => {
+                return Ok(true);
+            }
+            (Some((address, Gap::Unreported(changes))), _) => {
+                (changes.through, Notice::Unreported(account, address, changes))
+            }
+            (Some((address, Gap::Dropped(lost))), _) => (lost.through, Notice::Lost(account, address, lost)),
             (None, Some(event)) => {
                 let headers = match options.includes_headers {
                     true => self.headers(queue, &event).await,
                     false => None,
                 };
-                (
-                    event.number,
-                    Notice::Event(queue.account, Box::new(event), headers),
-                )
+                (event.number, Notice::of_event(account, event, headers))
             }
             (None, None) => return Ok(true),
         };
@@ -201,14 +214,45 @@ impl Webhooks {
             .receiver
             .send(&notice, self.store.environment().now())
             .await;
-        self.attempts.record(sent.as_ref().err(), progress.failures > 0);
-        if sent.is_ok() {
-            self.update(queue, |progress| {
-                let (count, due) = progress.uncommitted.unwrap_or((0, now.after(COMMIT_DELAY)));
-                (progress.confirmed, progress.uncommitted) = (number, Some((count + 1, due)));
-            });
+        self.attempts
+            .record(sent.as_ref().err(), progress.failures > 0, now);
+        if let Err(error) = sent {
+            return self.handle_failure(queue, &notice, &error).await;
         }
-        Ok(sent.is_ok())
+        self.update(queue, |progress| {
+            let (count, due) = progress.uncommitted.unwrap_or((0, now.after(COMMIT_DELAY)));
+            (progress.confirmed, progress.uncommitted) = (number, Some((count + 1, due)));
+        });
+        Ok(true)
+    }
+
+    /// Honours a request for a pause, and drops an event that the receiver will not take. Returns whether it was dropped.
+    async fn handle_failure(
+        &self,
+        queue: AccountQueue,
+        notice: &Notice,
+        error: &WebhookError,
+    ) -> Result<bool, StoreError> {
+        let now = self.store.steady_now();
+        if let WebhookError::RetryAfter(_, pause) = error {
+            self.update(queue, |progress| progress.retry = now.after(*pause));
+        }
+        let (Notice::Event(_, event, _), true) = (notice, error.is_rejection()) else {
+            return Ok(false);
+        };
+        let progress = self.update(queue, |progress| {
+            let earlier = progress.rejected.filter(|(number, _)| *number == event.number);
+            progress.rejected = earlier.or(Some((event.number, now)));
+        });
+        let limit = now.before(REJECTION_TIME_MAX);
+        let is_hopeless = progress.rejected.is_some_and(|(_, since)| since <= limit)
+            && self.attempts.has_accepted_since(limit);
+        if is_hopeless {
+            tracing::warn!(account = %queue.account, event = event.number.0, %error, "dropping a webhook event that has been rejected for an hour");
+            let with_siblings = event.time.after(Duration::from_millis(1));
+            self.commit(queue, WebhookCommand::Expire(with_siblings)).await?;
+        }
+        Ok(is_hopeless)
     }
 
     /// Returns when a queue next needs a sender; `None` if it is empty, or another node leads it.
@@ -220,26 +264,28 @@ impl Webhooks {
             0 | 1 => Lane::Main,
             _ => Lane::Retry,
         };
-        let Unconfirmed { queued, lost, first } = match self.unconfirmed(queue, progress.confirmed).await {
+        let Unconfirmed { queued, gap, first } = match self.unconfirmed(queue, progress.confirmed).await {
             Ok(found) => found,
             Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => return None,
             Err(_) => {
                 return Some(QueueStatus {
                     lane,
-                    due: now.after(pause(progress.failures)),
+                    due: now.after(BACKOFF.pause(progress.failures)),
                     waiting: 0,
                     oldest: never,
                 });
             }
         };
         let (uncommitted, commit_due) = progress.uncommitted.unwrap_or((0, now));
-        let (due, oldest) = match (lost, first) {
-            (None, None) if queued.waiting == 0 && queued.lost.is_none() => return None,
+        let (due, oldest) = match (gap, first) {
+            (None, None) if queued.is_empty() => return None,
             (None, None) => (commit_due, never),
             (None, Some(event)) => (now, event.time),
-            (Some((_, lost)), _) => {
+            (Some((_, Gap::Unreported(changes))), None) => (changes.time.after(QUIET_TIME), changes.time),
+            (Some((_, Gap::Unreported(changes))), Some(_)) => (now, changes.time),
+            (Some((_, Gap::Dropped(lost))), _) => {
                 if progress.counted_lost == 0 {
-                    tracing::warn!(account = %queue.account, "dropping webhook events: they are too many, or three days old");
+                    tracing::warn!(account = %queue.account, through = lost.through.0, "dropped webhook events: they were too many, too old or rejected");
                 }
                 self.update(queue, |progress| {
                     self.attempts
@@ -271,8 +317,4 @@ impl Webhooks {
             .await
             .map(drop)
     }
-}
-
-fn pause(failures: u32) -> Duration {
-    PAUSE_MIN.saturating_mul(1 << failures.min(8)).min(PAUSE_MAX)
 }

@@ -45,7 +45,7 @@ impl Offloader {
                 return Ok(deleted);
             };
             self.wait_for_members(owner, index).await?;
-            self.delete_object(account, id).await?;
+            self.delete_object(account, id, "it is retired").await?;
             self.change(account, PackCommand::Forget(id)).await?;
             deleted += 1;
         }
@@ -78,16 +78,18 @@ impl Offloader {
             tracing::info!(%account, pack = %id, deletes, "found an object that belongs to no pack");
             if deletes {
                 self.check_claim().await?;
-                self.delete_object(account, id).await?;
+                self.delete_object(account, id, "it is an orphan").await?;
             }
             tally.lock().orphans += 1;
         }
         Ok(())
     }
 
-    async fn delete_object(&self, account: AccountId, id: PackId) -> Result<(), OffloadError> {
+    async fn delete_object(&self, account: AccountId, id: PackId, reason: &str) -> Result<(), OffloadError> {
         self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
-            .await
+            .await?;
+        tracing::info!(%account, pack = %id, reason, "deleted a pack of offloaded mail");
+        Ok(())
     }
 
     /// Waits until every member has logged an entry. A cluster may be recovered from any one of them, to which the pack would be live.

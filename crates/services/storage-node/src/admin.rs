@@ -349,6 +349,7 @@ fn is_local_only(command: &Command) -> bool {
             | AccountCommand::AddAlias(_)
             | AccountCommand::RemoveAlias(_)
             | AccountCommand::SetLimits(_)
+            | AccountCommand::ChangeLimits(_)
             | AccountCommand::Remove { .. }
             | AccountCommand::Restore
             | AccountCommand::Purge

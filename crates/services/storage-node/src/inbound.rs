@@ -10,7 +10,7 @@ use mailstore::backend::BackendServer;
 use mailstore::border::AccountMarks;
 use mailstore::domain::DomainName;
 use mailstore::ports::{
-    BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
+    Acceptance, BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeAdmin, NodeDelivery,
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
@@ -25,7 +25,7 @@ impl NodeDelivery for Node {
             .await
     }
 
-    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError> {
+    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError> {
         // This comes first, so that a removed account does not bounce the mail of the next user of its address.
         self.authenticator.provisioner().check_owner(account).await?;
         self.delivery.inbound.check_delivery(account, size).await

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use delivery::SpamTraining;
 use futures::StreamExt;
 use mailstore::annotation::{Annotation, AnnotationQuery};
+use mailstore::command::AccountCommand;
 use mailstore::command::Command;
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
@@ -45,6 +46,7 @@ impl Mail for Node {
     ) -> Result<Reply, StoreError> {
         let command = self.store.authorise_change(caller, request, command).await?;
         let source = SpamTraining::source(&command);
+        let sets_limits = matches!(command, Command::Account(AccountCommand::SetLimits(_)));
         let command = self
             .delivery
             .imapsieve
@@ -56,6 +58,9 @@ impl Mail for Node {
         let reply = proposed.await?;
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);
+        }
+        if sets_limits {
+            self.store.settle_quota(caller.owner).await;
         }
         if let (Some(source), Reply::Copied(copied)) = (source, &reply) {
             self.delivery
@@ -298,11 +303,10 @@ impl Mail for Node {
             .check_capacity(self.store.group_of(caller.owner), size)
             .await?;
         let mailbox = mailbox.clone();
-        self.store
-            .read_account(caller.owner, move |rows| {
-                tables::check_append(rows, &mailbox, size)
-            })
-            .await?;
+        let check = self.store.read_account(caller.owner, move |rows| {
+            tables::check_append(rows, &mailbox, size)
+        });
+        self.store.report_refusal(caller.owner, check.await).await?;
         self.store
             .upload_budget(caller.owner, caller.actor)
             .await?

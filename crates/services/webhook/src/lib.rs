@@ -10,6 +10,7 @@ mod notice;
 mod receiver;
 mod secrets;
 
+pub use http::StatusCode;
 pub use notice::{Headers, Notice};
 pub use receiver::{HttpReceiver, Receiver, WebhookError};
 pub use secrets::Secrets;

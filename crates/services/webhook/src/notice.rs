@@ -8,6 +8,9 @@ use mailstore::webhook::{EventNumber, LostEvents, WebhookEvent};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+/// Maximum size of a request body.
+const PAYLOAD_BYTES_MAX: usize = 20_000;
+
 /// The content of one request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Notice {
@@ -15,6 +18,8 @@ pub enum Notice {
     Event(AccountId, Box<WebhookEvent>, Option<Headers>),
     /// Events of an account were dropped. It takes their place in the order.
     Lost(AccountId, Address, LostEvents),
+    /// An account has changes that have no events.
+    Unreported(AccountId, Address, LostEvents),
     /// An operator tests the receiver at this time.
     Test(Timestamp),
 }
@@ -37,12 +42,31 @@ struct Payload {
 }
 
 impl Notice {
+    /// Returns the notice of an event, or of its loss if it is too large: it has very many keywords, or was queued below feature
+    /// level 12.
+    #[must_use]
+    pub fn of_event(account: AccountId, event: WebhookEvent, headers: Option<Headers>) -> Self {
+        let address = event.address.clone();
+        let lost = LostEvents {
+            count: 1,
+            through: event.number,
+            time: event.time,
+        };
+        let notice = Self::Event(account, Box::new(event), headers);
+        match notice.to_json().len() > PAYLOAD_BYTES_MAX {
+            true => Self::Lost(account, address, lost),
+            false => notice,
+        }
+    }
+
     /// Returns the value of `webhook-id`, which is the same in every attempt.
     #[must_use]
     pub fn id(&self) -> String {
         match self {
             Self::Event(account, event, _) => format!("evt_{account}_{}", event.number.0),
-            Self::Lost(account, _, lost) => format!("lost_{account}_{}", lost.through.0),
+            Self::Lost(account, _, lost) | Self::Unreported(account, _, lost) => {
+                format!("lost_{account}_{}", lost.through.0)
+            }
             Self::Test(time) => format!("test_{}", time.0),
         }
     }
@@ -55,7 +79,7 @@ impl Notice {
                 event.time,
                 data_of(*account, event, headers.as_ref()),
             ),
-            Self::Lost(account, address, lost) => {
+            Self::Lost(account, address, lost) | Self::Unreported(account, address, lost) => {
                 let mut data = about(*account, address, lost.through);
                 data["count"] = lost.count.into();
                 ("vnd.facteur.EventsLost", lost.time, data)
@@ -128,5 +152,42 @@ fn flag_name(flag: SystemFlag) -> &'static str {
         SystemFlag::Deleted => "\\Deleted",
         SystemFlag::Seen => "\\Seen",
         SystemFlag::Draft => "\\Draft",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mailstore::limits::WEBHOOK_EVENT_RANGES_MAX;
+    use mailstore::webhook::EventKind;
+    use mailstore::{Uid, UidSet};
+
+    use super::*;
+
+    fn notice(ranges: usize) -> Notice {
+        let mut uids = UidSet::new();
+        uids.extend(
+            (0..)
+                .step_by(2)
+                .filter_map(|step| Uid::new(u32::MAX - 1 - step))
+                .take(ranges),
+        );
+        let event = WebhookEvent {
+            number: EventNumber(7),
+            kind: EventKind::MessageRead,
+            time: Timestamp(1),
+            address: Address::parse("ada@example.org").expect("an address"),
+            mailbox: None,
+            uids,
+            flags: NamedFlags::default(),
+            old_name: None,
+            quota: None,
+        };
+        Notice::of_event(AccountId([1; 16]), event, None)
+    }
+
+    #[test]
+    fn oversized_event_is_reported_as_lost() {
+        assert!(matches!(notice(WEBHOOK_EVENT_RANGES_MAX), Notice::Event(..)));
+        assert!(matches!(notice(10_000), Notice::Lost(_, _, lost) if lost.through == EventNumber(7)));
     }
 }

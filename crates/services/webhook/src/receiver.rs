@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{Request, StatusCode};
 use http_client::{Endpoint, HttpClient, HttpConnection, HttpError};
 use mailstore::time::Timestamp;
@@ -15,6 +15,8 @@ use crate::secrets::Secrets;
 
 /// How long the receiver may take, including a new connection.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The longest pause that the receiver can ask for.
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 
 /// Whoever is told of events.
 #[async_trait]
@@ -41,9 +43,19 @@ pub enum WebhookError {
     /// The response is another one than 2xx.
     #[error("the receiver responded with {0}")]
     Status(StatusCode),
+    /// Likewise, and the receiver asks for a pause.
+    #[error("the receiver responded with {0}, and asks to retry after {1:?}")]
+    RetryAfter(StatusCode, Duration),
 }
 
 impl WebhookError {
+    /// Returns whether the receiver objects to this notice, so that repeating it is unlikely to help.
+    #[must_use]
+    pub fn is_rejection(&self) -> bool {
+        let passing = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS];
+        matches!(self, Self::Status(status) | Self::RetryAfter(status, _) if status.is_client_error() && !passing.contains(status))
+    }
+
     /// Formats the error with its causes.
     #[must_use]
     pub fn detail(&self) -> String {
@@ -92,16 +104,65 @@ impl Receiver for HttpReceiver {
             .body(Bytes::from(body))
             .map_err(HttpError::from)?;
         let mut connection = self.idle.lock().pop();
-        let status = tokio::time::timeout(
+        let response = tokio::time::timeout(
             TIMEOUT,
             self.client.notify(&self.endpoint, request, &mut connection),
         )
         .await;
         self.idle.lock().extend(connection);
-        match status.map_err(|_| WebhookError::Timeout)?? {
-            status if status.is_success() => Ok(()),
-            status if status.is_redirection() => Err(WebhookError::Redirect(status)),
-            status => Err(WebhookError::Status(status)),
+        let response = response.map_err(|_| WebhookError::Timeout)??;
+        let asked = response
+            .headers()
+            .get(RETRY_AFTER)
+            .and_then(|value| pause_until(value.to_str().ok()?, now));
+        match (response.status(), asked) {
+            (status, _) if status.is_success() => Ok(()),
+            (status, _) if status.is_redirection() => Err(WebhookError::Redirect(status)),
+            (status, Some(pause)) => Err(WebhookError::RetryAfter(status, pause.min(RETRY_AFTER_MAX))),
+            (status, None) => Err(WebhookError::Status(status)),
+        }
+    }
+}
+
+/// Parses `Retry-After`: seconds or a date.
+fn pause_until(value: &str, now: Timestamp) -> Option<Duration> {
+    let until_date = || {
+        let date = jiff::fmt::rfc2822::DateTimeParser::new()
+            .parse_timestamp(value)
+            .ok()?;
+        Some(
+            u64::try_from(date.as_second())
+                .ok()?
+                .saturating_sub(now.seconds()),
+        )
+    };
+    value
+        .trim()
+        .parse()
+        .ok()
+        .or_else(until_date)
+        .map(Duration::from_secs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let now = Timestamp(1_700_000_000_000);
+        for (value, seconds) in [
+            ("120", Some(120)),
+            ("Tue, 14 Nov 2023 22:14:20 GMT", Some(60)),
+            ("Mon, 13 Nov 2023 22:14:20 GMT", Some(0)),
+            ("-1", None),
+            ("soon", None),
+        ] {
+            assert_eq!(
+                pause_until(value, now),
+                seconds.map(Duration::from_secs),
+                "{value}"
+            );
         }
     }
 }

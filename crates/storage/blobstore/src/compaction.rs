@@ -382,6 +382,10 @@ impl Shared {
             .and_then(|()| self.disk.remove(&segment_path(&self.dir, segment)?))
             .and_then(|()| self.disk.sync_dir(&self.dir));
         self.engine.lock().poison_on_error(removed)?;
+        tracing::info!(
+            segment = segment.0,
+            "deleted a blob segment that holds nothing live"
+        );
         Ok(true)
     }
 }

@@ -324,6 +324,10 @@ fn remove_unfinished(
     }
     disk.remove(&path)?;
     disk.sync_dir(dir)?;
+    tracing::info!(
+        segment = segment.0,
+        "deleted an empty blob segment whose creation was interrupted"
+    );
     candidates.remove(&segment);
     Ok(())
 }

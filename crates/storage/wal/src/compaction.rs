@@ -100,6 +100,11 @@ impl Wal {
         let removed = segment_path(&self.store.dir, segment)
             .and_then(|path| self.store.disk.remove(&path))
             .and_then(|()| self.store.disk.sync_dir(&self.store.dir));
-        self.poison_on_error(removed)
+        self.poison_on_error(removed)?;
+        tracing::info!(
+            segment = segment.0,
+            "deleted a log segment that holds nothing live"
+        );
+        Ok(())
     }
 }

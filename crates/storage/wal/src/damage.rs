@@ -79,7 +79,8 @@ impl fmt::Display for DamageReport {
             write!(f, "{separator}{damage}")?;
             separator = "; ";
         }
-        write!(f, "{separator}{} groups affected", self.groups.len())
+        let plural = if self.groups.len() == 1 { "" } else { "s" };
+        write!(f, "{separator}{} group{plural} affected", self.groups.len())
     }
 }
 

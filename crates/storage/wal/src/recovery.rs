@@ -274,6 +274,10 @@ impl RecoveryScan {
         for segment in &self.obsolete {
             disk.remove(&segment_path(dir, *segment)?)?;
             disk.sync_dir(dir)?;
+            tracing::info!(
+                segment = segment.0,
+                "deleted a log segment that a repair or its creation left unfinished"
+            );
         }
         let newest = self.bases.last();
         for base in self.bases.iter().filter(|base| Some(*base) != newest) {

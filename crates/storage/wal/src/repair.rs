@@ -110,6 +110,10 @@ impl RepairPlan {
         self.disk.sync_dir(&self.dir)?;
         for segment in old {
             self.disk.remove(&segment_path(&self.dir, segment)?)?;
+            tracing::info!(
+                segment = segment.0,
+                "deleted a log segment that the repair has replaced"
+            );
         }
         if let Some(base) = old_base {
             self.disk.remove(&base_path(&self.dir, base)?)?;

@@ -45,7 +45,7 @@ pub struct Sources {
 /// Shorthand variables for the settings that a first command needs.
 pub const SHORT_VARIABLES: &[(&str, &str)] = &[("FACTEUR_DATA_DIR", "server.data_dir")];
 
-const PREFIX: &str = "FACTEUR_";
+pub(crate) const PREFIX: &str = "FACTEUR_";
 
 /// A value and its origin.
 #[derive(Clone, Debug)]

@@ -21,6 +21,7 @@ mod destination;
 mod document;
 mod duration;
 mod fixed;
+mod ignored;
 mod layers;
 mod named;
 mod nearest;
@@ -47,6 +48,7 @@ pub use choices::{
 pub use destination::DestinationSettings;
 pub use document::{reference, sample};
 pub use fixed::{FIXED_LIMITS, FixedLimit};
+pub use ignored::ignored_variables;
 pub use layers::{Override, Sources};
 pub use named::NamedValue;
 pub use node::NodeAddress;

@@ -19,6 +19,18 @@ pub struct Effective {
 }
 
 impl Effective {
+    /// Returns the value to show. The path and the query of the webhook's URL often hold a token, and are left out.
+    pub fn shown_value(&self) -> String {
+        let url = self.value.trim_matches(['"', '\'']);
+        let Some((scheme, rest)) = url.split_once("://").filter(|_| self.key == "webhook.url") else {
+            return self.value.clone();
+        };
+        let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let host = authority.rsplit('@').next().unwrap_or_default();
+        let rest = if rest.len() > 1 { "/[withheld]" } else { rest };
+        format!("\"{scheme}://{host}{rest}\"")
+    }
+
     /// Returns the key under which the option was first released. JSON output uses it, so that scripts keep working.
     pub fn released_key(&self) -> String {
         let (section, name) = self.key.split_once('.').unwrap_or((self.key, ""));
@@ -29,6 +41,32 @@ impl Effective {
 
 impl fmt::Display for Effective {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} = {}  # {}", self.key, self.value, self.origin)
+        write!(f, "{} = {}  # {}", self.key, self.shown_value(), self.origin)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_in_the_webhook_url_is_not_shown() {
+        for (url, shown) in [
+            (
+                "https://example.org/hook?token=x",
+                "https://example.org/[withheld]",
+            ),
+            ("https://example.org?token=x", "https://example.org/[withheld]"),
+            ("https://ada:x@example.org:8443/", "https://example.org:8443/"),
+            ("", ""),
+        ] {
+            let option = Effective {
+                key: "webhook.url",
+                written_key: String::new(),
+                value: format!("{url:?}"),
+                origin: Origin::Default,
+            };
+            assert_eq!(option.shown_value(), format!("{shown:?}"));
+        }
     }
 }

@@ -54,7 +54,7 @@ impl SimChannel {
     {
         let called = async {
             let reached = self.network.reach(&self.from, &self.to).await;
-            let services = reached.ok_or(StoreError::unavailable("the node is unreachable"))?;
+            let services = reached.ok_or(StoreError::Unavailable(mailstore::Outage::Unreachable))?;
             let gone = services.gone.clone();
             let answer = self.answered(call(services), &gone).await;
             answer.map(|answer| (answer, gone))

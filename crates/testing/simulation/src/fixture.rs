@@ -61,7 +61,10 @@ impl Fixture {
         self.world.add_account(address.as_str(), PASSWORD).await?;
         if let Some(limits) = limits {
             let selector = AccountSelector::Address(address.clone());
-            self.world.router().account_set_limits(&selector, limits).await?;
+            self.world
+                .router()
+                .account_set_limits(&selector, limits.into())
+                .await?;
         }
         let session = self.world.session(address.as_str(), PASSWORD).await?;
         let tree = session.router.mailbox_tree(&session.caller).await?;

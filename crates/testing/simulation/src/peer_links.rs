@@ -72,21 +72,21 @@ impl SimPeerLink {
     }
 
     async fn content(&self) -> Result<Arc<StoredContentHandler>, StoreError> {
-        let unreachable = StoreError::unavailable("the node is unreachable");
+        let unreachable = StoreError::Unavailable(mailstore::Outage::Unreachable);
         let network = self.network().ok_or_else(|| unreachable.clone())?;
         let services = network.reach(&self.from, &self.to).await;
         services.map(|services| services.content).ok_or(unreachable)
     }
 
     async fn slots(&self) -> Result<Arc<dyn SlotControl>, StoreError> {
-        let unreachable = StoreError::unavailable("the node is unreachable");
+        let unreachable = StoreError::Unavailable(mailstore::Outage::Unreachable);
         let network = self.network().ok_or_else(|| unreachable.clone())?;
         let services = network.reach(&self.from, &self.to).await;
         services.map(|services| services.slots).ok_or(unreachable)
     }
 
     async fn control(&self) -> Result<Arc<dyn GroupControl>, StoreError> {
-        let unreachable = StoreError::unavailable("the node is unreachable");
+        let unreachable = StoreError::Unavailable(mailstore::Outage::Unreachable);
         let network = self.network().ok_or_else(|| unreachable.clone())?;
         let services = network.reach(&self.from, &self.to).await;
         services.map(|services| services.control).ok_or(unreachable)

@@ -20,7 +20,7 @@ use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail}
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
-    AclEntry, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
+    Acceptance, AclEntry, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, NodeTenants,
     QueueScope, SaslExchange, ScriptDiagnostic, Scripts, SecretChange, SecretOwner, SessionInfo,
     SessionNotice, TextIndexStatus,
@@ -235,7 +235,7 @@ forward! {
     impl NodeDelivery;
 
     fn auto_provision(address: &Address) -> Option<AddressRecord> = call;
-    fn check_delivery(account: AccountId, size: u64) -> bool = call;
+    fn check_delivery(account: AccountId, size: u64) -> Acceptance = call;
     fn delivery_backend(account: AccountId) -> Option<BackendServer> = call;
     fn sender_logins(account: AccountId) -> Vec<Address> = call;
     fn upload_to_group(group: GroupId, size: u64, recipient: Option<AccountId>) -> Box<dyn BlobUpload> = begin_upload;

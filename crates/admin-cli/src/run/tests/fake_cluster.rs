@@ -31,6 +31,8 @@ pub(super) struct FakeCluster {
     leaders: Mutex<BTreeMap<GroupId, NodeId>>,
     /// What happens to the fourth node once a replica is being added to it.
     pub(super) fault: Option<Fault>,
+    /// Whether the replies to changes of a node are lost.
+    pub(super) loses_replies: bool,
     observed: Mutex<NodeLiveness>,
 }
 
@@ -102,6 +104,7 @@ impl Default for FakeCluster {
             topology: Mutex::new(topology),
             leaders: Mutex::new((0..=3).map(|id| (GroupId(id), NodeId(1))).collect()),
             fault: None,
+            loses_replies: false,
             observed: Mutex::default(),
         }
     }
@@ -222,7 +225,13 @@ impl ClusterService for FakeCluster {
         let state = ClusterState::new(topology, self.report().await?);
         let checked = state.check_command(&command, (!force).then_some(Counting::UpToDate));
         checked.map_err(|refusal| StoreError::Unavailable(refusal.to_string().into()))?;
-        Ok(apply(&mut lock(&self.topology), command))
+        let is_lost = self.loses_replies && matches!(command, Command::SetNodeState(..));
+        let reply = apply(&mut lock(&self.topology), command);
+        if is_lost {
+            Err(StoreError::OutcomeUnknown)
+        } else {
+            Ok(reply)
+        }
     }
 
     async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {

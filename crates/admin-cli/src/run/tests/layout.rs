@@ -100,3 +100,14 @@ async fn decommission_ends_when_it_is_cancelled() {
         "{text}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn replace_reports_its_outcome_when_the_reply_is_lost() {
+    let mut cluster = FakeCluster::default();
+    cluster.loses_replies = true;
+    let text = run_on(&cluster, "node replace node-3 --yes").await;
+    assert!(
+        text.contains("node-3 is marked as lost") && !text.contains("[75]"),
+        "{text}"
+    );
+}

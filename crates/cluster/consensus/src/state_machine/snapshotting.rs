@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use openraft::storage::RaftSnapshotBuilder;
+use throttle::Backoff;
 
 use super::{Snapshot, StateMachine};
 use crate::snapshot::{SnapshotBuild, SnapshotHandle, StoredSnapshot};
@@ -13,9 +14,8 @@ use crate::task_guard::TaskGuard;
 use crate::types::{LogId, TypeConfig};
 use crate::{Blocking, Error, Result};
 
-/// The pause before a deferred snapshot is tried again. It doubles up to the maximum.
-const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pause before a deferred snapshot is tried again.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
 
 /// Steps of a build in one call on a thread pool. Most subjects are small, and take less time than waking a thread.
 const STEPS_PER_CALL: usize = 64;
@@ -25,8 +25,9 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
 
     /// Any error is fatal to openraft, so this waits for a transient condition to pass. The log grows meanwhile.
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut failures = 0;
         loop {
+            let pause = BACKOFF.pause(failures);
             match (
                 self.write_snapshot(self.snapshot_reserve_bytes).await,
                 &self.task_guard,
@@ -44,7 +45,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
                 }
                 (Err(error), _) => return Err(self.applier.fail(error)),
             }
-            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            failures += 1;
         }
     }
 }

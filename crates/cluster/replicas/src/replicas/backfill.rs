@@ -25,14 +25,14 @@ use super::Replicas;
 use super::stable_reads::catching_up;
 use fetch::BatchPermits;
 use positions::Positions;
+use throttle::Backoff;
 
 /// Maximum number of groups that one background task works on at once.
 const GROUPS_MAX: usize = 4;
 /// Interval between checks for missing blobs.
 const FILL_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum delay before the accounts with unfetchable blobs are checked again, since they may no longer reference
-/// them. The delay starts at [`FILL_INTERVAL`] and doubles each time.
-const RESCAN_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// The delay before the accounts with unfetchable blobs are checked again, since they may no longer reference them.
+const RESCAN_BACKOFF: Backoff = Backoff::new(FILL_INTERVAL, Duration::from_secs(600));
 /// The pause after a full scan for the accounts of blobs that were reported missing: a multiple of its duration, within
 /// bounds. Until the next scan a reported blob counts as missing, although it may have been expunged or offloaded.
 const OWNER_SEARCH_PAUSE_FACTOR: u32 = 100;
@@ -82,9 +82,9 @@ pub(super) struct Backfill {
     owner_search: Option<Instant>,
     /// Whether accounts were skipped since the last full scan, because their slots were moving.
     has_skipped: bool,
-    /// When the `owners` are scanned again after a failed fetch, and the current backoff.
+    /// When the `owners` are scanned again after a failed fetch, and how often that has been planned.
     rescan: Option<Instant>,
-    rescan_pause: Duration,
+    rescans: u32,
     /// Whether the next scan includes the `owners`.
     is_recheck_due: bool,
     /// Consecutive passes that fetched nothing, and when the next one is due.
@@ -152,10 +152,10 @@ impl Backfill {
     /// Schedules a scan of the accounts with unfetchable blobs, with backoff.
     fn plan_rescan(&mut self, now: Instant) {
         if self.missing.is_empty() && self.lost.is_empty() {
-            (self.rescan, self.rescan_pause) = (None, Duration::ZERO);
+            (self.rescan, self.rescans) = (None, 0);
         } else if self.rescan.is_none() {
-            self.rescan_pause = (self.rescan_pause * 2).clamp(FILL_INTERVAL, RESCAN_PAUSE_MAX);
-            self.rescan = Some(now + self.rescan_pause);
+            self.rescan = Some(now + RESCAN_BACKOFF.pause(self.rescans));
+            self.rescans = self.rescans.saturating_add(1);
         }
     }
 

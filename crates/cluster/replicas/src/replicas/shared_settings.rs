@@ -88,7 +88,7 @@ impl Replicas {
         for (node, names) in found {
             if !names.is_empty() && before.get(&node) != Some(&names) {
                 tracing::warn!(
-                    peer = placement.name(node),
+                    node = placement.name(node),
                     settings = names.join(", "),
                     "settings differ from another storage node's; results depend on which node leads a group"
                 );

@@ -16,9 +16,9 @@ use mailstore::ids::{AccountId, BlobId, GroupId, MailboxId, ModSeq, RequestId, S
 use mailstore::name::MailboxName;
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
-    BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, LoginRequest, Mail,
-    NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, SaslExchange, Scripts, SecretChange,
-    SecretOwner, SessionInfo, SessionNotice, StoredBlob, TextIndexStatus,
+    Acceptance, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
+    LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, SaslExchange,
+    Scripts, SecretChange, SecretOwner, SessionInfo, SessionNotice, StoredBlob, TextIndexStatus,
 };
 use mailstore::query::{
     AccountInfo, ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef,
@@ -32,7 +32,7 @@ use parking_lot::Mutex;
 
 type Answer<T> = Result<T, StoreError>;
 
-const DOWN: StoreError = rpc::UNREACHABLE;
+const DOWN: StoreError = StoreError::Unavailable(mailstore::Outage::Unreachable);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FakeRole {
@@ -243,7 +243,7 @@ impl BlobUpload for FakeUpload {
 
 #[async_trait]
 impl NodeDelivery for FakeNode {
-    async fn check_delivery(&self, _: AccountId, _: u64) -> Answer<bool> {
+    async fn check_delivery(&self, _: AccountId, _: u64) -> Answer<Acceptance> {
         Err(DOWN)
     }
 

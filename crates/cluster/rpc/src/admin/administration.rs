@@ -24,10 +24,8 @@ mailstore::administration_calls!(admin_service {
     account_purge(account) = admin::ACCOUNT_PURGE(account);
     account_change_backend(account, change)
         = admin::ACCOUNT_CHANGE_HOME(AccountChangeHomeRequest { account, change as Required });
-    // Absent limits would mean unlimited, which must be requested explicitly.
-    account_set_limits(account, limits) = admin::ACCOUNT_SET_LIMITS(AccountSetLimitsRequest { account, limits as Required });
-    // Absent rules would allow every login, which must be requested explicitly.
-    account_allow(account, login_rules) = admin::ACCOUNT_ALLOW(AccountAllowRequest { account, login_rules as Required });
+    account_set_limits(account, change) = admin::ACCOUNT_SET_LIMITS((account, change));
+    account_allow(account, change) = admin::ACCOUNT_ALLOW((account, change));
     account_switch_protocols(account, switch) = admin::ACCOUNT_SWITCH_PROTOCOLS((account, switch));
     app_password_add(account, name, protocols)
         = admin::APP_PASSWORD_ADD(AppPasswordAddRequest { account, name as NewAppPasswordName, protocols });
@@ -63,4 +61,19 @@ wrappers! {
     TextIndexListResponse { indexes: Vec<proto::TextIndex> };
     TextIndexRebuildResponse { nodes: Vec<String> };
     TransferArrivedResponse { arrived: bool };
+}
+
+messages! {
+    // Absent limits would mean unlimited, which must be requested explicitly.
+    (AccountSelector, QuotaChange) [(account, QuotaChange { limits, keeps_storage, keeps_messages, keeps_mailboxes })]
+        => AccountSetLimitsRequest {
+            account,
+            limits as Required,
+            keeps_storage => keep_storage_bytes,
+            keeps_messages => keep_messages,
+            keeps_mailboxes => keep_mailboxes,
+        };
+    // Absent rules would allow every login, which must be requested explicitly.
+    (AccountSelector, RulesChange) [(account, RulesChange { rules, keeps_protocols, keeps_networks })]
+        => AccountAllowRequest { account, rules => login_rules as Required, keeps_protocols => keep_protocols, keeps_networks => keep_networks };
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use mailstore::address::Address;
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
-    Backups, ClusterBackups, GroupBackups, NO_BACKUPS, NO_SUCH_CLUSTER, RestoreDestination, RestoreProgress,
-    RestoreRequest, RestoreSelection, VerifyStep,
+    Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreProgress, RestoreRequest,
+    RestoreSelection, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
-use mailstore::{ClusterId, DecodeError, StoreError};
+use mailstore::{ClusterId, DecodeError, Outage, StoreError};
 use tokio::time::Instant;
 
 use super::AdminClient;
@@ -100,7 +100,9 @@ where
     let deadline = Instant::now() + STARTUP_WAIT;
     loop {
         match call().await {
-            Err(StoreError::Unavailable(reason)) if ![NO_BACKUPS, NO_SUCH_CLUSTER].contains(&&*reason) => {
+            Err(StoreError::Unavailable(reason))
+                if !matches!(reason, Outage::NoBackups | Outage::NoSuchCluster) =>
+            {
                 if Instant::now() >= deadline {
                     return Err(StoreError::unavailable(
                         "the node is still starting, or its cluster has no quorum",
@@ -248,6 +250,8 @@ mod tests {
         };
         assert_eq!(once_started(third_call).await, Ok(()));
         let never = once_started(|| ready(Err::<(), _>(starting()))).await;
-        assert!(matches!(never, Err(StoreError::Unavailable(reason)) if reason.contains("still starting")));
+        assert!(
+            matches!(never, Err(StoreError::Unavailable(reason)) if reason.to_string().contains("still starting"))
+        );
     }
 }

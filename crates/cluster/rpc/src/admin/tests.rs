@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use mailstore::account::{AccountState, QuotaLimits};
+use mailstore::account::{AccountState, QuotaChange, QuotaLimits};
 use mailstore::backend::BackendChange;
 use mailstore::error::DecodeError;
 use mailstore::login::{AppPasswordError, Protocols};
@@ -145,12 +145,12 @@ async fn account_changes_round_trip() {
         messages: Some(3),
         mailboxes: Some(4),
     };
-    assert_eq!(client.account_set_limits(&demo(), limits).await, Ok(()));
-    served
-        .assert_called(&format!(
-            "limits {DEMO} QuotaLimits {{ storage_bytes: None, messages: Some(3), mailboxes: Some(4) }}"
-        ))
-        .await;
+    let change = QuotaChange {
+        keeps_messages: true,
+        ..limits.into()
+    };
+    assert_eq!(client.account_set_limits(&demo(), change).await, Ok(()));
+    served.assert_called(&format!("limits {DEMO} {change:?}")).await;
     served.finish().await;
 }
 
@@ -177,7 +177,10 @@ async fn backend_changes_round_trip() {
 async fn login_rules_and_app_passwords_round_trip() {
     let served = Fixture::start();
     let (client, name) = (&served.client, app_password_name());
-    assert_eq!(client.account_allow(&demo(), login_rules()).await, Ok(()));
+    assert_eq!(
+        client.account_allow(&demo(), recorder::rules_change()).await,
+        Ok(())
+    );
     served.assert_called(&format!("allow {DEMO}")).await;
     for (protocols, names) in [
         (Protocols::ALL, r#"["imap", "pop3", "managesieve", "submission"]"#),

@@ -55,7 +55,7 @@ impl Channel {
         self
     }
 
-    /// Makes [`Self::call`] report a failure to connect as [`UNREACHABLE`](crate::UNREACHABLE) rather than as an
+    /// Makes [`Self::call`] report a failure to connect as [`Unreachable`](mailstore::Outage::Unreachable) rather than as an
     /// unknown outcome.
     pub(crate) fn reporting_unreachable(mut self) -> Self {
         self.error = call_error;

@@ -13,7 +13,6 @@ use super::{
     Channel, DefaultIfUnimplemented, MESSAGE_BYTES_MAX, Method, Service, SharedStream, Streamed,
     serve_shared_stream,
 };
-use crate::UNREACHABLE;
 use crate::generated::node::{Empty, EncodedResponse as Blob, KickResponse as Count, delivery};
 use crate::status::status;
 use crate::transport::{Access, Dialer, Listener, Services};
@@ -146,7 +145,7 @@ async fn failure_to_connect_is_reported_on_request() {
     assert_eq!(channel.call(ECHO, blob(1)).await, Err(StoreError::OutcomeUnknown));
     assert_eq!(
         channel.reporting_unreachable().call(ECHO, blob(1)).await,
-        Err(UNREACHABLE)
+        Err(mailstore::Outage::Unreachable.into())
     );
 }
 

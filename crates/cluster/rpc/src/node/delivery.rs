@@ -3,19 +3,21 @@
 use bytes::Bytes;
 use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendServer;
-use mailstore::ports::{BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeDelivery};
+use mailstore::ports::{
+    Acceptance, BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeDelivery,
+};
 use mailstore::{AccountId, DecodeError, GroupId, StoreError};
 
 use super::{NodeClient, upload};
 use crate::call::calls;
 use crate::generated::node as proto;
 use crate::generated::node::upload_start::Target;
-use crate::wire::{Wire, wrappers};
+use crate::wire::{Wire, messages, wrappers};
 
 calls! {
     impl NodeDelivery for NodeClient, served by routes;
 
-    fn check_delivery(account: AccountId, size: u64) -> bool
+    fn check_delivery(account: AccountId, size: u64) -> Acceptance
         = delivery::CHECK_DELIVERY(CheckDeliveryRequest { account, size }) for Delivery via checks;
     fn delivery_backend(account: AccountId) -> Option<BackendServer>
         = delivery::HOME(HomeRequest { account }) for Delivery via bulk;
@@ -42,7 +44,10 @@ calls! {
 wrappers! {
     HomeResponse { server: Option<String> };
     SharedAliasResponse { account: Option<Bytes> };
-    CheckDeliveryResponse { team: bool };
+}
+
+messages! {
+    Acceptance => CheckDeliveryResponse { passes_on => team };
 }
 
 impl Wire<proto::LoginAddressResponse> for Vec<Address> {

@@ -112,6 +112,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::AddAlias(alias) => add_alias(work, alias)?,
         AccountCommand::RemoveAlias(alias) => remove_alias(work, alias)?,
         AccountCommand::SetLimits(limits) => work.profile.limits = *limits,
+        AccountCommand::ChangeLimits(change) => work.profile.limits = change.applied_to(work.profile.limits),
         AccountCommand::Remove { purge_after } => remove(work, *purge_after)?,
         AccountCommand::Restore => restore(work)?,
         AccountCommand::Purge => purge(work)?,
@@ -281,9 +282,10 @@ pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
 fn purge(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let counters = &work.counters;
     let is_busy = counters.transfers > 0 || counters.sharing_notices > 0 || counters.outgoing > 0;
-    let has_events = !work.journal.kinds.is_empty() && read::event_queue(work.stored())?.waiting > 0;
+    let waits_for_events = !work.journal.is_complete && !work.journal.kinds.is_empty();
+    let has_events = waits_for_events && read::event_queue(work.stored())?.waiting > 0;
     if is_busy || has_events || counters.sharers > 0 {
-        // Queued transfers, notices, events and mail must be sent first, and accounts that share mailboxes with this one must
+        // Queued transfers, notices and mail must be sent first, and accounts that share mailboxes with this one must
         // have removed it from their ACLs.
         return Err(Rejection::AccountState.into());
     }

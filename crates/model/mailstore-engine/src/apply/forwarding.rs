@@ -75,6 +75,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         AccountCommand::SetCredentials(_)
         | AccountCommand::UpgradeCredentials { .. }
         | AccountCommand::SetLimits(_)
+        | AccountCommand::ChangeLimits(_)
         | AccountCommand::ChangeBackend(_)
         | AccountCommand::ChangeLogin(_)
         | AccountCommand::Border(BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }) => {

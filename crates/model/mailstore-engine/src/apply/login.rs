@@ -16,6 +16,9 @@ use mailstore::login::{
 pub(super) fn change(work: &mut Workspace<'_>, change: &LoginChange) -> Result<(), Abort> {
     match change {
         LoginChange::SetRules(rules) => set_rules(work, rules),
+        LoginChange::ChangeRules(change) => {
+            set_rules(work, &change.applied_to(&read::login_rules(work.stored())?))
+        }
         LoginChange::RecordLogin(time) => {
             let last = read::last_login(work.stored())?.map_or(*time, |last| last.max(*time));
             work.put(key::LAST_LOGIN.to_vec(), encode_last_login(last));

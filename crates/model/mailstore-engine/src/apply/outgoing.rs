@@ -36,6 +36,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result
             recipients,
             report,
         } => settle(work, *number, (recipients, report.as_deref()))?,
+        OutgoingCommand::Requeue { number, mail } => {
+            let moved: Vec<_> = mail.recipients.iter().map(|to| to.address.clone()).collect();
+            settle(work, *number, (&moved, Some(mail)))?;
+        }
     }
     Ok(Reply::Done)
 }
@@ -84,11 +88,11 @@ fn retry(work: &mut Workspace<'_>, number: OutgoingNumber) -> Result<(), TableEr
     Ok(())
 }
 
-/// Removes recipients, and dequeues the mail if none remain. The report is queued only the first time.
+/// Removes recipients, and dequeues the mail if none remain. The new mail is queued only the first time.
 fn settle(
     work: &mut Workspace<'_>,
     number: OutgoingNumber,
-    (settled, report): (&[String], Option<&OutgoingMail>),
+    (settled, new): (&[String], Option<&OutgoingMail>),
 ) -> Result<(), Abort> {
     let Some(mut outgoing) = stored(work, number)? else {
         return Ok(());
@@ -104,7 +108,7 @@ fn settle(
     if !is_over {
         put(work, &outgoing);
     }
-    report.map_or(Ok(()), |report| enqueue(work, report))
+    new.map_or(Ok(()), |new| enqueue(work, new))
 }
 
 fn stored(work: &Workspace<'_>, number: OutgoingNumber) -> Result<Option<Outgoing>, TableError> {

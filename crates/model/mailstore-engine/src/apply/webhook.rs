@@ -1,6 +1,7 @@
 //! Queues the events of an accepted command for the webhook, and removes them again.
 
 pub(super) mod journal;
+pub(super) mod report;
 
 use super::Abort;
 use super::workspace::{WorkEvent, Workspace};
@@ -9,6 +10,7 @@ use crate::read;
 use mailstore::codec::proto;
 use mailstore::error::TableError;
 use mailstore::limits::{WEBHOOK_BYTES_MAX, WEBHOOK_EVENTS_MAX};
+use mailstore::time::Timestamp;
 use mailstore::webhook::{EventNumber, EventQueue, LostEvents, WebhookCommand, WebhookEvent};
 
 pub(super) fn run(work: &mut Workspace<'_>, command: WebhookCommand) -> Result<(), Abort> {
@@ -18,8 +20,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: WebhookCommand) -> Result<(
         WebhookCommand::Acknowledge(last) => {
             remove_oldest(work, &mut queue, |event, _| event.number <= last)?;
             queue.lost = before.lost.filter(|lost| lost.through > last);
+            queue.unreported = before.unreported.filter(|changes| changes.through > last);
         }
         WebhookCommand::Expire(time) => remove_oldest(work, &mut queue, |event, _| event.time < time)?,
+        WebhookCommand::ReportRefusal => work.journal.has_refusal = true,
     }
     if queue != before {
         put_queue(work, &queue);
@@ -28,21 +32,14 @@ pub(super) fn run(work: &mut Workspace<'_>, command: WebhookCommand) -> Result<(
 }
 
 /// Numbers and queues events. A full queue drops its oldest, so that no command fails because of the receiver.
-pub(super) fn enqueue(work: &mut Workspace<'_>, events: Vec<WebhookEvent>) -> Result<(), TableError> {
-    if events.is_empty() {
-        return Ok(());
-    }
-    let mut queue = read::event_queue(work.stored())?;
+fn enqueue(
+    work: &mut Workspace<'_>,
+    mut queue: EventQueue,
+    events: Vec<WebhookEvent>,
+) -> Result<(), TableError> {
     for event in events {
-        let number = EventNumber(
-            queue
-                .newest
-                .0
-                .saturating_add(1)
-                .max(event.time.0.saturating_mul(1000)),
-        );
+        let number = next_number(&mut queue, event.time);
         let bytes = row::write(&proto::WebhookEvent::from(&WebhookEvent { number, ..event }));
-        queue.newest = number;
         queue.waiting = queue.waiting.saturating_add(1);
         queue.bytes = queue.bytes.saturating_add(bytes.len() as u64);
         work.put(key::webhook_event(number), bytes);
@@ -53,6 +50,26 @@ pub(super) fn enqueue(work: &mut Workspace<'_>, events: Vec<WebhookEvent>) -> Re
     put_queue(work, &queue);
     work.notify(WorkEvent::WebhookQueued);
     Ok(())
+}
+
+/// Notes a change that has no event. One notice stands for all of them, in the place of the last.
+fn mark_unreported(work: &Workspace<'_>, queue: &mut EventQueue) {
+    let time = work.counters.log_time;
+    queue.unreported = Some(LostEvents {
+        count: queue
+            .unreported
+            .map_or(0, |changes| changes.count)
+            .saturating_add(1),
+        through: next_number(queue, time),
+        time,
+    });
+    // The receiver reads the quota too.
+    queue.is_over_quota = false;
+}
+
+fn next_number(queue: &mut EventQueue, time: Timestamp) -> EventNumber {
+    queue.newest.0 = queue.newest.0.saturating_add(1).max(time.0.saturating_mul(1000));
+    queue.newest
 }
 
 fn is_overfull(queue: &EventQueue) -> bool {

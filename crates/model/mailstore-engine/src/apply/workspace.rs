@@ -165,6 +165,12 @@ impl<'a> Workspace<'a> {
         self.stored_profile.is_none()
     }
 
+    pub(super) fn is_being_restored(&self) -> bool {
+        self.profile
+            .restoration
+            .is_some_and(|restoration| !restoration.is_complete)
+    }
+
     pub(super) fn checkpoint(&self) -> Checkpoint {
         Checkpoint {
             counters: self.counters.clone(),

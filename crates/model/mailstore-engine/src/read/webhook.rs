@@ -23,7 +23,7 @@ pub fn event_queue(rows: &dyn ReadRows) -> Result<EventQueue, ReadError> {
 /// # Errors
 /// If the tables cannot be read.
 pub fn has_events(rows: &dyn ReadRows) -> Result<bool, ReadError> {
-    event_queue(rows).map(|queue| queue.waiting > 0 || queue.lost.is_some())
+    event_queue(rows).map(|queue| !queue.is_empty())
 }
 
 /// Returns up to `count` events that follow this one, but at least one if there is any.

@@ -5,7 +5,9 @@ use super::field::{
     uid_validity,
 };
 use super::proto;
-use crate::account::{Account, AccountState, Credentials, NewAccount, QuotaLimits, QuotaUsage, Restoration};
+use crate::account::{
+    Account, AccountState, Credentials, NewAccount, QuotaChange, QuotaLimits, QuotaUsage, Restoration,
+};
 use crate::address::{AddressRecord, AddressState};
 use crate::body_key::{BodyKey, BodyKeyNumber};
 use crate::border::AccountMarks;
@@ -61,6 +63,7 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         AccountCommand::AddAlias(alias) => Kind::AccountAddAlias(alias.as_str().to_owned()),
         AccountCommand::RemoveAlias(alias) => Kind::AccountRemoveAlias(alias.as_str().to_owned()),
         AccountCommand::SetLimits(limits) => Kind::AccountSetLimits(limits.into()),
+        AccountCommand::ChangeLimits(change) => Kind::AccountChangeLimits(change.into()),
         AccountCommand::Remove { purge_after } => Kind::AccountRemovePurgeAfter(purge_after.0),
         AccountCommand::Restore => Kind::AccountRestore(proto::Unit {}),
         AccountCommand::Purge => Kind::AccountPurge(proto::Unit {}),
@@ -180,6 +183,30 @@ impl TryFrom<proto::BodyKey> for BodyKey {
             number: BodyKeyNumber(key.number),
             secret: fixed(&key.secret, "body key")?,
             created: Timestamp(key.created),
+        })
+    }
+}
+
+impl From<&QuotaChange> for proto::QuotaChange {
+    fn from(change: &QuotaChange) -> Self {
+        Self {
+            limits: Some((&change.limits).into()),
+            keeps_storage: change.keeps_storage,
+            keeps_messages: change.keeps_messages,
+            keeps_mailboxes: change.keeps_mailboxes,
+        }
+    }
+}
+
+impl TryFrom<proto::QuotaChange> for QuotaChange {
+    type Error = DecodeError;
+
+    fn try_from(change: proto::QuotaChange) -> Result<Self, DecodeError> {
+        Ok(Self {
+            limits: change.limits.ok_or(DecodeError::Missing("limits"))?.into(),
+            keeps_storage: change.keeps_storage,
+            keeps_messages: change.keeps_messages,
+            keeps_mailboxes: change.keeps_mailboxes,
         })
     }
 }

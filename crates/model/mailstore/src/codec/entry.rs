@@ -212,6 +212,9 @@ impl TryFrom<Kind> for Command {
             Kind::AccountAddAlias(text) => Self::Account(AccountCommand::AddAlias(address(&text)?)),
             Kind::AccountRemoveAlias(text) => Self::Account(AccountCommand::RemoveAlias(address(&text)?)),
             Kind::AccountSetLimits(limits) => Self::Account(AccountCommand::SetLimits(limits.into())),
+            Kind::AccountChangeLimits(change) => {
+                Self::Account(AccountCommand::ChangeLimits(change.try_into()?))
+            }
             Kind::AccountRemovePurgeAfter(time) => Self::Account(removal(Timestamp(time))),
             Kind::AccountRenewMailboxes(_) => Self::Account(AccountCommand::RenewUidValidity),
             Kind::AccountRestore(_) => Self::Account(AccountCommand::Restore),

@@ -5,6 +5,7 @@ use crate::account::Credentials;
 use crate::error::DecodeError;
 use crate::login::{
     AppPassword, AppPasswordName, AppPasswordNumber, LoginChange, LoginRules, NewAppPassword, Protocols,
+    RulesChange,
 };
 use crate::time::Timestamp;
 
@@ -73,6 +74,11 @@ impl From<&LoginChange> for proto::LoginChange {
         use proto::login_change::Kind;
         let kind = match change {
             LoginChange::SetRules(rules) => Kind::SetRules(rules.into()),
+            LoginChange::ChangeRules(change) => Kind::ChangeRules(proto::RulesChange {
+                rules: Some((&change.rules).into()),
+                keeps_protocols: change.keeps_protocols,
+                keeps_networks: change.keeps_networks,
+            }),
             LoginChange::AddAppPassword(new) => Kind::AddAppPassword(proto::NewAppPassword {
                 name: new.name.as_str().to_owned(),
                 protocols: u32::from(new.protocols.bits()),
@@ -93,6 +99,11 @@ impl TryFrom<proto::LoginChange> for LoginChange {
         use proto::login_change::Kind;
         Ok(match change.kind.ok_or(DecodeError::Unknown("login change"))? {
             Kind::SetRules(rules) => Self::SetRules(rules.try_into()?),
+            Kind::ChangeRules(change) => Self::ChangeRules(RulesChange {
+                rules: change.rules.ok_or(DecodeError::Missing("rules"))?.try_into()?,
+                keeps_protocols: change.keeps_protocols,
+                keeps_networks: change.keeps_networks,
+            }),
             Kind::AddAppPassword(new) => Self::AddAppPassword(NewAppPassword {
                 name: app_password_name(&new.name)?,
                 protocols: protocols(new.protocols)?,

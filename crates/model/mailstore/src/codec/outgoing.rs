@@ -33,6 +33,13 @@ pub(super) fn outgoing_kind(command: &OutgoingCommand) -> Kind {
             number: number.0,
             recipients: recipients.clone(),
             report: report.as_deref().map(proto::OutgoingMail::from),
+            is_requeue: false,
+        }),
+        OutgoingCommand::Requeue { number, mail } => Kind::SettleOutgoing(proto::SettleOutgoing {
+            number: number.0,
+            recipients: mail.recipients.iter().map(|to| to.address.clone()).collect(),
+            report: Some(mail.as_ref().into()),
+            is_requeue: true,
         }),
     }
 }
@@ -52,10 +59,14 @@ impl TryFrom<proto::SettleOutgoing> for OutgoingCommand {
     type Error = DecodeError;
 
     fn try_from(settle: proto::SettleOutgoing) -> Result<Self, DecodeError> {
-        Ok(Self::Settle {
-            number: OutgoingNumber(settle.number),
-            recipients: settle.recipients,
-            report: optional(settle.report)?.map(Box::new),
+        let number = OutgoingNumber(settle.number);
+        Ok(match optional(settle.report)?.map(Box::new) {
+            Some(mail) if settle.is_requeue => Self::Requeue { number, mail },
+            report => Self::Settle {
+                number,
+                recipients: settle.recipients,
+                report,
+            },
         })
     }
 }

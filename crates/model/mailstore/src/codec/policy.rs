@@ -17,6 +17,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             is_from_user: policy.origin.map(|origin| origin == Origin::User),
             has_wide_limits: policy.has_wide_limits,
             records_release: policy.records_release,
+            has_complete_events: policy.has_complete_events,
             events: policy.events.0,
         }
     }
@@ -36,6 +37,7 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             }),
             has_wide_limits: policy.has_wide_limits,
             records_release: policy.records_release,
+            has_complete_events: policy.has_complete_events,
             events: EventKinds(policy.events),
         })
     }

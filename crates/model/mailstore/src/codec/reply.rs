@@ -7,7 +7,7 @@ use super::mailbox::states;
 use super::{Outcome, proto};
 use crate::border::BorderError;
 use crate::domain::DomainError;
-use crate::error::{DecodeError, ReachedLimit, Rejection, StoreError};
+use crate::error::{DecodeError, Outage, ReachedLimit, Rejection, StoreError};
 use crate::event::Event;
 use crate::forwarding::ForwardingError;
 use crate::ids::{GroupId, MailboxId, ModSeq, Slot, Uid};
@@ -207,6 +207,7 @@ one_to_one! {
     Rejection::ScriptTooLarge => ScriptTooLarge Rejection::ScriptTooLarge,
     Rejection::TooManyScripts => TooManyScripts Rejection::TooManyScripts,
     Rejection::TooManyAliases => TooManyAliases Rejection::TooManyAliases,
+    Rejection::UnusableAddress => UnusableAddress Rejection::UnusableAddress,
     Rejection::DecisionConflict => MemoryChanged Rejection::DecisionConflict,
     Rejection::OutgoingQueueFull => OutgoingQueueFull Rejection::OutgoingQueueFull,
     Rejection::ImapSieveQueueFull => TooManyOccasions Rejection::ImapSieveQueueFull,
@@ -383,7 +384,15 @@ fn cause(text: &str) -> Cow<'static, str> {
 
 /// Released versions send and recognise these errors as texts, which therefore never change.
 const AMBIGUOUS_ADDRESS: &str = "ambiguous address: ";
-const NAMED_LIMITS: [ReachedLimit; 5] = [
+const NAMED_OUTAGES: [Outage; 4] = [
+    Outage::Unreachable,
+    Outage::AccountMoving,
+    Outage::NoBackups,
+    Outage::NoSuchCluster,
+];
+const NAMED_LIMITS: [ReachedLimit; 7] = [
+    ReachedLimit::SharedAddress,
+    ReachedLimit::IncompleteAlias,
     ReachedLimit::UploadBudget,
     ReachedLimit::ScriptBudget,
     ReachedLimit::SourceTimeout,
@@ -399,6 +408,8 @@ fn limit_text(limit: &ReachedLimit) -> &str {
         }
         ReachedLimit::Offloading => "waiting for offloading to free disk space",
         ReachedLimit::SourceTimeout => "identity source timed out",
+        ReachedLimit::SharedAddress => "several users of the identity source share the address",
+        ReachedLimit::IncompleteAlias => "the identity source does not return all users of the alias",
         ReachedLimit::OtherOwner => "the account belongs to another user of the identity source",
         ReachedLimit::Described(text) => text,
     }
@@ -441,7 +452,12 @@ impl TryFrom<proto::StoreError> for StoreError {
         Ok(match error.kind.ok_or(DecodeError::Unknown("error"))? {
             Kind::Rejected(number) => Self::Rejected(rejection(number)?),
             Kind::Unauthorized(_) => Self::Unauthorized,
-            Kind::Unavailable(text) => Self::Unavailable(cause(&text)),
+            Kind::Unavailable(text) => {
+                let named = NAMED_OUTAGES
+                    .into_iter()
+                    .find(|outage| outage.to_string() == text);
+                Self::Unavailable(named.unwrap_or_else(|| Outage::Described(cause(&text))))
+            }
             Kind::NotLeader(answer) => Self::NotLeader { hint: answer.hint },
             Kind::WrongGroup(answer) => Self::WrongGroup {
                 epoch: answer.epoch,

@@ -339,8 +339,14 @@ fn decoded_causes_are_printable_and_bounded() {
     let decoded = |cause: String| {
         decode_store_error(encode_store_error(&StoreError::Unavailable(cause.into()))).expect("a valid error")
     };
-    assert!(decoded("no\x1b leader\r\n".into()).has_cause("no leader"));
-    assert!(decoded("x".repeat(9999)).has_cause(&"x".repeat(512)));
+    assert_eq!(
+        decoded("no\x1b leader\r\n".into()),
+        StoreError::unavailable("no leader")
+    );
+    assert_eq!(
+        decoded("x".repeat(9999)),
+        StoreError::Unavailable("x".repeat(512).into())
+    );
 }
 
 #[test]
@@ -469,7 +475,24 @@ fn errors_that_released_peers_recognise_by_text_keep_that_text() {
 
     use crate::ReachedLimit::{OtherOwner, ScriptBudget, SourceTimeout, UploadBudget};
     let limit = |text: &str| Kind::Limit(text.to_owned());
-    let cases: [(StoreError, Kind); 5] = [
+    let outage = |text: &str| Kind::Unavailable(text.to_owned());
+    let cases: [(StoreError, Kind); 9] = [
+        (
+            crate::Outage::Unreachable.into(),
+            outage("the storage node cannot be reached"),
+        ),
+        (
+            crate::Outage::AccountMoving.into(),
+            outage("the account is being moved"),
+        ),
+        (
+            crate::Outage::NoBackups.into(),
+            outage("`backup.place` names no place for backups"),
+        ),
+        (
+            crate::Outage::NoSuchCluster.into(),
+            outage("no cluster of that id has saved there; `facteur backup list` names those that have"),
+        ),
         (
             UploadBudget.into(),
             limit("the account has uploaded too much (`quota.upload_factor`)"),

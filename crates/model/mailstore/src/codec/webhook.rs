@@ -15,6 +15,7 @@ impl From<&WebhookCommand> for proto::WebhookCommand {
         let kind = match command {
             WebhookCommand::Acknowledge(number) => Kind::Acknowledge(number.0),
             WebhookCommand::Expire(time) => Kind::Expire(time.0),
+            WebhookCommand::ReportRefusal => Kind::ReportRefusal(proto::Unit {}),
         };
         Self { kind: Some(kind) }
     }
@@ -28,6 +29,7 @@ impl TryFrom<proto::WebhookCommand> for WebhookCommand {
             match command.kind.ok_or(DecodeError::Unknown("webhook command"))? {
                 Kind::Acknowledge(number) => Self::Acknowledge(EventNumber(number)),
                 Kind::Expire(time) => Self::Expire(Timestamp(time)),
+                Kind::ReportRefusal(_) => Self::ReportRefusal,
             },
         )
     }
@@ -103,22 +105,30 @@ impl From<&EventQueue> for proto::WebhookQueue {
             lost: queue.lost.map_or(0, |lost| lost.count),
             lost_through: queue.lost.map_or(0, |lost| lost.through.0),
             lost_time: queue.lost.map_or(0, |lost| lost.time.0),
+            unreported: queue.unreported.map_or(0, |changes| changes.count),
+            unreported_through: queue.unreported.map_or(0, |changes| changes.through.0),
+            unreported_time: queue.unreported.map_or(0, |changes| changes.time.0),
+            is_over_quota: queue.is_over_quota,
         }
     }
 }
 
 impl From<proto::WebhookQueue> for EventQueue {
     fn from(queue: proto::WebhookQueue) -> Self {
-        let lost = LostEvents {
-            count: queue.lost,
-            through: EventNumber(queue.lost_through),
-            time: Timestamp(queue.lost_time),
+        let lost = |count, through, time| {
+            (count > 0).then_some(LostEvents {
+                count,
+                through: EventNumber(through),
+                time: Timestamp(time),
+            })
         };
         Self {
             newest: EventNumber(queue.newest),
             waiting: queue.waiting,
             bytes: queue.bytes,
-            lost: (lost.count > 0).then_some(lost),
+            lost: lost(queue.lost, queue.lost_through, queue.lost_time),
+            unreported: lost(queue.unreported, queue.unreported_through, queue.unreported_time),
+            is_over_quota: queue.is_over_quota,
         }
     }
 }

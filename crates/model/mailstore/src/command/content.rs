@@ -81,6 +81,7 @@ impl Command {
             | AccountCommand::AddAlias(_)
             | AccountCommand::RemoveAlias(_)
             | AccountCommand::SetLimits(_)
+            | AccountCommand::ChangeLimits(_)
             | AccountCommand::Remove { .. }
             | AccountCommand::Restore
             | AccountCommand::Purge
@@ -117,9 +118,7 @@ impl Command {
                 .iter_mut()
                 .map(|imported| &mut imported.message.blob)
                 .collect(),
-            Self::Outgoing(OutgoingCommand::Settle { report, .. }) => {
-                report.iter_mut().flat_map(|mail| of_mail(mail)).collect()
-            }
+            Self::Outgoing(command) => of_outgoing(command),
             Self::ImapSieveEvent(ImapSieveCommand::ScriptDecision(review)) => {
                 of_delivery(&mut review.delivery)
             }
@@ -152,7 +151,6 @@ impl Command {
                     ..
                 }),
             )
-            | Self::Outgoing(OutgoingCommand::RecordAttempt { .. } | OutgoingCommand::Retry(_))
             | Self::ImapSieveEvent(ImapSieveCommand::Settle { .. })
             | Self::Transfer(
                 TransferCommand::Begin(_)
@@ -182,6 +180,14 @@ fn of_delivery(delivery: &mut NewDelivery) -> Vec<&mut BlobId> {
         .chain(delivery.outgoing.iter_mut().flat_map(of_mail))
         .chain(shared.flatten())
         .collect()
+}
+
+fn of_outgoing(command: &mut OutgoingCommand) -> Vec<&mut BlobId> {
+    match command {
+        OutgoingCommand::Requeue { mail, .. } => of_mail(mail).collect(),
+        OutgoingCommand::Settle { report, .. } => report.iter_mut().flat_map(|mail| of_mail(mail)).collect(),
+        OutgoingCommand::RecordAttempt { .. } | OutgoingCommand::Retry(_) => Vec::new(),
+    }
 }
 
 fn of_mail(mail: &mut OutgoingMail) -> impl Iterator<Item = &mut BlobId> {

@@ -8,14 +8,14 @@ pub use super::BoxStream;
 use super::declare::port;
 pub use super::offload::{OffloadProgress, OffloadTask};
 use super::{ForwardingAdministration, ScriptAdministration, TenantAdministration};
-pub use crate::account::QuotaLimits;
+pub use crate::account::{QuotaChange, QuotaLimits};
 pub use crate::address::Address;
 pub use crate::backend::BackendChange;
 use crate::backend::BackendServer;
 pub use crate::error::StoreError;
 use crate::ids::Uid;
 pub use crate::ids::{AccountId, GroupId, MailboxId, SessionId};
-pub use crate::login::{AppPasswordName, LoginRules, ProtocolSwitch, Protocols};
+pub use crate::login::{AppPasswordName, LoginRules, ProtocolSwitch, Protocols, RulesChange};
 pub use crate::mailbox::SpecialUse;
 pub use crate::name::MailboxName;
 pub use crate::query::{AccountInfo, MailboxTree};
@@ -286,17 +286,17 @@ port! {
         /// [`account_show`](Self::account_show).
         async fn account_change_backend(&self, account: &AccountSelector, change: BackendChange) -> Result<(), StoreError>;
 
-        /// Replaces the quota limits.
+        /// Changes quota limits.
         ///
         /// # Errors
         /// As [`account_show`](Self::account_show).
-        async fn account_set_limits(&self, account: &AccountSelector, limits: QuotaLimits) -> Result<(), StoreError>;
+        async fn account_set_limits(&self, account: &AccountSelector, change: QuotaChange) -> Result<(), StoreError>;
 
-        /// Sets the account's login rules and ends its sessions. Clients that are still allowed log in again.
+        /// Changes the account's login rules and ends its sessions. Clients that are still allowed log in again.
         ///
         /// # Errors
         /// As [`account_show`](Self::account_show).
-        async fn account_allow(&self, account: &AccountSelector, rules: LoginRules) -> Result<(), StoreError>;
+        async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError>;
 
         /// Switches some protocols of the account on or off, and ends its sessions if that changes anything.
         ///

@@ -11,13 +11,6 @@ use crate::time::{InternalDate, Timestamp};
 use crate::uid_set::UidSet;
 use crate::undelete::PointInTime;
 
-/// The [`StoreError::Unavailable`] reason when no backup destination is configured. Peers compare this text, so it is
-/// part of the wire format.
-pub const NO_BACKUPS: &str = "`backup.place` names no place for backups";
-/// The reason when the named cluster has no backups at the destination. Also part of the wire format.
-pub const NO_SUCH_CLUSTER: &str =
-    "no cluster of that id has saved there; `facteur backup list` names those that have";
-
 /// A request to back up one or all accounts of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct BackupRequest {
@@ -239,7 +232,7 @@ port! {
         /// Backs up the current state of one or all accounts. Reports progress every second.
         ///
         /// # Errors
-        /// [`StoreError::Unavailable`] with [`NO_BACKUPS`]; the stream may end with an error as well.
+        /// [`Outage::NoBackups`](crate::Outage::NoBackups); the stream may end with an error as well.
         async fn back_up(&self, account: Option<&AccountSelector>)
             -> Result<BoxStream<Result<BackupProgress, StoreError>>, StoreError>;
 

@@ -192,3 +192,10 @@ pub trait BackendDelivery: Send + Sync {
     /// Relays a message and returns the outcome for each recipient, in order.
     async fn relay(&self, backend: &BackendServer, mail: BackendMail<'_>) -> Vec<DeliveryOutcome>;
 }
+
+/// What an account that accepts a message will do with it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Acceptance {
+    /// Whether it passes the message on, as a team address or by a forward.
+    pub passes_on: bool,
+}

@@ -6,7 +6,8 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::backup::{BackupProgress, BackupRequest, NO_BACKUPS};
+use super::Acceptance;
+use super::backup::{BackupProgress, BackupRequest};
 use super::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use super::{
     BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ExportQuery,
@@ -17,7 +18,7 @@ use crate::account::Credentials;
 use crate::address::{Address, AddressRecord};
 use crate::backend::BackendServer;
 use crate::command::{Command, Subject};
-use crate::error::StoreError;
+use crate::error::{Outage, StoreError};
 use crate::ids::{AccountId, BlobId, GroupId, MailboxId, RequestId, SessionId};
 use crate::import::ImportCommand;
 use crate::import::tracked::ImportStatus;
@@ -107,11 +108,11 @@ pub trait NodeDelivery: Send + Sync {
         Ok(None)
     }
 
-    /// Checks whether the account currently accepts a message of this size, and returns whether it is a team address.
+    /// Checks whether the account currently accepts a message of this size.
     ///
     /// # Errors
     /// The rejection that a delivery would get.
-    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<bool, StoreError>;
+    async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError>;
 
     /// Returns the backend that serves the account and should receive its mail, if any.
     ///
@@ -350,7 +351,7 @@ pub trait NodeAdmin: Send + Sync {
         request: BackupRequest,
     ) -> Result<BackupProgress, StoreError> {
         let (_, _) = (group, request);
-        Err(StoreError::unavailable(NO_BACKUPS))
+        Err(StoreError::Unavailable(Outage::NoBackups))
     }
 
     /// Returns the node's state.

@@ -6,15 +6,14 @@ use std::time::Duration;
 use mailstore::reply::{Copied, TransferBegun};
 use mailstore::transfer::{NewTransfer, TransferKind, TransferState};
 use mailstore::{MailboxId, Reply, StoreError, UidSet};
+use throttle::Backoff;
 use tokio::time::Instant;
 
 use crate::account_store::AccountStore;
 use crate::connection::location::MailboxLocation;
 
-/// Initial delay between polls for a transfer's outcome; doubled each time.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Maximum delay between polls.
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The delay between polls for a transfer's outcome.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(500));
 /// How long the client waits for a transfer. The transfer still completes after a timeout.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 /// How much longer it waits for each message.
@@ -52,14 +51,15 @@ async fn arrived(
     begun: &TransferBegun,
 ) -> Result<Copied, StoreError> {
     let messages = u32::try_from(begun.uids.len()).unwrap_or(u32::MAX);
-    let (mut pause, end) = (PAUSE_MIN, Instant::now() + WAIT_MAX + WAIT_PER_MESSAGE * messages);
+    let end = Instant::now() + WAIT_MAX + WAIT_PER_MESSAGE * messages;
+    let mut pauses = 0;
     loop {
         match store.transferred(mailbox, begun.number).await? {
             Some(TransferState::Settled(outcome)) => return Ok(outcome?),
             Some(TransferState::Waiting) if Instant::now() < end => {}
             Some(TransferState::Waiting) | None => return Err(StoreError::OutcomeUnknown),
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        tokio::time::sleep(BACKOFF.pause(pauses)).await;
+        pauses += 1;
     }
 }

@@ -18,10 +18,10 @@ use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::name::MailboxName;
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
-    Authentication, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
-    LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, SaslExchange,
-    SaslOutcome, Scripts, SecretChange, SecretOwner, SessionInfo, SessionNotice, StorageNode, StoredBlob,
-    TextIndexStatus,
+    Acceptance, Authentication, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope,
+    DeliveryOutcome, LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus,
+    SaslExchange, SaslOutcome, Scripts, SecretChange, SecretOwner, SessionInfo, SessionNotice, StorageNode,
+    StoredBlob, TextIndexStatus,
 };
 use mailstore::query::{
     AccountInfo, ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef,
@@ -551,7 +551,7 @@ impl SaslExchange for Exchange {
 
 #[async_trait]
 impl NodeDelivery for Replica {
-    async fn check_delivery(&self, _: AccountId, _: u64) -> StoreResult<bool> {
+    async fn check_delivery(&self, _: AccountId, _: u64) -> StoreResult<Acceptance> {
         Err(NOT_HERE)
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mailstore::account::QuotaLimits;
+use mailstore::account::QuotaChange;
 use mailstore::address::Address;
 use mailstore::backend::BackendChange;
 use mailstore::domain::{DomainChange, DomainField, DomainName, DomainSettings};
@@ -10,7 +10,7 @@ use mailstore::forwarding::{Forward, TargetChange, Targets, Vacation};
 use mailstore::import::ImportedMailbox;
 use mailstore::import::tracked::{ImportOrigin, ImportStep, SourceId, TrackedImport};
 use mailstore::login::ProtocolSwitch;
-use mailstore::login::{AppPasswordName, LoginRules, Protocols};
+use mailstore::login::{AppPasswordName, LoginRules, Protocols, RulesChange};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval};
@@ -58,7 +58,7 @@ macro_rules! samples {
 }
 
 samples! {
-    default: bool, QuotaLimits, LoginRules, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
+    default: bool, QuotaChange, RulesChange, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
         AccountExtras, Option<Duration>, Option<SessionId>, Option<GroupId>, Option<&str>, Option<ScriptName>,
         Option<MailboxId>, Option<ClusterId>, Option<u32>, Option<u64>, Option<Address>, Option<Vacation>,
         Targets, TargetChange;

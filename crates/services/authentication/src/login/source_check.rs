@@ -23,7 +23,9 @@ pub(super) fn identity_query(request: &LoginRequest, name: &Address) -> Identity
 pub(super) fn is_temporary(error: &StoreError) -> bool {
     matches!(
         error,
-        StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::OtherOwner)
+        StoreError::Limit(
+            ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress | ReachedLimit::OtherOwner
+        )
     )
 }
 

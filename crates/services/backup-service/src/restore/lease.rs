@@ -10,6 +10,7 @@ use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
+use throttle::Backoff;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Restorer;
@@ -46,12 +47,12 @@ impl<'a> RestoreLease<'a> {
             account,
             renewed: Instant::now(),
         };
-        let mut pause = PROGRESS_INTERVAL;
+        let mut pauses = 0;
         while !lease.extend(false).await? {
             tracing::debug!(%account, "waiting for another restore of the account");
             target.report_progress().await?;
-            sleep(pause).await;
-            pause = RENEWAL_INTERVAL.min(pause * 2);
+            sleep(Backoff::new(PROGRESS_INTERVAL, RENEWAL_INTERVAL).pause(pauses)).await;
+            pauses += 1;
         }
         Ok(lease)
     }

@@ -274,7 +274,7 @@ fn losing_a_file_that_a_merge_wrote_loses_no_mail() {
                 merged.retain(|pack| !sources.contains(pack));
                 let file = file.unwrap_or(&merged[0]);
                 match is_missing {
-                    true => group.files.delete(file).await.expect("deleted"),
+                    true => group.files.delete(file, "a test").await.expect("deleted"),
                     false => group.corrupt(file).await,
                 }
                 assert_eq!(group.faults().await.is_empty(), is_missing);

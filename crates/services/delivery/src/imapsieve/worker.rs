@@ -12,6 +12,7 @@ use mailstore::ports::{AccountSelector, Administration};
 use mailstore::{AccountId, ErrorKind, Rejection, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
+use throttle::Backoff;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -29,10 +30,8 @@ const CONCURRENT_EVENTS: usize = 4;
 const FOUND_MAX: usize = 64;
 /// Number of unchanged messages dequeued per entry.
 const DEQUEUE_BATCH_MESSAGES: u64 = 1_000;
-/// Initial backoff after scripts could not run; doubled on each failure.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// Maximum backoff.
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// The pause after scripts could not run.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// Number of attempts after which an unreadable message is skipped.
 const ATTEMPTS_MAX: u32 = 32;
 /// Likewise for an offloaded one, after about 25 seconds: the account's later events wait meanwhile.
@@ -87,9 +86,8 @@ impl ImapSieve {
             };
             drop(permit);
             tracing::info!(account = %queue.account, %error, "failed to process IMAPSIEVE events; will retry");
-            let pause = BACKOFF_MIN.saturating_mul(1 << failures.min(8));
+            tokio::time::sleep(BACKOFF.pause(failures)).await;
             failures += 1;
-            tokio::time::sleep(pause.min(BACKOFF_MAX)).await;
         }
     }
 
@@ -199,8 +197,9 @@ impl ImapSieve {
         let settle = Command::ImapSieveEvent(ImapSieveCommand::Settle { number, uids });
         self.store
             .propose_for(Subject::Account(account), None, settle)
-            .await
-            .map(drop)
+            .await?;
+        tracing::debug!(%account, number = number.0, "dequeued IMAPSIEVE messages that no script changes");
+        Ok(())
     }
 }
 

@@ -13,11 +13,12 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use opentelemetry::KeyValue;
 use smarthost::{Connection, Message, RecipientResult, Refusal, SmarthostError};
+use throttle::Backoff;
 
 use super::original::Original;
 use super::report::reason;
 use super::status::RecipientStatus;
-use super::{Outbox, PAUSE_MAX, PAUSE_MIN, ThrottledProblem};
+use super::{BACKOFF, Outbox, ThrottledProblem};
 use crate::queues::AccountQueue;
 
 /// Base timeout of an attempt. The smarthost alone may take ten minutes for its final reply.
@@ -181,7 +182,7 @@ impl Outbox {
             let results = vec![unreachable; outgoing.mail.recipients.len()];
             let attempt = Attempt {
                 count: outgoing.attempts,
-                until: now.after(PAUSE_MAX),
+                until: now.after(BACKOFF.pause(u32::MAX)),
                 is_unreachable: true,
                 outgoing,
             };
@@ -292,9 +293,9 @@ impl Outbox {
             self.commit_statuses(router, queue, attempt, settled).await;
         }
         if let Some((_, status)) = waiting.first() {
-            let doublings = attempt.count.saturating_sub(1).min(16);
-            let doubled = options.pause_min.saturating_mul(1 << doublings);
-            let due = self.store.steady_now().after(doubled.min(options.pause_max));
+            let pause =
+                Backoff::new(options.pause_min, options.pause_max).pause(attempt.count.saturating_sub(1));
+            let due = self.store.steady_now().after(pause);
             let last_result = status.refusal().map(reason);
             if let Err(error) = self.commit_attempt(queue, attempt, (due, last_result)).await {
                 // The due time committed before the attempt still applies.
@@ -337,7 +338,7 @@ impl Outbox {
                 );
                 return;
             }
-            tokio::time::sleep(PAUSE_MIN).await;
+            tokio::time::sleep(BACKOFF.pause(0)).await;
         }
     }
 

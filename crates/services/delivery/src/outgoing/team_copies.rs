@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::original::Original;
 use super::send::{Attempt, attempt_timeout};
-use super::{Outbox, PAUSE_MIN};
+use super::{BACKOFF, Outbox};
 use crate::inbound::LOOP;
 use crate::owner_notices::date;
 use crate::queues::AccountQueue;
@@ -45,7 +45,7 @@ impl Outbox {
             let now = self.store.steady_now();
             if let (Err(error), Some(status)) = (passed, &mut status) {
                 tracing::info!(account = %queue.account, %error, "failed to pass on mail to local targets; will retry");
-                status.due = status.due.max(now.after(PAUSE_MIN));
+                status.due = status.due.max(now.after(BACKOFF.pause(0)));
             }
             self.local_schedule.release(queue, status, now);
         }
@@ -143,19 +143,16 @@ impl Outbox {
         from: &Outgoing,
         mail: OutgoingMail,
     ) -> Result<(), StoreError> {
-        let settle = OutgoingCommand::Settle {
-            number: from.number,
-            recipients: mail
-                .recipients
-                .iter()
-                .map(|target| target.address.clone())
-                .collect(),
-            report: Some(Box::new(mail)),
+        let (account, number) = (queue.account, from.number);
+        let requeue = OutgoingCommand::Requeue {
+            number,
+            mail: Box::new(mail),
         };
         self.store
-            .propose_for(Subject::Account(queue.account), None, Command::Outgoing(settle))
-            .await
-            .map(drop)
+            .propose_for(Subject::Account(account), None, Command::Outgoing(requeue))
+            .await?;
+        tracing::debug!(%account, number = number.0, "moved recipients to a new entry of the outgoing queue");
+        Ok(())
     }
 
     /// Delivers the message, and replaces the outcome of each recipient that has one.
@@ -255,9 +252,9 @@ async fn resolve(
         return Ok(None);
     };
     target.account = Some(recipient.account);
-    let passes_on = router.check_account(recipient.account).await?;
-    Ok(passes_on.map(|passes_on| Recipient {
-        passes_on,
+    let accepted = router.check_account(recipient.account).await?;
+    Ok(accepted.map(|accepted| Recipient {
+        passes_on: accepted.passes_on,
         ..recipient
     }))
 }

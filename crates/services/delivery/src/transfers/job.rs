@@ -175,8 +175,13 @@ impl Transfers {
         number: TransferNumber,
         outcome: TransferOutcome,
     ) -> Result<(), StoreError> {
+        let reason = outcome
+            .as_ref()
+            .map_or_else(ToString::to_string, |_| "it has arrived".to_owned());
         self.commit_transfer_command(queue, TransferCommand::Settle { number, outcome })
-            .await
+            .await?;
+        tracing::info!(account = %queue.account, number = number.0, reason, "removed a transfer from its queue");
+        Ok(())
     }
 
     async fn commit_transfer_command(

@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use mailstore::StoreError;
 use mailstore_engine::read;
+use throttle::Backoff;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
@@ -20,10 +21,8 @@ const TRANSFER_QUEUES_MAX: usize = 256;
 const CONCURRENT_TRANSFERS: usize = 4;
 /// Maximum number of discovered queues waiting to be processed.
 const FOUND_MAX: usize = 64;
-/// Initial backoff after a failed transfer; doubled on each failure.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// Maximum backoff.
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// The pause after a failed transfer.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
 impl Transfers {
     /// Executes transfers until the token is cancelled. The router reaches the target accounts.
@@ -71,9 +70,8 @@ impl Transfers {
             };
             drop(permit);
             tracing::info!(account = %queue.account, %error, "failed to deliver a transfer or sharing notice; will retry");
-            let pause = BACKOFF_MIN.saturating_mul(1 << failures.min(8));
+            tokio::time::sleep(BACKOFF.pause(failures)).await;
             failures += 1;
-            tokio::time::sleep(pause.min(BACKOFF_MAX)).await;
         }
     }
 }

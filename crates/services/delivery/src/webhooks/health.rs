@@ -34,6 +34,7 @@ pub(super) struct Attempts {
 #[derive(Default)]
 struct Counts {
     accepted: u64,
+    last_accepted: Option<Timestamp>,
     failed: u64,
     failed_in_a_row: u32,
     last_error: Option<String>,
@@ -51,10 +52,11 @@ impl Default for Attempts {
 }
 
 impl Attempts {
-    pub(super) fn record(&self, error: Option<&WebhookError>, is_retry: bool) {
+    pub(super) fn record(&self, error: Option<&WebhookError>, is_retry: bool, now: Timestamp) {
         let mut counts = self.counts.lock();
         let Some(error) = error.map(WebhookError::detail) else {
             (counts.accepted, counts.failed_in_a_row) = (counts.accepted + 1, 0);
+            counts.last_accepted = Some(now);
             return;
         };
         if let Some(line) = self.logged.record((), LogRate::once_per(Duration::from_mins(1))) {
@@ -70,6 +72,10 @@ impl Attempts {
             counts.failed_in_a_row = counts.failed_in_a_row.saturating_add(1);
         }
         counts.last_error = Some(error);
+    }
+
+    pub(super) fn has_accepted_since(&self, time: Timestamp) -> bool {
+        self.counts.lock().last_accepted > Some(time)
     }
 
     /// Returns the failures since the receiver is considered down: since every sender could have failed on a new account.

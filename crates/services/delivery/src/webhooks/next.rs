@@ -21,9 +21,16 @@ const FIELD_CHARS_MAX: usize = 1_000;
 /// The part of a queue that the receiver has not confirmed.
 pub(super) struct Unconfirmed {
     pub(super) queued: EventQueue,
-    /// The dropped events, which are announced first, with the account's address.
-    pub(super) lost: Option<(Address, LostEvents)>,
+    /// What is announced before the first event, with the account's address.
+    pub(super) gap: Option<(Address, Gap)>,
     pub(super) first: Option<WebhookEvent>,
+}
+
+/// Why the receiver has to read an account again.
+#[derive(Clone, Copy)]
+pub(super) enum Gap {
+    Dropped(LostEvents),
+    Unreported(LostEvents),
 }
 
 impl Webhooks {
@@ -36,12 +43,17 @@ impl Webhooks {
             .store
             .query_group(queue.group, Subject::Account(queue.account), move |rows| {
                 let queued = read::event_queue(rows)?;
-                let lost = match queued.lost.filter(|lost| lost.through > confirmed) {
-                    Some(lost) => Some((tables::account(rows)?.address, lost)),
+                let first = read::events_after(rows, confirmed, 1)?.pop();
+                let dropped = queued.lost.filter(|lost| lost.through > confirmed);
+                let unreported = queued.unreported.filter(|changes| {
+                    changes.through > confirmed
+                        && first.as_ref().is_none_or(|first| changes.through < first.number)
+                });
+                let gap = match dropped.map(Gap::Dropped).or(unreported.map(Gap::Unreported)) {
+                    Some(gap) => Some((tables::account(rows)?.address, gap)),
                     None => None,
                 };
-                let first = read::events_after(rows, confirmed, 1)?.pop();
-                Ok(Unconfirmed { queued, lost, first })
+                Ok(Unconfirmed { queued, gap, first })
             });
         found.await
     }

@@ -53,7 +53,7 @@ async fn set_quota(world: &World, account: &str, bytes: usize) {
     };
     let set = world
         .router()
-        .account_set_limits(&by_address(account), limits)
+        .account_set_limits(&by_address(account), limits.into())
         .await;
     set.expect("a quota");
 }
@@ -340,7 +340,10 @@ async fn login_that_may_not_submit_sends_nothing_by_script() {
         protocols: imap_only,
         ..LoginRules::default()
     };
-    router.account_allow(&demo, rules).await.expect("restricted");
+    router
+        .account_allow(&demo, rules.into())
+        .await
+        .expect("restricted");
     let mut client = selected(&site.world).await;
     assert_eq!(filtered(&mut client, REDIRECT).await.1.len(), 1);
     client.ok("STORE 1 +FLAGS (\\Seen)").await;

@@ -148,7 +148,7 @@ async fn login_rules_restrict_protocols_and_networks() {
         networks: vec!["192.0.2.0/24".parse().expect("a network")],
     };
     router
-        .account_allow(&by_address(DEMO), rules)
+        .account_allow(&by_address(DEMO), rules.into())
         .await
         .expect("rules");
     assert!(matches!(notices.next().await, Some(SessionNotice::Ended(_))));

@@ -503,9 +503,9 @@ async fn change_that_the_source_would_revert_is_refused() {
             login(&router, JOHN, PASSWORD).await.expect("a login");
             let mut limits = router.account_show(&john).await.expect("shown").account.limits;
             limits.messages = Some(9);
-            assert_eq!(router.account_set_limits(&john, limits).await, Ok(()));
+            assert_eq!(router.account_set_limits(&john, limits.into()).await, Ok(()));
             limits.storage_bytes = Some(9);
-            assert_eq!(router.account_set_limits(&john, limits).await, refused);
+            assert_eq!(router.account_set_limits(&john, limits.into()).await, refused);
             assert_eq!(
                 router
                     .account_rename(&john, address("john@example.org"), false)

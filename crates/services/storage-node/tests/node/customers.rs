@@ -276,7 +276,7 @@ async fn lowered_quota_frees_only_what_is_unused() {
     let (site, info) = (site(1).await, by_address(INFO));
     site.add(INFO).await;
     site.router
-        .account_set_limits(&info, quota(1_000))
+        .account_set_limits(&info, quota(1_000).into())
         .await
         .expect("set");
     configure(&site.router, ACME, |settings| {
@@ -286,7 +286,7 @@ async fn lowered_quota_frees_only_what_is_unused() {
     .expect("set");
     deliver_to(&site.world, INFO, 1, &mail("Large", &"x".repeat(500))).await;
     site.router
-        .account_set_limits(&info, quota(1))
+        .account_set_limits(&info, quota(1).into())
         .await
         .expect("lowered");
     let add = |bytes| AccountAdd {

@@ -80,7 +80,7 @@ async fn addresses_resolve_with_or_without_detail() {
     let unknown = resolve(&router, "nobody@example.org").await;
     assert_eq!(unknown, Err(RecipientRefusal::Unknown));
     router
-        .account_set_limits(&by_address(DEMO), messages_at_most(0))
+        .account_set_limits(&by_address(DEMO), messages_at_most(0).into())
         .await
         .expect("limits");
     assert_eq!(resolve(&router, DEMO).await, Err(RecipientRefusal::OverQuota));
@@ -213,7 +213,7 @@ async fn over_quota_recipient_does_not_affect_others() {
         resolve(&router, DEMO).await.expect("a recipient"),
     ];
     router
-        .account_set_limits(&by_address("full@example.org"), messages_at_most(0))
+        .account_set_limits(&by_address("full@example.org"), messages_at_most(0).into())
         .await
         .expect("limits");
     let results = deliver(&router, &recipients, &mail("news", "text"), &envelope(&world, 1)).await;
@@ -295,7 +295,7 @@ async fn filter_decision_is_applied_atomically() {
     assert_eq!(flags(&inbox), [FlagBits::system(SystemFlag::Flagged); 2]);
     assert_eq!(flags(&archive), [FlagBits::system(SystemFlag::Seen); 2]);
     let account = by_address(DEMO);
-    let limits = router.account_set_limits(&account, messages_at_most(5));
+    let limits = router.account_set_limits(&account, messages_at_most(5).into());
     limits.await.expect("limits");
     let results = deliver(&router, &recipient, &mail("third", "text"), &envelope(&world, 9)).await;
     assert_eq!(results, [DeliveryOutcome::Refused(Rejection::OverQuota)]);
@@ -314,7 +314,7 @@ async fn last_message_may_exceed_quota_by_grace() {
         storage_bytes: Some(2_000),
         ..QuotaLimits::default()
     };
-    let limited = router.account_set_limits(&by_address(DEMO), limits).await;
+    let limited = router.account_set_limits(&by_address(DEMO), limits.into()).await;
     limited.expect("limits");
     let resolve_with_size = async |size: u64| router.resolve(&address(DEMO).into(), size).await;
     assert_eq!(resolve_with_size(3_001).await, Err(RecipientRefusal::OverQuota));

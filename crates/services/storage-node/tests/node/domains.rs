@@ -183,20 +183,25 @@ async fn limits_hold_against_concurrent_additions_and_every_way_in() {
             router.account_show(&demo).await.expect("shown").account.limits,
             storage(100)
         );
-        assert_eq!(router.account_set_limits(&demo, storage(201)).await, too_much);
         assert_eq!(
-            router.account_set_limits(&demo, QuotaLimits::default()).await,
+            router.account_set_limits(&demo, storage(201).into()).await,
+            too_much
+        );
+        assert_eq!(
+            router
+                .account_set_limits(&demo, QuotaLimits::default().into())
+                .await,
             too_much
         );
         router
-            .account_set_limits(&demo, storage(200))
+            .account_set_limits(&demo, storage(200).into())
             .await
             .expect("it fits");
         configure(&router, ORG, |settings| settings.assigned_bytes_max = Some(1))
             .await
             .expect("changed");
         router
-            .account_set_limits(&demo, storage(150))
+            .account_set_limits(&demo, storage(150).into())
             .await
             .expect("a reduction");
         assert_eq!(shown(&router, ORG).await.assigned_bytes, 350);

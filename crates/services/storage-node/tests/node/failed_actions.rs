@@ -97,7 +97,7 @@ async fn failed_redirect_keeps_the_message_once() {
         let limited = site
             .world
             .router()
-            .account_set_limits(&by_address(DEMO), messages_at_most(1))
+            .account_set_limits(&by_address(DEMO), messages_at_most(1).into())
             .await;
         limited.expect("limits");
         site.world.with_maintenance(site.all_sent()).await;

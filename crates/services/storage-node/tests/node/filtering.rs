@@ -180,7 +180,10 @@ async fn mail_falls_back_to_inbox_if_mailbox_cannot_be_created() {
         mailboxes: Some(1),
         ..QuotaLimits::default()
     };
-    let limited = world.router().account_set_limits(&by_address(DEMO), limits).await;
+    let limited = world
+        .router()
+        .account_set_limits(&by_address(DEMO), limits.into())
+        .await;
     limited.expect("limits");
     for (number, mailbox) in [(1, "Invoices"), (2, "new")] {
         let script = format!("require [\"fileinto\", \"mailbox\"]; fileinto :create \"{mailbox}\";");

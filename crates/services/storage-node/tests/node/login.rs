@@ -316,7 +316,7 @@ async fn new_limits_and_a_new_address_end_no_session() {
     let router = world.router();
     let _notices = router.session_notices(&session.caller).await.expect("notices");
     router
-        .account_set_limits(&by_address(DEMO), messages_at_most(7))
+        .account_set_limits(&by_address(DEMO), messages_at_most(7).into())
         .await
         .expect("limits");
     router

@@ -12,6 +12,7 @@ mod brute_force;
 mod client_caches;
 mod cluster_changes;
 mod cluster_fixture;
+mod concurrent_changes;
 mod content;
 mod controller;
 mod crossing_groups;

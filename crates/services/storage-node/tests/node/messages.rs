@@ -289,7 +289,7 @@ async fn quota_is_checked_before_and_at_the_append() {
     let limit = messages_at_most(2);
     world
         .router()
-        .account_set_limits(&by_address(DEMO), limit)
+        .account_set_limits(&by_address(DEMO), limit.into())
         .await
         .expect("limits");
     let stored = session.upload(&mail("big", "text")).await.expect("stored");

@@ -113,7 +113,7 @@ async fn login_rules_apply_to_passthrough_accounts() {
         protocols: Protocols::named(["pop3"]).expect("a protocol"),
         networks: Vec::new(),
     };
-    let allowed = router.account_allow(&by_address(DEMO), rules).await;
+    let allowed = router.account_allow(&by_address(DEMO), rules.into()).await;
     allowed.expect("rules");
     change(&router, BackendChange::Proxy(old())).await;
     let (mut exchange, outcome) = referred(&router, DEMO).await;

@@ -26,7 +26,7 @@ async fn an_owner_is_warned_once_at_each_level() {
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     let router = world.router();
     let account = by_address(DEMO);
-    let limited = router.account_set_limits(&account, messages_at_most(10));
+    let limited = router.account_set_limits(&account, messages_at_most(10).into());
     limited.await.expect("limits");
     let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
     let filling = async {
@@ -65,7 +65,7 @@ async fn trash_allowance_and_stable_inbox_wait_for_their_feature_level() {
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let (router, account) = (world.router(), by_address(DEMO));
         router
-            .account_set_limits(&account, messages_at_most(1))
+            .account_set_limits(&account, messages_at_most(1).into())
             .await
             .expect("limits");
         let mut session = world.session(DEMO, PASSWORD).await.expect("a login");

@@ -212,7 +212,7 @@ async fn refused_shared_copies_keep_the_message_once() {
     let limited = fixture
         .world
         .router()
-        .account_set_limits(&by_address(ADA), messages_at_most(1))
+        .account_set_limits(&by_address(ADA), messages_at_most(1).into())
         .await;
     limited.expect("limits");
     for more in ["", "keep;", "fileinto \"Public Folders/Missing\";"] {

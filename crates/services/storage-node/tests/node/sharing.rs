@@ -233,7 +233,7 @@ async fn quotas_are_those_of_the_owner() {
         ..QuotaLimits::default()
     };
     let router = two.world.router();
-    let limited = router.account_set_limits(&by_address(ADA), limits).await;
+    let limited = router.account_set_limits(&by_address(ADA), limits.into()).await;
     limited.expect("limited");
     two.grant("Work", "lri").await;
     let (work, root) = (adas("Work"), format!("\"Other Users/{ADA}\""));

@@ -78,7 +78,7 @@ impl Office {
     async fn fill(&mut self, user: &str) {
         self.send("Filler", &[user]).await;
         self.router
-            .account_set_limits(&by_address(user), messages_at_most(1))
+            .account_set_limits(&by_address(user), messages_at_most(1).into())
             .await
             .expect("a quota");
     }
@@ -169,7 +169,7 @@ async fn team_refuses_mail_only_while_no_target_is_live() {
         .expect("suspended");
     office
         .router
-        .account_set_limits(&by_address(BEN), messages_at_most(1))
+        .account_set_limits(&by_address(BEN), messages_at_most(1).into())
         .await
         .expect("a quota");
     assert_eq!(is_accepted(&office).await, Ok(()));

@@ -201,7 +201,7 @@ async fn full_mailbox_and_dead_smarthost_delay_only_their_own_copies() {
         .expect("a team");
     office
         .router
-        .account_set_limits(&by_address(BEN), messages_at_most(1))
+        .account_set_limits(&by_address(BEN), messages_at_most(1).into())
         .await
         .expect("a quota");
     office.smarthost.set_down(true);
@@ -223,7 +223,7 @@ async fn full_mailbox_and_dead_smarthost_delay_only_their_own_copies() {
         .expect("an account");
     office
         .router
-        .account_set_limits(&by_address(BEN), messages_at_most(9))
+        .account_set_limits(&by_address(BEN), messages_at_most(9).into())
         .await
         .expect("a quota");
     office.smarthost.set_down(false);
@@ -526,7 +526,7 @@ async fn deferred_copy_stays_with_its_account_when_the_address_is_reused() {
     for user in [ANNA, BEN] {
         office
             .router
-            .account_set_limits(&by_address(user), messages_at_most(1))
+            .account_set_limits(&by_address(user), messages_at_most(1).into())
             .await
             .expect("a quota");
     }
@@ -551,7 +551,7 @@ async fn deferred_copy_stays_with_its_account_when_the_address_is_reused() {
         .expect("renamed");
     office
         .router
-        .account_set_limits(&by_address(renamed), messages_at_most(9))
+        .account_set_limits(&by_address(renamed), messages_at_most(9).into())
         .await
         .expect("a quota");
     office

@@ -165,7 +165,9 @@ async fn transfer_works_within_and_across_groups() {
 async fn rejected_transfer_changes_nothing() {
     let two = TwoAccounts::new(2, true).await;
     let (router, other) = (two.world.router(), by_address(&two.other));
-    let limited = router.account_set_limits(&other, messages_at_most(3)).await;
+    let limited = router
+        .account_set_limits(&other, messages_at_most(3).into())
+        .await;
     limited.expect("limits");
     let number = two.begin(TransferKind::Move).await;
     let ended = two.world.with_maintenance(two.end(number)).await;

@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use mailstore::ports::{Administration, DeliveryOutcome};
+use mailstore::Rejection;
+use mailstore::account::QuotaLimits;
+use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::ports::{AccountSelector, Administration, Delivery, DeliveryOutcome, RecipientRefusal};
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
 use simulation::{World, WorldOptions};
 use storage_node::{WebhookHealth, WebhookOptions};
-use webhook::{Notice, Receiver, WebhookError};
+use webhook::{Notice, Receiver, StatusCode, WebhookError};
 
 use crate::filtering::deliver_to;
 use crate::support::{DEMO, PASSWORD, by_address, mail};
@@ -20,6 +23,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 struct State {
     /// The address whose events it refuses; empty for all.
     refuses: Option<&'static str>,
+    /// How it refuses them; by default, it does not respond.
+    response: Option<(StatusCode, Option<Duration>)>,
     attempts: usize,
     accepted: Vec<String>,
 }
@@ -31,6 +36,10 @@ struct FakeReceiver(Mutex<State>);
 impl Receiver for FakeReceiver {
     async fn send(&self, notice: &Notice, _: Timestamp) -> Result<(), WebhookError> {
         let line = match notice {
+            Notice::Event(_, event, _) if event.quota.is_some() => {
+                format!("{} {:?}", event.address, event.kind)
+            }
+            Notice::Unreported(_, address, _) => format!("read {address} again"),
             Notice::Event(_, event, headers) => {
                 let headers = headers
                     .as_ref()
@@ -48,7 +57,11 @@ impl Receiver for FakeReceiver {
         let mut state = self.0.lock();
         state.attempts += 1;
         if state.refuses.is_some_and(|address| line.starts_with(address)) {
-            return Err(WebhookError::Timeout);
+            return Err(match state.response {
+                None => WebhookError::Timeout,
+                Some((status, None)) => WebhookError::Status(status),
+                Some((status, Some(pause))) => WebhookError::RetryAfter(status, pause),
+            });
         }
         state.accepted.push(line);
         Ok(())
@@ -189,18 +202,132 @@ async fn refused_events_hold_up_only_their_own_account() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_of_a_purged_account_have_no_headers() {
+async fn events_of_a_removed_account_have_no_headers() {
     let (world, receiver) = start(true, Some("")).await;
     let run = world.with_maintenance(async {
         deliver(&world, DEMO, 1).await;
         world
             .router()
-            .account_remove(&by_address(DEMO), Some(Duration::ZERO))
+            .account_remove(&by_address(DEMO), None)
             .await
             .expect("removed");
         receiver.0.lock().refuses = None;
         tokio::time::sleep(MINUTE).await;
-        assert_eq!(receiver.0.lock().accepted, [format!("{DEMO} 1")]);
+        assert_eq!(
+            receiver.0.lock().accepted,
+            [format!("{DEMO} 1"), format!("read {DEMO} again")]
+        );
+    });
+    run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_event_that_is_rejected_while_others_are_accepted_is_dropped_after_an_hour() {
+    const OTHER: &str = "other@example.org";
+    for (status, has_others, is_dropped) in [
+        (404, true, true),
+        (404, false, false),
+        (429, true, false),
+        (500, true, false),
+    ] {
+        let (world, receiver) = start(false, Some("demo@example.org 1")).await;
+        receiver.0.lock().response = Some((StatusCode::from_u16(status).expect("a status"), None));
+        world.add_account(OTHER, PASSWORD).await.expect("an account");
+        let run = world.with_maintenance(async {
+            for number in [1, 2] {
+                deliver(&world, DEMO, number).await;
+                tokio::time::sleep(MINUTE).await;
+            }
+            if has_others {
+                deliver(&world, OTHER, 3).await;
+                tokio::time::sleep(MINUTE).await;
+            }
+            receiver.0.lock().accepted.clear();
+            for (minutes, is_over) in [(50, false), (7, true)] {
+                for clock in [&*world.first().environment, &*world.clock()] {
+                    clock.skip(minutes * MINUTE);
+                }
+                tokio::time::sleep(MINUTE).await;
+                let expected = [format!("{DEMO} lost 1"), format!("{DEMO} 2")];
+                let count = if is_over && is_dropped { 2 } else { 0 };
+                assert_eq!(
+                    receiver.0.lock().accepted,
+                    expected[..count],
+                    "{status} {has_others}"
+                );
+            }
+        });
+        run.await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_after_is_honoured() {
+    let (world, receiver) = start(false, Some("")).await;
+    receiver.0.lock().response = Some((StatusCode::TOO_MANY_REQUESTS, Some(2 * MINUTE)));
+    let run = world.with_maintenance(async {
+        deliver(&world, DEMO, 1).await;
+        tokio::time::sleep(MINUTE).await;
+        deliver(&world, DEMO, 2).await;
+        tokio::time::sleep(MINUTE / 2).await;
+        assert_eq!(receiver.0.lock().attempts, 1);
+        receiver.0.lock().refuses = None;
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(receiver.0.lock().accepted.len(), 2);
+    });
+    run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_recipient_is_reported_once() {
+    let (world, receiver) = start(false, None).await;
+    let run = world.with_maintenance(async {
+        let (router, to) = (world.router(), EnvelopeAddress::parse(DEMO).expect("an address"));
+        for bytes in [100_000, 200_000] {
+            let limits = QuotaLimits {
+                storage_bytes: Some(bytes),
+                ..QuotaLimits::default()
+            };
+            router
+                .account_set_limits(&by_address(DEMO), limits.into())
+                .await
+                .expect("limited");
+            for _ in 0..3 {
+                assert_eq!(
+                    router.resolve(&to, 20_000_000).await.err(),
+                    Some(RecipientRefusal::OverQuota)
+                );
+            }
+        }
+        tokio::time::sleep(MINUTE).await;
+        let expected = ["QuotaExceed", "QuotaWithin", "QuotaExceed"].map(|kind| format!("{DEMO} {kind}"));
+        assert_eq!(receiver.0.lock().accepted, expected);
+    });
+    run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn purge_does_not_wait_for_the_receiver() {
+    let (world, _) = start(false, Some("")).await;
+    let run = world.with_maintenance(async {
+        deliver(&world, DEMO, 1).await;
+        let router = world.router();
+        let account = AccountSelector::Id(
+            router
+                .account_show(&by_address(DEMO))
+                .await
+                .expect("shown")
+                .account
+                .id,
+        );
+        router.account_remove(&account, None).await.expect("removed");
+        router.account_purge(&account).await.expect("purged");
+        assert_eq!(
+            router.account_show(&account).await.err(),
+            Some(Rejection::NoSuchAccount.into())
+        );
+        tokio::time::sleep(MINUTE).await;
+        assert_eq!(health(&world).waiting, 0);
     });
     run.await;
 }

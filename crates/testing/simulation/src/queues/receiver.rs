@@ -95,6 +95,8 @@ impl Receiver for SimReceiver {
         sleep(latency).await;
         match notice {
             Notice::Event(account, event, _) => self.accept(*account, (**event).clone()),
+            // The account was created before the cluster had reached feature level 12.
+            Notice::Unreported(..) => {}
             // No run reaches the limits of a queue.
             other => self
                 .history

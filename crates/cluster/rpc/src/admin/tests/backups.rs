@@ -6,13 +6,13 @@ use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
-    Backups, ClusterBackups, GroupBackups, NO_BACKUPS, RestoreDestination, RestoreProgress, RestoreRequest,
+    Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreProgress, RestoreRequest,
     RestoreSelection, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::undelete::PointInTime;
-use mailstore::{ClusterId, GroupId, StoreError, Uid, UidSet};
+use mailstore::{ClusterId, GroupId, Outage, StoreError, Uid, UidSet};
 
 use super::recorder::{Recorder, address, by_id, demo, name};
 use super::{BY_ID, Fixture};
@@ -152,7 +152,7 @@ impl Backups for Recorder {
             RestoreSelection::One(..) => {
                 Ok(stream::iter([Ok(restore_step()), Ok(RestoreProgress::default())]).boxed())
             }
-            RestoreSelection::Missing => Err(StoreError::unavailable(NO_BACKUPS)),
+            RestoreSelection::Missing => Err(StoreError::Unavailable(Outage::NoBackups)),
         }
     }
 }
@@ -210,7 +210,7 @@ async fn restore_calls_round_trip() {
         is_dry_run: false,
     };
     let refused = served.client.restore(all.clone()).await.err();
-    assert_eq!(refused, Some(StoreError::unavailable(NO_BACKUPS)));
+    assert_eq!(refused, Some(StoreError::Unavailable(Outage::NoBackups)));
     served.assert_called(&format!("{all:?}")).await;
     served.finish().await;
 }

@@ -6,14 +6,16 @@ use std::time::Duration;
 use super::forwarding::{listed_forward, vacation};
 use async_trait::async_trait;
 use futures::StreamExt;
-use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
+use mailstore::account::{
+    Account, AccountState, Credentials, QuotaChange, QuotaLimits, QuotaUsage, Restoration,
+};
 use mailstore::address::Address;
 use mailstore::backend::{BackendAssignment, BackendChange, BackendServer, BackendState};
 use mailstore::flags::Keyword;
 use mailstore::forwarding::Forwarding;
 use mailstore::login::ProtocolSwitch;
 use mailstore::login::{
-    AppPassword, AppPasswordError, AppPasswordName, AppPasswordNumber, LoginRules, Protocols,
+    AppPassword, AppPasswordError, AppPasswordName, AppPasswordNumber, LoginRules, Protocols, RulesChange,
 };
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::MailboxName;
@@ -100,6 +102,13 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
         },
         is_from_source: true,
         last_login: Some(Timestamp(8)),
+    }
+}
+
+pub(super) fn rules_change() -> RulesChange {
+    RulesChange {
+        keeps_networks: true,
+        ..login_rules().into()
     }
 }
 
@@ -384,14 +393,14 @@ impl Administration for Recorder {
     async fn account_set_limits(
         &self,
         account: &AccountSelector,
-        limits: QuotaLimits,
+        change: QuotaChange,
     ) -> Result<(), StoreError> {
-        self.record(format!("limits {account:?} {limits:?}")).await;
+        self.record(format!("limits {account:?} {change:?}")).await;
         Ok(())
     }
 
-    async fn account_allow(&self, account: &AccountSelector, rules: LoginRules) -> Result<(), StoreError> {
-        assert_eq!(rules, login_rules());
+    async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError> {
+        assert_eq!(change, rules_change());
         self.record(format!("allow {account:?}")).await;
         Ok(())
     }

@@ -232,3 +232,138 @@ fn full_or_old_queue_drops_its_oldest_events_and_remembers_that() {
         Ok(Reply::Done)
     );
 }
+
+/// Returns an account of feature level 12, whose receiver is told everything.
+fn with_complete_events() -> Fixture {
+    let mut fixture = Fixture::new();
+    set_receiver(&mut fixture, true);
+    fixture
+}
+
+fn set_receiver(fixture: &mut Fixture, has_receiver: bool) {
+    fixture.policy = Some(EntryPolicy {
+        events: EventKind::ALL.into_iter().filter(|_| has_receiver).collect(),
+        has_complete_events: true,
+        ..EntryPolicy::default()
+    });
+}
+
+fn unreported(fixture: &Fixture) -> u64 {
+    let queue = read::event_queue(&fixture.rows).unwrap();
+    queue.unreported.map_or(0, |changes| changes.count)
+}
+
+fn set_limits(fixture: &mut Fixture, storage_bytes: Option<u64>) {
+    let limits = QuotaLimits {
+        storage_bytes,
+        ..QuotaLimits::default()
+    };
+    fixture
+        .run(Command::Account(AccountCommand::SetLimits(limits)))
+        .unwrap();
+}
+
+#[test]
+fn scattered_messages_are_split_among_events() {
+    let fixture = &mut with_complete_events();
+    set_limits(fixture, None);
+    for _ in 0..2_400 {
+        deliver(fixture).unwrap();
+    }
+    take(fixture);
+    let odd: Vec<u32> = (1..2_400).step_by(2).collect();
+    fixture.store("INBOX", &odd, FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
+    let events = queued(fixture);
+    assert_eq!(
+        Vec::from_iter(events.iter().map(|event| event.uids.len())),
+        [500, 500, 200]
+    );
+    assert_eq!(
+        Vec::from_iter(
+            events
+                .iter()
+                .flat_map(|event| event.uids.iter())
+                .map(|uid| uid.get())
+        ),
+        odd
+    );
+}
+
+#[test]
+fn refusal_is_reported_once_until_there_is_more_room() {
+    let fixture = &mut with_complete_events();
+    let append = |fixture: &mut Fixture| {
+        fixture.run(Command::Message(MessageCommand::Append {
+            mailbox: name("INBOX"),
+            messages: vec![message(20_000, NamedFlags::default())],
+            create: false,
+        }))
+    };
+    assert_eq!(append(fixture), Err(Rejection::OverQuota));
+    assert_eq!(append(fixture), Err(Rejection::OverQuota));
+    settle(fixture, WebhookCommand::ReportRefusal);
+    deliver(fixture).unwrap();
+    set_limits(fixture, Some(15_000));
+    settle(fixture, WebhookCommand::ReportRefusal);
+    assert_eq!(
+        take(fixture),
+        ["QuotaExceed", "MessageNew INBOX 1", "QuotaWithin", "QuotaExceed"]
+    );
+}
+
+#[test]
+fn changes_without_an_event_ask_to_read_the_account_again() {
+    let fixture = &mut with_complete_events();
+    deliver(fixture).unwrap();
+    assert_eq!(unreported(fixture), 0);
+    let restoration = |is_complete| {
+        AccountCommand::SetRestoration(mailstore::account::Restoration {
+            of: None,
+            is_complete,
+            partial_at: None,
+        })
+    };
+    for command in [
+        AccountCommand::RenewUidValidity,
+        AccountCommand::Remove {
+            purge_after: Timestamp(u64::MAX),
+        },
+        AccountCommand::Restore,
+        restoration(false),
+        restoration(true),
+    ] {
+        take(fixture);
+        fixture.run(Command::Account(command.clone())).unwrap();
+        assert_eq!(unreported(fixture), 1, "{command:?}");
+    }
+    take(fixture);
+    set_receiver(fixture, false);
+    deliver(fixture).unwrap();
+    fixture.create("Work").unwrap();
+    assert_eq!((unreported(fixture), queued(fixture)), (2, Vec::new()));
+}
+
+#[test]
+fn account_that_never_had_a_receiver_pays_nothing_and_is_announced_with_its_first_event() {
+    let fixture = &mut Fixture::new();
+    set_receiver(fixture, false);
+    deliver(fixture).unwrap();
+    assert!(fixture.rows.iter().all(|(key, _)| key < key::WEBHOOK_QUEUE));
+    set_receiver(fixture, true);
+    deliver(fixture).unwrap();
+    let notice = read::event_queue(&fixture.rows).unwrap().unreported.unwrap();
+    assert!(notice.through < queued(fixture)[0].number);
+}
+
+#[test]
+fn no_event_delays_a_purge() {
+    let fixture = &mut with_complete_events();
+    deliver(fixture).unwrap();
+    for command in [
+        AccountCommand::Remove { purge_after: START },
+        AccountCommand::Purge,
+    ] {
+        assert_eq!(fixture.run(Command::Account(command)), Ok(Reply::Done));
+    }
+    assert_eq!(fixture.rows.iter().count(), 0);
+}

@@ -5,8 +5,10 @@ use crate::apply::workspace::Workspace;
 use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::ids::{MailboxId, Uid};
+use mailstore::limits::WEBHOOK_EVENT_RANGES_MAX;
 use mailstore::mailbox::Mailbox;
 use mailstore::name::MailboxName;
+use mailstore::policy::EntryPolicy;
 use mailstore::transfer::TransferCommand;
 use mailstore::uid_set::UidSet;
 use mailstore::webhook::{EventKind, EventKinds, EventMailbox, EventNumber, WebhookEvent};
@@ -18,9 +20,12 @@ const DELETED: FlagBits = FlagBits::system(SystemFlag::Deleted);
 #[derive(Default)]
 pub(in crate::apply) struct Journal {
     pub(in crate::apply) kinds: EventKinds,
+    /// Whether the [rules of feature level 12](EntryPolicy::has_complete_events) apply.
+    pub(in crate::apply) is_complete: bool,
+    /// Whether a message was refused because of the quota.
+    pub(in crate::apply) has_refusal: bool,
     is_delivery: bool,
     is_expiry: bool,
-    was_full: bool,
     notes: Vec<Note>,
 }
 
@@ -36,22 +41,24 @@ struct Note {
 
 impl Journal {
     /// Starts the journal of a command. The creation of an account, imports and restores cause no events.
-    pub(in crate::apply) fn begin(work: &Workspace<'_>, command: &Command, kinds: EventKinds) -> Self {
-        let is_restored = work
-            .profile
-            .restoration
-            .is_some_and(|restoration| !restoration.is_complete);
-        if kinds.is_empty() || work.is_new() || is_restored || matches!(command, Command::Import(_)) {
-            return Self::default();
-        }
+    pub(in crate::apply) fn begin(
+        work: &Workspace<'_>,
+        command: &Command,
+        policy: Option<&EntryPolicy>,
+    ) -> Self {
+        let is_silent = work.is_new() || work.is_being_restored() || matches!(command, Command::Import(_));
         Self {
-            kinds,
+            kinds: policy
+                .filter(|_| !is_silent)
+                .map(|policy| policy.events)
+                .unwrap_or_default(),
+            is_complete: policy.is_some_and(|policy| policy.has_complete_events),
+            has_refusal: false,
             is_delivery: match command {
                 Command::Transfer(TransferCommand::Receive { payload, .. }) => payload.filing.is_some(),
                 command => matches!(command, Command::Message(MessageCommand::Deliver(_))),
             },
             is_expiry: matches!(command, Command::Message(MessageCommand::Expire(_))),
-            was_full: work.has_reached_quota(),
             notes: Vec::new(),
         }
     }
@@ -159,11 +166,11 @@ impl Journal {
     }
 }
 
-/// Returns the events of an accepted command, without numbers. The messages of a virtual mailbox have theirs in its sources.
-pub(in crate::apply) fn events(work: &mut Workspace<'_>) -> Result<Vec<WebhookEvent>, Abort> {
+/// Returns the events of mailboxes and messages, without numbers. The messages of a virtual mailbox have theirs in its sources.
+pub(super) fn events(work: &mut Workspace<'_>) -> Result<Vec<WebhookEvent>, Abort> {
     let mut events = Vec::new();
     for note in std::mem::take(&mut work.journal.notes) {
-        let event = bare_event(work, note.kind);
+        let (event, splits) = (bare_event(work, note.kind), work.journal.is_complete);
         let mailbox = match &note.deleted {
             Some(deleted) => deleted,
             None => &work.mailbox(note.mailbox)?.mailbox,
@@ -171,7 +178,7 @@ pub(in crate::apply) fn events(work: &mut Workspace<'_>) -> Result<Vec<WebhookEv
         if mailbox.is_virtual && !note.uids.is_empty() {
             continue;
         }
-        events.push(WebhookEvent {
+        let event = WebhookEvent {
             mailbox: Some(EventMailbox {
                 id: mailbox.id,
                 name: mailbox.name.clone(),
@@ -179,30 +186,36 @@ pub(in crate::apply) fn events(work: &mut Workspace<'_>) -> Result<Vec<WebhookEv
                 messages: mailbox.messages,
                 unseen: mailbox.unseen,
             }),
-            uids: note.uids,
             flags: note.flags.named(&mailbox.keywords),
             old_name: note.old_name,
             ..event
-        });
-    }
-    let is_full = work.has_reached_quota();
-    let kind = if is_full {
-        EventKind::QuotaExceed
-    } else {
-        EventKind::QuotaWithin
-    };
-    // A purge resets the usage, and leaves no row for an event.
-    let is_live = work.check_not_removed().is_ok();
-    if is_full != work.journal.was_full && is_live && work.journal.kinds.contains(kind) {
-        events.push(WebhookEvent {
-            quota: Some((work.profile.limits, work.counters.usage)),
-            ..bare_event(work, kind)
-        });
+        };
+        let parts = if splits { split(note.uids) } else { vec![note.uids] };
+        events.extend(parts.into_iter().map(|uids| WebhookEvent {
+            uids,
+            ..event.clone()
+        }));
     }
     Ok(events)
 }
 
-fn bare_event(work: &Workspace<'_>, kind: EventKind) -> WebhookEvent {
+/// Divides UIDs among as few events as can hold them, but at least one.
+fn split(uids: UidSet) -> Vec<UidSet> {
+    if uids.ranges().len() <= WEBHOOK_EVENT_RANGES_MAX {
+        return vec![uids];
+    }
+    let ranges: Vec<_> = uids.ranges().collect();
+    let part = |ranges: &[(Uid, Uid)]| {
+        let mut part = UidSet::new();
+        ranges
+            .iter()
+            .for_each(|(first, last)| part.insert_range(*first, *last));
+        part
+    };
+    ranges.chunks(WEBHOOK_EVENT_RANGES_MAX).map(part).collect()
+}
+
+pub(super) fn bare_event(work: &Workspace<'_>, kind: EventKind) -> WebhookEvent {
     WebhookEvent {
         number: EventNumber::default(),
         kind,

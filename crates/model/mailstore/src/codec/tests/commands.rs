@@ -133,6 +133,16 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         address().prop_map(AccountCommand::AddAlias),
         address().prop_map(AccountCommand::RemoveAlias),
         limits().prop_map(AccountCommand::SetLimits),
+        (limits(), any::<[bool; 3]>()).prop_map(
+            |(limits, [keeps_storage, keeps_messages, keeps_mailboxes])| {
+                AccountCommand::ChangeLimits(crate::account::QuotaChange {
+                    limits,
+                    keeps_storage,
+                    keeps_messages,
+                    keeps_mailboxes,
+                })
+            }
+        ),
         time().prop_map(|purge_after| AccountCommand::Remove { purge_after }),
         Just(AccountCommand::Restore),
         Just(AccountCommand::Purge),
@@ -204,6 +214,13 @@ fn login_change() -> impl Strategy<Value = LoginChange> {
     });
     prop_oneof![
         login_rules().prop_map(LoginChange::SetRules),
+        (login_rules(), any::<[bool; 2]>()).prop_map(|(rules, [keeps_protocols, keeps_networks])| {
+            LoginChange::ChangeRules(crate::login::RulesChange {
+                rules,
+                keeps_protocols,
+                keeps_networks,
+            })
+        }),
         time().prop_map(LoginChange::RecordLogin),
         new.prop_map(LoginChange::AddAppPassword),
         any::<u32>().prop_map(|number| LoginChange::RecordAppPasswordUse(AppPasswordNumber(number))),

@@ -113,7 +113,8 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
         forwarding_command().prop_map(|command| Command::Account(AccountCommand::Forwarding(command))),
         prop_oneof![
             any::<u64>().prop_map(|number| WebhookCommand::Acknowledge(EventNumber(number))),
-            time().prop_map(WebhookCommand::Expire)
+            time().prop_map(WebhookCommand::Expire),
+            Just(WebhookCommand::ReportRefusal)
         ]
         .prop_map(|command| Command::Account(AccountCommand::Webhook(command))),
         of_domain.prop_map(Command::Domain),

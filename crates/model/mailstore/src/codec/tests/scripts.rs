@@ -157,6 +157,10 @@ pub fn outgoing_command() -> impl Strategy<Value = OutgoingCommand> {
             }
         }),
         number().prop_map(OutgoingCommand::Retry),
+        (number(), outgoing_mail()).prop_map(|(number, mail)| OutgoingCommand::Requeue {
+            number,
+            mail: Box::new(mail)
+        }),
         (number(), vec(text(), 0..3), report).prop_map(|(number, recipients, report)| {
             OutgoingCommand::Settle {
                 number,

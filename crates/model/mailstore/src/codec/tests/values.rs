@@ -571,6 +571,7 @@ pub fn rejection() -> impl Strategy<Value = Rejection> {
         Rejection::ScriptTooLarge,
         Rejection::TooManyScripts,
         Rejection::TooManyAliases,
+        Rejection::UnusableAddress,
         Rejection::AppPassword(AppPasswordError::Missing),
         Rejection::AppPassword(AppPasswordError::Exists),
         Rejection::AppPassword(AppPasswordError::TooMany),

@@ -59,7 +59,7 @@ async fn waiting_copy_is_delivered_once_after_a_restore() {
     let limit = async |site: &Site, messages| {
         let router = site.world.router();
         router
-            .account_set_limits(&by_address(DEMO), messages_at_most(messages))
+            .account_set_limits(&by_address(DEMO), messages_at_most(messages).into())
             .await
             .expect("a quota");
     };
@@ -84,7 +84,7 @@ async fn purged_member_returns_with_a_restore() {
     let router = site.world.router();
     let limit = async |messages| {
         router
-            .account_set_limits(&by_address(DEMO), messages_at_most(messages))
+            .account_set_limits(&by_address(DEMO), messages_at_most(messages).into())
             .await
             .expect("a quota")
     };

@@ -1,0 +1,40 @@
+//! Tells the webhook of messages that the quota refuses before they have an entry.
+
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::webhook::{EventKind, WebhookCommand};
+use mailstore::{AccountId, Rejection, StoreError};
+use mailstore_engine::read;
+use topology::FeatureLevel;
+
+use crate::store::AccountStore;
+
+impl AccountStore {
+    /// Queues `QuotaExceed` if a check has failed because of the quota, unless the receiver knows. Returns the result unchanged.
+    ///
+    /// # Errors
+    /// That of the check.
+    pub async fn report_refusal(
+        &self,
+        account: AccountId,
+        checked: Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let is_wanted = self.options().policy.events.contains(EventKind::QuotaExceed)
+            && self.feature_level() >= FeatureLevel::IDENTITIES;
+        if is_wanted
+            && checked == Err(Rejection::OverQuota.into())
+            && let Err(error) = Box::pin(self.queue_refusal(account)).await
+        {
+            tracing::debug!(%account, %error, "failed to queue a webhook event; the next refusal tries again");
+        }
+        checked
+    }
+
+    async fn queue_refusal(&self, account: AccountId) -> Result<(), StoreError> {
+        let queue = self.read_account(account, |rows| Ok(read::event_queue(rows)?));
+        if !queue.await?.is_over_quota {
+            let command = Command::Account(AccountCommand::Webhook(WebhookCommand::ReportRefusal));
+            self.propose_for(Subject::Account(account), None, command).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,198 @@
+//! Two administrators change one account at once, through different processes.
+
+use std::time::Duration;
+
+use accounts::AccountRouter;
+use mailstore::account::{AccountState, QuotaChange, QuotaLimits};
+use mailstore::domain::Member;
+use mailstore::login::{LoginRules, Protocols, RulesChange};
+use mailstore::ports::{AccountSelector, Administration, TenantAdministration};
+use mailstore::query::AccountInfo;
+use mailstore::{AccountId, StoreError};
+use simulation::{World, WorldOptions};
+
+use crate::domains::domain;
+use crate::support::{PASSWORD, address};
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Change {
+    Storage(u64),
+    Messages,
+    Mailboxes,
+    Protocols,
+    Networks,
+    Alias,
+    Suspend,
+    Rename,
+    Remove,
+}
+
+const CHANGES: [Change; 10] = [
+    Change::Storage(2_000),
+    Change::Storage(3_000),
+    Change::Messages,
+    Change::Mailboxes,
+    Change::Protocols,
+    Change::Networks,
+    Change::Alias,
+    Change::Suspend,
+    Change::Rename,
+    Change::Remove,
+];
+
+fn rules() -> LoginRules {
+    LoginRules {
+        protocols: Protocols::named(["imap"]).expect("a protocol"),
+        networks: vec!["192.0.2.0/24".parse().expect("a network")],
+    }
+}
+
+impl Change {
+    async fn make(self, router: &AccountRouter, id: AccountId) -> Result<(), StoreError> {
+        let account = &AccountSelector::Id(id);
+        let storage_bytes = if let Self::Storage(bytes) = self {
+            Some(bytes)
+        } else {
+            None
+        };
+        match self {
+            Self::Storage(_) | Self::Messages | Self::Mailboxes => {
+                let change = QuotaChange {
+                    limits: QuotaLimits {
+                        storage_bytes,
+                        messages: Some(7),
+                        mailboxes: Some(9),
+                    },
+                    keeps_storage: storage_bytes.is_none(),
+                    keeps_messages: self != Self::Messages,
+                    keeps_mailboxes: self != Self::Mailboxes,
+                };
+                router.account_set_limits(account, change).await
+            }
+            Self::Protocols | Self::Networks => {
+                let change = RulesChange {
+                    rules: rules(),
+                    keeps_protocols: self != Self::Protocols,
+                    keeps_networks: self != Self::Networks,
+                };
+                router.account_allow(account, change).await
+            }
+            Self::Alias => {
+                router
+                    .alias_add(account, address(&format!("alias@{id}.example")))
+                    .await
+            }
+            Self::Suspend => router.account_suspend(account, true).await,
+            Self::Rename => {
+                router
+                    .account_rename(account, address(&format!("new@{id}.example")), true)
+                    .await
+            }
+            Self::Remove => router.account_remove(account, None).await.map(drop),
+        }
+    }
+
+    fn holds(self, info: &AccountInfo) -> bool {
+        let account = &info.account;
+        match self {
+            Self::Storage(bytes) => account.limits.storage_bytes == Some(bytes),
+            Self::Messages => account.limits.messages == Some(7),
+            Self::Mailboxes => account.limits.mailboxes == Some(9),
+            Self::Protocols => info.login_rules.protocols == rules().protocols,
+            Self::Networks => info.login_rules.networks == rules().networks,
+            Self::Alias => info.aliases.len() == 1,
+            Self::Suspend => account.state != AccountState::Active,
+            Self::Rename => account.address.local_part() == "new",
+            Self::Remove => matches!(account.state, AccountState::Removed { .. }),
+        }
+    }
+
+    /// Returns whether the server may refuse one of the two.
+    fn conflicts_with(self, other: Self) -> bool {
+        matches!(
+            (self, other),
+            (Self::Alias, Self::Rename) | (Self::Suspend, Self::Remove)
+        )
+    }
+}
+
+/// Checks that the domains of the account count exactly what it has.
+async fn check_counts(router: &AccountRouter, first_domain: &str, info: &AccountInfo, case: &str) {
+    for name in [
+        domain(first_domain),
+        domain(&format!("{}.example", info.account.id)),
+    ] {
+        let member = Member::of(&info.account).filter(|(own, _)| *own == name);
+        let expected = member.map_or((0, 0), |(_, member)| {
+            (1, member.storage_bytes.unwrap_or(0).into())
+        });
+        let counted = router.domain_show(&name).await;
+        assert_eq!(
+            counted.map_or((0, 0), |domain| (domain.accounts, domain.assigned_bytes)),
+            expected,
+            "{case} in {name}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_in_pairs_both_hold_and_their_domains_count_the_result() {
+    let mut world = World::new(&WorldOptions {
+        machines: 3,
+        groups: 3,
+        ..WorldOptions::single(1)
+    });
+    world.boot_all().await.expect("the nodes boot");
+    let routers = [world.router(), world.router()];
+    let pairs = CHANGES
+        .iter()
+        .flat_map(|one| CHANGES.iter().map(move |other| (*one, *other)));
+    let cases = pairs
+        .filter(|(one, other)| one != other)
+        .flat_map(|pair| [0, 4, 12].map(|delay| (pair, delay)));
+    let run = world.with_maintenance(async {
+        for (number, ((one, other), delay)) in cases.enumerate() {
+            let (case, first_domain) = (
+                format!("{one:?}, {other:?} after {delay} ms"),
+                format!("d{number}.example"),
+            );
+            let id = world
+                .add_account(&format!("old@{first_domain}"), PASSWORD)
+                .await
+                .expect("an account");
+            Change::Storage(1_000)
+                .make(&routers[0], id)
+                .await
+                .expect("a quota");
+            let later = async {
+                tokio::time::sleep(Duration::from_millis(delay)).await;
+                other.make(&routers[1], id).await
+            };
+            let results: [_; 2] = tokio::join!(one.make(&routers[0], id), later).into();
+            let info = routers[0]
+                .account_show(&AccountSelector::Id(id))
+                .await
+                .expect("shown");
+            if matches!((one, other), (Change::Storage(_), Change::Storage(_))) {
+                assert!(
+                    results == [Ok(()), Ok(())] && (one.holds(&info) || other.holds(&info)),
+                    "{case}"
+                );
+            } else {
+                let may_fail = one.conflicts_with(other) || other.conflicts_with(one);
+                for (change, result) in [one, other].into_iter().zip(results) {
+                    assert!(
+                        if result.is_ok() {
+                            change.holds(&info)
+                        } else {
+                            may_fail
+                        },
+                        "{case}: {change:?} {result:?}"
+                    );
+                }
+            }
+            check_counts(&routers[0], &first_domain, &info, &case).await;
+        }
+    });
+    run.await;
+}
