@@ -3,7 +3,7 @@
 mod calls;
 mod leaders;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use mailstore::backend::DefaultBackends;
@@ -74,6 +74,8 @@ struct Inner {
     routes: RwLock<Arc<Routes>>,
     /// The last known leader of each group.
     leaders: Mutex<HashMap<GroupId, String>>,
+    /// The nodes that have not responded to their last call.
+    silent: RwLock<BTreeSet<String>>,
     retry_policy: RetryPolicy,
     /// Preferred nodes for reads, nearest first.
     near: Vec<String>,
@@ -113,6 +115,7 @@ impl Router {
                 nodes,
             })),
             leaders: Mutex::default(),
+            silent: RwLock::default(),
             retry_policy: options.retry_policy,
             near: Vec::new(),
             request_limits: RequestLimits::default(),

@@ -172,6 +172,7 @@ impl Router {
                     () = admitted.expired(attempts) => Err(StoreError::OutcomeUnknown),
                 };
                 admitted.finish(result.as_ref().err());
+                self.note_response(&name, result.as_ref().err());
                 match result {
                     Ok(result) => {
                         self.remember(group, name);

@@ -1,11 +1,13 @@
 //! Tracks each group's leader, and orders the nodes to try.
 
-use mailstore::GroupId;
+use mailstore::{GroupId, StoreError};
 
 use super::Router;
+use crate::retry::is_no_response;
 
 impl Router {
-    /// Returns the group's nodes, the likeliest leader last.
+    /// Returns the group's nodes, the likeliest leader last. A call to a node that has vanished takes seconds to fail, so one
+    /// that has been silent in any group is asked only after the others, or on their hint.
     pub(crate) fn candidates(&self, group: GroupId) -> Vec<String> {
         let routes = self.routes();
         let mut names: Vec<String> = routes.layout.replicas(group).iter().rev().cloned().collect();
@@ -14,6 +16,8 @@ impl Router {
             names.retain(|name| name != leader);
             names.push(leader.clone());
         }
+        let silent = self.inner.silent.read();
+        names.sort_by_key(|name| !silent.contains(name));
         names
     }
 
@@ -46,6 +50,15 @@ impl Router {
         if let Some(leader) = hint.filter(|leader| leader != asked && candidates.contains(leader)) {
             candidates.retain(|name| *name != leader);
             candidates.push(leader);
+        }
+    }
+
+    /// Notes whether a node has responded to a call.
+    pub(crate) fn note_response(&self, name: &str, error: Option<&StoreError>) {
+        if error.is_some_and(is_no_response) {
+            self.inner.silent.write().insert(name.to_owned());
+        } else if self.inner.silent.read().contains(name) {
+            self.inner.silent.write().remove(name);
         }
     }
 

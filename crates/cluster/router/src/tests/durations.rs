@@ -25,3 +25,15 @@ async fn latency_is_recorded_per_node() {
         "the failed request is recorded"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn silent_node_is_asked_last_in_every_group() {
+    let recorded = RecordedMetrics::default();
+    let (down, leader) = (Arc::new(FakeNode::down()), Arc::new(FakeNode::leading()));
+    let router = router(&[&down, &leader]).with_meter(&recorded.meter());
+    for group in router.groups() {
+        let listed = router.at_leader(group, |node| async move { node.accounts(group).await });
+        assert!(listed.await.is_ok());
+    }
+    assert_eq!(durations(&recorded, "node-0").len(), 1);
+}
