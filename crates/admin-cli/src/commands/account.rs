@@ -242,7 +242,7 @@ async fn restore(
     {
         return Err(CliError::Explained {
             message: format!(
-                "the retention period of {name} is over; `facteur restore` brings it back from a backup"
+                "the retention period of {name} is over; to bring it back from a backup, run `facteur account purge {name}`, then `facteur restore`"
             ),
             exit: CliError::from(error.clone()).exit(),
         });

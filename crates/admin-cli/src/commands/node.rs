@@ -468,7 +468,7 @@ async fn replace(
     if let Err(error) = allow_rejoin(name, service).await {
         writeln!(
             console.errors,
-            "facteur: a new node may not take the name yet ({}); run `facteur node uncordon {name}`",
+            "facteur: failed to free the name for a new node ({}); run `facteur node uncordon {name}`",
             error.line()
         )?;
     }

@@ -9,7 +9,14 @@ use settings::Settings;
 /// # Errors
 /// If it is invalid, or unencrypted beyond this machine.
 pub fn endpoint(settings: &Settings) -> Result<Option<Endpoint>, HttpError> {
-    settings.webhook.url.as_deref().map(str::parse).transpose()
+    let parse = |url: &str| {
+        url.parse().map_err(|error| match error {
+            // The path may hold a token.
+            HttpError::Endpoint(_, place) => HttpError::Endpoint(settings::without_path(url), place),
+            error => error,
+        })
+    };
+    settings.webhook.url.as_deref().map(parse).transpose()
 }
 
 /// Returns the events to record: none without a receiver.

@@ -74,8 +74,11 @@ pub(crate) fn check_new_address(address: &Address) -> Result<(), Rejection> {
 }
 
 impl AccountRouter {
-    /// Like [`check_new_address`], and refuses a name that a login would split in two.
-    pub(crate) fn check_new_login(&self, address: &Address) -> Result<(), Rejection> {
+    /// Checks the login address of a new account.
+    ///
+    /// # Errors
+    /// [`Rejection::UnusableAddress`] if no mail could arrive at it, or a login would split it in two.
+    pub fn check_new_login(&self, address: &Address) -> Result<(), Rejection> {
         match self
             .master_separator()
             .is_some_and(|separator| address.as_str().contains(separator))
@@ -313,8 +316,9 @@ impl AccountRouter {
     pub(crate) async fn purge(&self, info: &AccountInfo) -> Result<(), StoreError> {
         self.release_addresses(info).await?;
         let account = info.account.id;
-        if let Err(error) = self.propose_account(account, AccountCommand::Purge).await {
-            tracing::info!(%account, %error, "failed to purge removed account; the group leader will retry");
+        match self.propose_account(account, AccountCommand::Purge).await {
+            Ok(_) => tracing::info!(%account, "purged a removed account, with its queued webhook events"),
+            Err(error) => tracing::info!(%account, %error, "failed to purge removed account; the group leader will retry"),
         }
         Ok(())
     }

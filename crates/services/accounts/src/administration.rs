@@ -56,7 +56,6 @@ impl Administration for AccountRouter {
             login_rules,
             idempotency_key,
         } = add;
-        self.check_new_login(&address)?;
         let key = idempotency_key.as_deref();
         let addition = match key {
             None => self.prepare_creation(&address).await?,
@@ -65,6 +64,8 @@ impl Administration for AccountRouter {
                 ControlFlow::Continue(addition) => addition,
             },
         };
+        // Only now, so that an existing account is reported as such.
+        self.check_new_login(&address)?;
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = addition;
         let credentials = self.derive(account, SecretOwner::NewAccount, &secret).await?;
         self.claim_domain(&address).await?;

@@ -20,6 +20,7 @@ impl AccountRouter {
         if let (AccountSelector::Address(address), BackendChange::Proxy(server)) = (selector, &change) {
             match self.prepare_creation(address).await {
                 Ok(addition) => {
+                    self.check_new_login(address)?;
                     let new = NewAccount {
                         address: address.clone(),
                         credentials: Credentials::default(),

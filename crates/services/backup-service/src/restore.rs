@@ -223,6 +223,9 @@ impl Restorer {
         saved: Saved<'_>,
         address: &Address,
     ) -> Result<Option<Account>, StoreError> {
+        if *address != saved.account.address {
+            self.service.router.check_new_login(address)?;
+        }
         if self.request.is_dry_run {
             return match self.service.router.address_holder(address).await? {
                 Some(_) => Err(Rejection::AddressTaken.into()),

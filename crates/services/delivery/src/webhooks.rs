@@ -219,6 +219,10 @@ impl Webhooks {
         if let Err(error) = sent {
             return self.handle_failure(queue, &notice, &error).await;
         }
+        if matches!(notice, Notice::Lost(..)) && queued.lost.is_none_or(|lost| lost.through != number) {
+            tracing::warn!(%account, event = number.0, "dropped a webhook event that is too large");
+            self.attempts.count_dropped(1, now);
+        }
         self.update(queue, |progress| {
             let (count, due) = progress.uncommitted.unwrap_or((0, now.after(COMMIT_DELAY)));
             (progress.confirmed, progress.uncommitted) = (number, Some((count + 1, due)));

@@ -303,10 +303,11 @@ impl Mail for Node {
             .check_capacity(self.store.group_of(caller.owner), size)
             .await?;
         let mailbox = mailbox.clone();
-        let check = self.store.read_account(caller.owner, move |rows| {
-            tables::check_append(rows, &mailbox, size)
-        });
-        self.store.report_refusal(caller.owner, check.await).await?;
+        self.store
+            .read_account(caller.owner, move |rows| {
+                tables::check_append(rows, &mailbox, size)
+            })
+            .await?;
         self.store
             .upload_budget(caller.owner, caller.actor)
             .await?

@@ -89,6 +89,7 @@ impl Node {
         self.store
             .propose_for(Subject::Account(account), None, purge)
             .await?;
+        tracing::info!(%account, "purged an account whose retention period is over, with its queued webhook events");
         Ok(())
     }
 

@@ -4,6 +4,9 @@ use crate::layers::{PREFIX, SHORT_VARIABLES};
 use crate::nearest::nearest;
 use crate::settings::options;
 
+/// The admin commands read this one.
+const ADMIN_SOCKET: &str = "FACTEUR_ADMIN_SOCKET";
+
 /// Returns a warning for each such variable of this process.
 pub fn ignored_variables() -> Vec<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
@@ -17,7 +20,7 @@ fn warning(variable: &str) -> Option<String> {
     let written = variable
         .strip_prefix(PREFIX)
         .filter(|rest| !rest.contains("__"))?;
-    if SHORT_VARIABLES.iter().any(|(name, _)| *name == variable) {
+    if variable == ADMIN_SOCKET || SHORT_VARIABLES.iter().any(|(name, _)| *name == variable) {
         return None;
     }
     let keys: Vec<_> = options()

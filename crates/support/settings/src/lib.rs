@@ -62,5 +62,5 @@ pub use sections::{
 };
 pub use settings::{Settings, options};
 pub use shared::USER_LOOKUP_KEYS;
-pub use show::Effective;
+pub use show::{Effective, without_path};
 pub use size::ByteSize;

@@ -21,14 +21,10 @@ pub struct Effective {
 impl Effective {
     /// Returns the value to show. The path and the query of the webhook's URL often hold a token, and are left out.
     pub fn shown_value(&self) -> String {
-        let url = self.value.trim_matches(['"', '\'']);
-        let Some((scheme, rest)) = url.split_once("://").filter(|_| self.key == "webhook.url") else {
-            return self.value.clone();
-        };
-        let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let host = authority.rsplit('@').next().unwrap_or_default();
-        let rest = if rest.len() > 1 { "/[withheld]" } else { rest };
-        format!("\"{scheme}://{host}{rest}\"")
+        match self.key {
+            "webhook.url" => format!("\"{}\"", without_path(self.value.trim_matches(['"', '\'']))),
+            _ => self.value.clone(),
+        }
     }
 
     /// Returns the key under which the option was first released. JSON output uses it, so that scripts keep working.
@@ -37,6 +33,15 @@ impl Effective {
         let (section, name) = aliases::released(section, name);
         format!("{section}.{name}")
     }
+}
+
+/// Reduces a URL, valid or not, to its scheme, host and port.
+pub fn without_path(url: &str) -> String {
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
+    let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let host = authority.rsplit('@').next().unwrap_or_default();
+    let rest = if rest.len() > 1 { "/[withheld]" } else { rest };
+    [scheme, host, rest].concat()
 }
 
 impl fmt::Display for Effective {
@@ -58,6 +63,7 @@ mod tests {
             ),
             ("https://example.org?token=x", "https://example.org/[withheld]"),
             ("https://ada:x@example.org:8443/", "https://example.org:8443/"),
+            ("example.org/token", "example.org/[withheld]"),
             ("", ""),
         ] {
             let option = Effective {

@@ -248,7 +248,9 @@ impl SnapshotStore {
                 None => name == MANIFEST_NEW,
             };
             if stale {
-                remove_if_exists(&*self.disk, &self.directory.join(&name)?)?;
+                let file = self.directory.join(&name)?;
+                remove_if_exists(&*self.disk, &file)?;
+                tracing::debug!(%file, "deleted a file that no snapshot uses");
             }
         }
         Ok(())

@@ -63,8 +63,6 @@ fn mark_unreported(work: &Workspace<'_>, queue: &mut EventQueue) {
         through: next_number(queue, time),
         time,
     });
-    // The receiver reads the quota too.
-    queue.is_over_quota = false;
 }
 
 fn next_number(queue: &mut EventQueue, time: Timestamp) -> EventNumber {

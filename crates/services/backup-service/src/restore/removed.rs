@@ -10,7 +10,7 @@ use mailstore::time::Timestamp;
 use super::target::Target;
 use super::{Restorer, Saved};
 
-const REMOVED: &str = "the account has been removed; run `facteur account restore` first, or use --to";
+const REMOVED: &str = "the account has been removed; run `facteur account restore` first, or use --to; after its retention period, purge it first";
 const RESTORED_AS_REMOVED: &str =
     "restored as a removed account; `facteur account restore` brings it back until it is purged";
 

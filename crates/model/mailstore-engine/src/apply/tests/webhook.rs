@@ -290,8 +290,9 @@ fn scattered_messages_are_split_among_events() {
 }
 
 #[test]
-fn refusal_is_reported_once_until_there_is_more_room() {
+fn refusal_is_reported_once_until_the_usage_changes_or_a_limit_is_raised() {
     let fixture = &mut with_complete_events();
+    set_limits(fixture, Some(10_000));
     let append = |fixture: &mut Fixture| {
         fixture.run(Command::Message(MessageCommand::Append {
             mailbox: name("INBOX"),
@@ -302,13 +303,23 @@ fn refusal_is_reported_once_until_there_is_more_room() {
     assert_eq!(append(fixture), Err(Rejection::OverQuota));
     assert_eq!(append(fixture), Err(Rejection::OverQuota));
     settle(fixture, WebhookCommand::ReportRefusal);
+    set_limits(fixture, Some(9_000));
+    assert_eq!(take(fixture), ["QuotaExceed"]);
     deliver(fixture).unwrap();
-    set_limits(fixture, Some(15_000));
     settle(fixture, WebhookCommand::ReportRefusal);
+    set_limits(fixture, Some(15_000));
     assert_eq!(
         take(fixture),
-        ["QuotaExceed", "MessageNew INBOX 1", "QuotaWithin", "QuotaExceed"]
+        ["MessageNew INBOX 1", "QuotaWithin", "QuotaExceed", "QuotaWithin"]
     );
+
+    settle(fixture, WebhookCommand::ReportRefusal);
+    set_receiver(fixture, false);
+    set_limits(fixture, Some(16_000));
+    assert_eq!(unreported(fixture), 1);
+    set_receiver(fixture, true);
+    assert_eq!(append(fixture), Err(Rejection::OverQuota));
+    assert_eq!(take(fixture), ["QuotaExceed", "QuotaExceed"]);
 }
 
 #[test]
@@ -350,9 +361,11 @@ fn account_that_never_had_a_receiver_pays_nothing_and_is_announced_with_its_firs
     deliver(fixture).unwrap();
     assert!(fixture.rows.iter().all(|(key, _)| key < key::WEBHOOK_QUEUE));
     set_receiver(fixture, true);
-    deliver(fixture).unwrap();
+    settle(fixture, WebhookCommand::ReportRefusal);
     let notice = read::event_queue(&fixture.rows).unwrap().unreported.unwrap();
     assert!(notice.through < queued(fixture)[0].number);
+    set_limits(fixture, None);
+    assert_eq!(take(fixture), ["QuotaExceed", "QuotaWithin"]);
 }
 
 #[test]

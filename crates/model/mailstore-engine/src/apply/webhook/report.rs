@@ -39,11 +39,13 @@ impl Outline {
         }
     }
 
-    /// Returns whether a message that was refused before may fit now.
-    fn is_relieved_since(&self, before: &Self) -> bool {
-        self.limits != before.limits
-            || self.usage.storage_bytes < before.usage.storage_bytes
-            || self.usage.messages < before.usage.messages
+    /// Returns whether an earlier refusal says nothing any more: mail was added or removed, or a limit was raised.
+    fn has_moved_on_from(&self, before: &Self) -> bool {
+        let is_raised =
+            |new: Option<u64>, old: Option<u64>| new.unwrap_or(u64::MAX) > old.unwrap_or(u64::MAX);
+        self.usage != before.usage
+            || is_raised(self.limits.storage_bytes, before.limits.storage_bytes)
+            || is_raised(self.limits.messages, before.limits.messages)
     }
 }
 
@@ -63,28 +65,15 @@ pub(in crate::apply) fn accepted(
         }
         return Ok(());
     }
-    let now = Outline::of(work);
-    let is_unreported = is_complete && has_no_event(&work.journal, before, &now, command);
+    let is_unreported = is_complete && has_no_event(&work.journal, before, &Outline::of(work), command);
     if work.journal.kinds.is_empty() && !is_unreported {
         return Ok(());
     }
-    let is_known = work.stored().get(key::WEBHOOK_QUEUE)?.is_some();
-    if !is_known && !has_receiver {
+    if !has_receiver && !has_queue(work)? {
         return Ok(());
     }
-    let stored = read::event_queue(work.stored())?;
-    let mut queue = stored;
-    let mut events = journal::events(work)?;
-    events.extend(quota_event(work, before, &mut queue));
-    // Until now, the account may have changed without a receiver.
-    let is_first = is_complete && !is_known && !events.is_empty() && before.modseq > UNUSED;
-    if is_unreported || is_first {
-        mark_unreported(work, &mut queue);
-    }
-    if queue != stored || !events.is_empty() {
-        enqueue(work, queue, events)?;
-    }
-    Ok(())
+    let events = journal::events(work)?;
+    Ok(queue_all(work, before, events, is_unreported)?)
 }
 
 /// Queues the event for a command that was refused because of the quota, and has been rolled back.
@@ -94,11 +83,31 @@ pub(in crate::apply) fn refused(work: &mut Workspace<'_>, command: &Command) -> 
         return Ok(());
     }
     work.journal.has_refusal = true;
-    let mut queue = read::event_queue(work.stored())?;
-    match quota_event(work, &Outline::of(work), &mut queue) {
-        Some(event) => enqueue(work, queue, vec![event]),
-        None => Ok(()),
+    queue_all(work, &Outline::of(work), Vec::new(), false)
+}
+
+fn queue_all(
+    work: &mut Workspace<'_>,
+    before: &Outline,
+    mut events: Vec<WebhookEvent>,
+    is_unreported: bool,
+) -> Result<(), TableError> {
+    let stored = read::event_queue(work.stored())?;
+    let mut queue = stored;
+    events.extend(quota_event(work, before, &mut queue));
+    // Until its first event, the account may have changed without a receiver.
+    let has_history = work.journal.is_complete && before.modseq > UNUSED;
+    if is_unreported || (has_history && !events.is_empty() && !has_queue(work)?) {
+        mark_unreported(work, &mut queue);
     }
+    if queue != stored || !events.is_empty() {
+        enqueue(work, queue, events)?;
+    }
+    Ok(())
+}
+
+fn has_queue(work: &Workspace<'_>) -> Result<bool, TableError> {
+    Ok(work.stored().get(key::WEBHOOK_QUEUE)?.is_some())
 }
 
 /// Returns whether a command has changed the mail, or the access to it, in a way that no event describes.
@@ -107,7 +116,7 @@ fn has_no_event(journal: &Journal, before: &Outline, now: &Outline, command: &Co
     if before.is_removed && now.is_removed {
         return false;
     }
-    let has_changed = now.modseq != before.modseq || now.is_full != before.is_full;
+    let has_changed = now.modseq != before.modseq || now.limits != before.limits;
     (has_changed && journal.kinds.is_empty())
         || now.is_removed != before.is_removed
         || now.is_being_restored != before.is_being_restored
@@ -120,7 +129,7 @@ fn has_no_event(journal: &Journal, before: &Outline, now: &Outline, command: &Co
 fn quota_event(work: &Workspace<'_>, before: &Outline, queue: &mut EventQueue) -> Option<WebhookEvent> {
     let (now, journal) = (Outline::of(work), &work.journal);
     let is_exceeded = journal.has_refusal || (now.is_full && !before.is_full);
-    let was_exceeded = before.is_full || (queue.is_over_quota && now.is_relieved_since(before));
+    let was_exceeded = before.is_full || (queue.is_over_quota && now.has_moved_on_from(before));
     let kind = match (is_exceeded, was_exceeded) {
         _ if now.is_removed => return None,
         (true, _) if !queue.is_over_quota => EventKind::QuotaExceed,
