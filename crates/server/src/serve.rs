@@ -96,7 +96,10 @@ pub fn runtime(settings: &Settings) -> Result<Runtime, Failure> {
         builder.worker_threads(threads);
     }
     // A hung disk occupies the two pools that store bodies and apply entries. The third share is for all other calls.
-    builder.max_blocking_threads(3 * options::storage::blocking_threads(settings) + DEPENDENCY_THREADS);
+    let hashers = options::memory::MemoryBudget::of(settings).hash_threads as usize;
+    builder.max_blocking_threads(
+        3 * options::storage::blocking_threads(settings) + hashers + DEPENDENCY_THREADS,
+    );
     builder.thread_name("facteur").enable_all();
     builder.build().or_exit(Exit::TemporaryFailure, "runtime")
 }

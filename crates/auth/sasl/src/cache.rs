@@ -43,7 +43,7 @@ pub struct LoginCache {
 impl LoginCache {
     /// Creates an empty cache. `key` must be random and used only for this cache.
     pub fn new(key: Secret<[u8; 32]>, options: LoginCacheOptions) -> Self {
-        let entries = NonZeroUsize::new(options.entries_max).map(LruCache::new);
+        let entries = NonZeroUsize::new(options.entries_max).map(LruCache::sparse);
         Self {
             key,
             lifetime: options.lifetime,

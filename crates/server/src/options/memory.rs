@@ -3,6 +3,8 @@
 //! A fixed amount is set aside for what no setting sizes. The caches get shares of the rest that add up to about half of
 //! it. The other half is for sessions, messages in transit, the allocator and the page cache.
 
+use std::num::NonZeroUsize;
+
 use host::memory::MemoryLimits;
 use settings::{Auto, ByteSize, Role, Settings, TableEngine};
 use wal::WalOptions;
@@ -25,6 +27,12 @@ const TABLE_CACHE_BYTES_MIN: u64 = 8 * MIB;
 const BUFFERED_BYTES_MIN: u64 = 16 * MIB;
 const VIEW_MESSAGES_MIN: u64 = 10_000;
 
+/// What "auto" is at least.
+const HASH_THREADS_MIN: u64 = 2;
+const LOGINS_MIN: u64 = 10_000;
+
+/// Memory of one entry in the login cache.
+const LOGIN_BYTES: u64 = 128;
 /// Memory of one message in a mailbox view.
 const VIEW_MESSAGE_BYTES: u64 = 32;
 
@@ -41,6 +49,10 @@ pub struct MemoryBudget {
     pub buffered: ByteSize,
     /// `limits.view_messages_max`.
     pub view_messages: u32,
+    /// `auth.hash_threads`.
+    pub hash_threads: u32,
+    /// `auth.login_cache_entries_max`.
+    pub cached_logins: u32,
     /// Where the budget comes from.
     source: &'static str,
     minimum: u64,
@@ -53,16 +65,18 @@ pub struct MemoryBudget {
 impl MemoryBudget {
     /// Returns the budget of a process with these settings on this machine.
     pub fn of(settings: &Settings) -> Self {
-        Self::within(settings, host::memory::limits())
+        let cpus = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        Self::within(settings, host::memory::limits(), cpus as u64)
     }
 
-    fn within(settings: &Settings, limits: MemoryLimits) -> Self {
+    fn within(settings: &Settings, limits: MemoryLimits, cpus: u64) -> Self {
         let (bytes, source) = total(settings, limits);
         let has_role = |role| u64::from(settings.server.roles.contains(&role));
         let (storage, proxy) = (has_role(Role::Storage), has_role(Role::Proxy));
         let (engine_bytes, cache_factor) = engine_memory(settings.storage.engine);
         let base = PROCESS_BYTES + storage * (STORAGE_BYTES + engine_bytes);
-        let fixed = base + storage * hashing_and_log_bytes(settings);
+        let hash_threads = hash_threads(settings, bytes, cpus);
+        let fixed = base + storage * hashing_and_log_bytes(settings, hash_threads);
         let sixteenth = bytes.saturating_sub(fixed) / 16;
         let [tables, summaries, buffers, views] = match (storage, proxy) {
             (1, 1) => [4, 1, 2, 1],
@@ -85,7 +99,11 @@ impl MemoryBudget {
         );
         let views = u32::try_from((views / VIEW_MESSAGE_BYTES).max(VIEW_MESSAGES_MIN)).unwrap_or(u32::MAX);
         let view_messages = settings.limits.view_messages_max.0.unwrap_or(views);
-        let of_storage = table_cache.bytes() * cache_factor + 2 * summary_cache.bytes();
+        let logins = u32::try_from((sixteenth / 4 / LOGIN_BYTES).max(LOGINS_MIN)).unwrap_or(u32::MAX);
+        let cached_logins = settings.auth.login_cache_entries_max.0.unwrap_or(logins);
+        // The fixed memory covers the smallest login cache.
+        let of_logins = u64::from(cached_logins).saturating_sub(LOGINS_MIN) * LOGIN_BYTES;
+        let of_storage = table_cache.bytes() * cache_factor + 2 * summary_cache.bytes() + of_logins;
         let of_proxy = buffered.bytes() * protocols + u64::from(view_messages) * VIEW_MESSAGE_BYTES;
         Self {
             bytes: ByteSize::new(bytes),
@@ -93,6 +111,8 @@ impl MemoryBudget {
             summary_cache,
             buffered,
             view_messages,
+            hash_threads,
+            cached_logins,
             source,
             minimum: base + storage * STORAGE_BYTES_MIN + proxy * PROXY_BYTES_MIN,
             planned: fixed + storage * of_storage + proxy * of_proxy,
@@ -145,6 +165,8 @@ impl MemoryBudget {
             source = self.source,
             cache_bytes = size(Role::Storage, self.table_cache),
             summary_cache_bytes = size(Role::Storage, self.summary_cache),
+            hash_threads = roles.contains(&Role::Storage).then_some(self.hash_threads),
+            cached_logins = roles.contains(&Role::Storage).then_some(self.cached_logins),
             buffered_bytes_max = size(Role::Proxy, self.buffered),
             view_messages_max = roles.contains(&Role::Proxy).then_some(self.view_messages),
             "memory budget"
@@ -179,8 +201,19 @@ fn engine_memory(engine: TableEngine) -> (u64, u64) {
     }
 }
 
-fn hashing_and_log_bytes(settings: &Settings) -> u64 {
-    let hashing = settings.auth.argon2_memory.bytes() * u64::from(settings.auth.hash_threads);
+/// A quarter of the CPUs stays free for Raft, so that a wave of logins causes no elections.
+fn hash_threads(settings: &Settings, budget_bytes: u64, cpus: u64) -> u32 {
+    let fitting = budget_bytes / 8 / settings.auth.argon2_memory.bytes();
+    let threads = (cpus * 3 / 4).min(fitting).max(HASH_THREADS_MIN);
+    settings
+        .auth
+        .hash_threads
+        .0
+        .unwrap_or(u32::try_from(threads).unwrap_or(u32::MAX))
+}
+
+fn hashing_and_log_bytes(settings: &Settings, hash_threads: u32) -> u64 {
+    let hashing = settings.auth.argon2_memory.bytes() * u64::from(hash_threads);
     hashing + u64::from(settings.storage.groups) * WalOptions::default().cache_bytes_per_group as u64
 }
 
@@ -193,6 +226,10 @@ mod tests {
     const STANDALONE: &str = "proxy, storage, lmtp";
 
     fn budget(roles: &str, limit_mib: u64, more: &[(&str, &str)]) -> MemoryBudget {
+        budget_on(2, roles, limit_mib, more)
+    }
+
+    fn budget_on(cpus: u64, roles: &str, limit_mib: u64, more: &[(&str, &str)]) -> MemoryBudget {
         let mut settings = settings_of(more);
         let all = [
             ("proxy", Role::Proxy),
@@ -205,7 +242,7 @@ mod tests {
             machine_bytes: 1 << 50,
             cgroup_bytes: Some(limit_mib * MIB),
         };
-        MemoryBudget::within(&settings, limits)
+        MemoryBudget::within(&settings, limits, cpus)
     }
 
     #[test]
@@ -258,6 +295,26 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn logins_scale_with_cpus_and_memory() {
+        for (cpus, limit_mib, threads, logins) in [
+            (1, 200, 2, 10_000),
+            (2, 1024, 2, 108_800),
+            (16, 1024, 6, 99_072),
+            (16, 8192, 12, 1_001_984),
+        ] {
+            let budget = budget_on(cpus, "storage", limit_mib, &[]);
+            assert_eq!(
+                (budget.hash_threads, budget.cached_logins, budget.warnings()),
+                (threads, logins, vec![])
+            );
+        }
+        assert_eq!(
+            budget_on(16, "storage", 8192, &[("auth.hash_threads", "1")]).hash_threads,
+            1
+        );
     }
 
     #[test]

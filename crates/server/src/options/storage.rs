@@ -167,6 +167,7 @@ pub fn controller(settings: &Settings, founding: Option<Box<Topology>>) -> Contr
 pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOptions) -> NodeOptions {
     let (limits, auth) = (&settings.limits, &settings.auth);
     let readers = blocking_threads(settings);
+    let memory = MemoryBudget::of(settings);
     NodeOptions {
         // No setting enables it while no command, metric or alert covers it.
         offload: None,
@@ -179,10 +180,10 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         policy: super::accounts::entry_policy(settings),
         budgets: budgets(settings),
         sharing: super::accounts::sharing(settings),
-        key_cache_bytes_max: MemoryBudget::of(settings).summary_cache.as_usize(),
+        key_cache_bytes_max: memory.summary_cache.as_usize(),
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,
-        hashers: count(auth.hash_threads),
+        hashers: count(memory.hash_threads),
         hashers_waiting: count(auth.hash_queue_max),
         sessions: SessionLimits {
             per_account_and_peer: count(limits.connections_per_user_and_ip_max),
@@ -200,7 +201,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         names: super::logins::names(settings),
         accounts_by_token: settings.identity.accounts_by_token,
         login_cache: auth.login_cache.then(|| LoginCacheOptions {
-            entries_max: count(auth.login_cache_entries_max),
+            entries_max: count(memory.cached_logins),
             lifetime: auth.login_cache_ttl,
         }),
         blob_grace: settings.storage.blob_retention,

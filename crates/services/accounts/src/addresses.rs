@@ -318,7 +318,9 @@ impl AccountRouter {
         let account = info.account.id;
         match self.propose_account(account, AccountCommand::Purge).await {
             Ok(_) => tracing::info!(%account, "purged a removed account, with its queued webhook events"),
-            Err(error) => tracing::info!(%account, %error, "failed to purge removed account; the group leader will retry"),
+            Err(error) => {
+                tracing::info!(%account, %error, "failed to purge removed account; the group leader will retry")
+            }
         }
         Ok(())
     }

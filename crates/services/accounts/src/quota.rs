@@ -43,7 +43,10 @@ impl AccountRouter {
         };
         let is_taken = confirmed == Err(DomainError::TooMuchAssigned.into());
         if is_taken {
-            let back = QuotaChange { limits: account.limits, ..change };
+            let back = QuotaChange {
+                limits: account.limits,
+                ..change
+            };
             self.commit_quota(account, back).await?;
         }
         self.settle_member(account.id, &account.address).await?;

@@ -199,7 +199,11 @@ async fn changes_in_pairs_both_hold_and_their_domains_count_the_result() {
 
 #[tokio::test(start_paused = true)]
 async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
-    let mut world = World::new(&WorldOptions { machines: 3, groups: 3, ..WorldOptions::single(2) });
+    let mut world = World::new(&WorldOptions {
+        machines: 3,
+        groups: 3,
+        ..WorldOptions::single(2)
+    });
     world.boot_all().await.expect("the nodes boot");
     let run = world.with_maintenance(async {
         let router = &world.router();
@@ -207,16 +211,25 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
             tokio::time::sleep(Duration::from_millis(delay)).await;
             change.make(router, id).await
         };
-        let cases = [Change::Messages, Change::Storage(500)].into_iter().flat_map(|other| (0..60).map(move |delay| (other, delay)));
+        let cases = [Change::Messages, Change::Storage(500)]
+            .into_iter()
+            .flat_map(|other| (0..60).map(move |delay| (other, delay)));
         for (number, (other, delay)) in cases.enumerate() {
             let name = format!("d{number}.example");
             let mut ids = Vec::new();
             for user in ["one", "two"] {
-                let id = world.add_account(&format!("{user}@{name}"), PASSWORD).await.expect("an account");
+                let id = world
+                    .add_account(&format!("{user}@{name}"), PASSWORD)
+                    .await
+                    .expect("an account");
                 Change::Storage(1_000).make(router, id).await.expect("a quota");
                 ids.push(id);
             }
-            configure(router, &name, |settings| settings.assigned_bytes_max = Some(10_000)).await.expect("a limit");
+            configure(router, &name, |settings| {
+                settings.assigned_bytes_max = Some(10_000)
+            })
+            .await
+            .expect("a limit");
             let _ = tokio::join!(
                 after(10, Change::Storage(8_000), ids[0]),
                 after(delay % 10, other, ids[0]),
@@ -224,11 +237,21 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
             );
             let mut assigned = 0;
             for id in ids {
-                let info = router.account_show(&AccountSelector::Id(id)).await.expect("shown");
+                let info = router
+                    .account_show(&AccountSelector::Id(id))
+                    .await
+                    .expect("shown");
                 assigned += u128::from(info.account.limits.storage_bytes.expect("a quota"));
             }
-            let counted = router.domain_show(&domain(&name)).await.expect("shown").assigned_bytes;
-            assert!(assigned <= 10_000 && counted == assigned, "{other:?} {delay}: {assigned}, counted {counted}");
+            let counted = router
+                .domain_show(&domain(&name))
+                .await
+                .expect("shown")
+                .assigned_bytes;
+            assert!(
+                assigned <= 10_000 && counted == assigned,
+                "{other:?} {delay}: {assigned}, counted {counted}"
+            );
         }
     });
     run.await;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::auto::Auto;
 use crate::choices::{CertificateName, TokenAlgorithm};
 use crate::named::NamedValue;
 use crate::section::section;
@@ -19,8 +20,9 @@ section! {
         argon2_parallelism: u32 = "1" in "1" to "64";
         /// Iteration count of the SCRAM-SHA-256 verifier for new passwords (RFC 7677 §4).
         scram_iterations: u32 = "10000" in "4096" to "10000000";
-        /// Maximum number of password hashes computed concurrently.
-        hash_threads: u32 = "2" in "1" to "256";
+        /// Maximum number of password hashes computed concurrently. "auto" is three quarters of the CPUs, as far as an
+        /// eighth of `server.memory_budget_bytes` allows, and at least 2.
+        hash_threads: Auto<u32> = "auto" in "1" to "256";
         /// Maximum number of logins queued for hashing. Further ones get a temporary error, as do those that wait for 5 seconds.
         hash_queue_max: u32 = "1000" in "1" to "1000000";
         /// Maximum size of a decoded SASL message. Access tokens can be large if the issuer includes groups or roles.
@@ -43,10 +45,11 @@ section! {
         failures_per_connection_max: u32 = "3" in "1" to "100";
         /// Whether to cache successful logins, so that the password is not hashed again.
         login_cache: bool = "true";
-        /// Lifetime of a login cache entry. A password change invalidates it immediately.
-        login_cache_ttl: Duration = "5m" in "1s" to "1h";
-        /// Maximum number of entries in the login cache.
-        login_cache_entries_max: u32 = "10000" in "1" to "10000000";
+        /// Lifetime of a login cache entry. A password change invalidates it immediately, also in an identity source.
+        login_cache_ttl: Duration = "6h" in "1s" to "1d";
+        /// Maximum number of entries in the login cache, at about 128 bytes each. "auto" is a share of
+        /// `server.memory_budget_bytes`.
+        login_cache_entries_max: Auto<u32> = "auto" in "1" to "10000000";
         /// Whether users may change their own password and manage their app passwords at `listen.api`.
         self_service: bool = "true";
         /// Master users: accounts that may log in to any other account with their own password, for webmail and

@@ -26,7 +26,7 @@ section! {
         /// Number of threads that serve connections; 0 for one per CPU.
         worker_threads: u32 = "0" in "0" to "1024";
         /// Maximum number of threads for each of three kinds of blocking call: storing bodies, applying entries,
-        /// and all others, such as reads and password hashing. Backup and offload directories and user files have
+        /// and all others, such as reads. Password hashing, backup and offload directories and user files have
         /// threads of their own.
         blocking_threads: u32 = "32" in "4" to "1024";
         /// Whether to allow core dumps, and debuggers run by the same user. Both expose passwords and mail. Under
