@@ -84,6 +84,8 @@ impl SimChannel {
             biased;
             () = gone.cancelled() => Err(StoreError::OutcomeUnknown),
             answer = answered => answer,
+            // A keepalive ends a call that the node holds while it is cut off.
+            () = self.network.severed(&self.from, &self.to) => Err(StoreError::OutcomeUnknown),
         }
     }
 

@@ -285,12 +285,7 @@ impl ClusterRun {
         let names = self.fixture.world.names().to_vec();
         if options.checks_service {
             let plan = outage(&mut self.fixture.random, &names);
-            let begun = check_service(
-                &mut self.fixture,
-                clients,
-                plan.last().map_or(Duration::ZERO, |(end, _)| *end),
-            )
-            .await;
+            let begun = check_service(&mut self.fixture, clients, &plan).await;
             return begun
                 .map(|()| plan)
                 .map_err(|error| format!("failed to create the served users: {error}"));

@@ -1,6 +1,6 @@
 //! The simulated network, with latency, partitions, slow links and paused machines.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use replicas::{RaftService, StoredContentHandler};
 use rpc::{GroupControl, SlotControl, TopologyHandler};
 use storage_node::Node;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::random::Random;
@@ -16,6 +17,9 @@ use crate::random::Random;
 const LATENCY: Duration = Duration::from_millis(1);
 /// Time after which a process detects a silent peer, like the keepalive timeout of a real connection.
 const SILENCE_MAX: Duration = Duration::from_secs(8);
+/// The same for a call to a machine that has been silent for longer than that: a real one needs a new connection, which fails
+/// after two seconds, or finds out by its next keepalive.
+const LATER_SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Polling interval for held messages and silent streams.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -54,23 +58,32 @@ struct State {
     cut: BTreeMap<Link, Cut>,
     /// Maximum extra delay of messages to or from each machine.
     slow: BTreeMap<String, Duration>,
-    /// Paused machines, whose messages are delayed until the sender gives up.
-    held: BTreeSet<String>,
-    /// Machines whose links to all others are cut silently.
-    silenced: BTreeSet<String>,
+    /// Paused machines, whose messages are delayed until the sender gives up, and since when.
+    held: BTreeMap<String, Instant>,
+    /// Machines whose links to all others are cut silently, and since when.
+    silenced: BTreeMap<String, Instant>,
     random: Random,
 }
 
 impl State {
     fn cut_of(&self, from: &str, to: &str) -> Option<Cut> {
-        let is_silenced = self.silenced.contains(from) || self.silenced.contains(to);
+        let is_silenced = self.silenced.contains_key(from) || self.silenced.contains_key(to);
         is_silenced
             .then_some(Cut::Silent)
             .or_else(|| self.cut.get(&(from.to_owned(), to.to_owned())).copied())
     }
 
     fn is_held(&self, from: &str, to: &str) -> bool {
-        !self.held.is_empty() && (self.held.contains(from) || self.held.contains(to))
+        !self.held.is_empty() && (self.held.contains_key(from) || self.held.contains_key(to))
+    }
+
+    /// Returns how long a message that is sent now waits for a silent machine.
+    fn patience(&self, from: &str, to: &str) -> Duration {
+        let since = |end| self.silenced.get(end).or(self.held.get(end));
+        match since(from).or(since(to)) {
+            Some(since) if since.elapsed() >= SILENCE_MAX => LATER_SILENCE_MAX,
+            _ => SILENCE_MAX,
+        }
     }
 
     /// Returns the latency of a message. Messages of a slow machine may be reordered.
@@ -93,8 +106,8 @@ impl Network {
             listening: BTreeMap::new(),
             cut: BTreeMap::new(),
             slow: BTreeMap::new(),
-            held: BTreeSet::new(),
-            silenced: BTreeSet::new(),
+            held: BTreeMap::new(),
+            silenced: BTreeMap::new(),
             random,
         };
         Self {
@@ -115,7 +128,7 @@ impl Network {
 
     /// Drops all messages to and from a machine.
     pub(crate) fn silence(&self, name: &str) {
-        self.state.lock().silenced.insert(name.to_owned());
+        self.state.lock().silenced.insert(name.to_owned(), Instant::now());
     }
 
     /// Delays messages to and from a machine by up to this much.
@@ -125,7 +138,7 @@ impl Network {
 
     /// Holds all messages to and from a machine until [`release`](Self::release), as if its process were paused.
     pub fn hold(&self, name: &str) {
-        self.state.lock().held.insert(name.to_owned());
+        self.state.lock().held.insert(name.to_owned(), Instant::now());
     }
 
     /// Ends [`hold`](Self::hold).
@@ -173,17 +186,17 @@ impl Network {
     pub(crate) async fn deliver(&self, from: &str, to: &str) -> bool {
         let time = self.state.lock().time(from, to);
         tokio::time::sleep(time).await;
-        let sent = tokio::time::Instant::now();
+        let (sent, patience) = (Instant::now(), self.state.lock().patience(from, to));
         while self.state.lock().is_held(from, to) {
             // A paused process answers no keepalive either.
-            if sent.elapsed() >= SILENCE_MAX {
+            if sent.elapsed() >= patience {
                 return false;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let cut = self.state.lock().cut_of(from, to);
         if cut == Some(Cut::Silent) {
-            tokio::time::sleep(SILENCE_MAX).await;
+            tokio::time::sleep(patience).await;
         }
         cut.is_none()
     }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::connection::{CommandResult, Connection, ConnectionLost};
 use crate::fixture::{Fixture, PASSWORD};
 use crate::history::{Check, History};
-use crate::nemesis::millis;
+use crate::nemesis::{Event, Plan, millis};
 use crate::proxies::Proxies;
 use crate::random::Random;
 use crate::session::{PIECE_BYTES, Session};
@@ -38,12 +38,16 @@ struct User {
     history: Arc<Mutex<History>>,
 }
 
-/// Creates the users, and has each work for this long.
+/// Creates the users, and has each work until the plan ends.
 pub(crate) async fn check_service(
     fixture: &mut Fixture,
     clients: &mut JoinSet<()>,
-    time: Duration,
+    plan: &Plan,
 ) -> Result<(), StoreError> {
+    // Nobody relays a call between two leaders that cannot reach each other; see `docs/internals/invariants.md`.
+    let transfers = !plan
+        .iter()
+        .any(|(_, event)| matches!(event, Event::Partition(..)));
     fixture.world.start_proxy(PROXY);
     let mut users = Vec::new();
     for number in 0..USERS {
@@ -79,12 +83,12 @@ pub(crate) async fn check_service(
             .ok_or(StoreError::unavailable("failed to share a mailbox"))?;
         users.push(user);
     }
-    let end = Instant::now() + time;
+    let end = Instant::now() + plan.last().map_or(Duration::ZERO, |(end, _)| *end);
     for mut user in users {
         clients.spawn(async move {
             while Instant::now() < end {
                 sleep(millis(&mut user.random, 1000, 6000)).await;
-                if user.work().await.is_none() {
+                if user.work(transfers).await.is_none() {
                     return;
                 }
             }
@@ -103,8 +107,8 @@ impl User {
         Some(())
     }
 
-    /// Receives a message, stores another, and passes that to another account. Returns `None` after a violation.
-    async fn work(&mut self) -> Option<()> {
+    /// Receives a message, stores another, and with `transfers` passes that to another account. Returns `None` after a violation.
+    async fn work(&mut self, transfers: bool) -> Option<()> {
         let delivered = self.message("delivered");
         let (history, name) = (Arc::clone(&self.history), address(self.number));
         in_time(
@@ -128,9 +132,11 @@ impl User {
             "FETCH * (BODY.PEEK[])",
             "SEARCH SUBJECT appended",
             "STORE * +FLAGS (\\Seen)",
-            &transfer,
         ] {
             self.run(&mut connection, command).await?;
+        }
+        if transfers {
+            self.run(&mut connection, &transfer).await?;
         }
         Some(())
     }
