@@ -47,7 +47,7 @@ mod tests {
     fn variable_that_resembles_a_setting_names_it() {
         for (variable, meant) in [
             ("FACTEUR_LOG_LEVEL", "FACTEUR_LOG__LEVEL"),
-            ("FACTEUR_BACKUP_DESTINATON", "FACTEUR_BACKUP__DESTINATION"),
+            ("FACTEUR_BACKUP_DESTINATIONS", "FACTEUR_BACKUP__DESTINATION"),
             ("FACTEUR_ROLES", "FACTEUR_SERVER__ROLES"),
         ] {
             assert!(
