@@ -50,6 +50,7 @@ use crate::{CallCost, Error, LogPosition, ReplicaId, Result, Uptime};
 
 pub use committed::MailEntries;
 pub(crate) use divergence::LeaderClaim;
+pub(crate) use heartbeat_pause::HeartbeatPause;
 pub use leader_view::LeaderView;
 pub(crate) use observation::Observation;
 use raft_handle::RaftHandle;
@@ -84,7 +85,7 @@ pub struct Group<M: Machine> {
     preferred: Mutex<Option<ReplicaId>>,
     yielded: lease_read::Yielded,
     uptime: Uptime,
-    silence: Mutex<heartbeat_pause::HeartbeatPause>,
+    silence: Arc<Mutex<HeartbeatPause>>,
     stop: CancellationToken,
     task_guards: TaskGuards,
     pub(crate) fence: Fence,

@@ -1,7 +1,8 @@
 //! Suspends a leader's heartbeats half of the time while it has no contact with a quorum.
 //!
 //! Such a leader may still reach one voter. Each heartbeat renews the lease there, so that voter would never vote for
-//! another leader, and replicas that need its vote would wait for as long as the partial network partition lasts.
+//! another leader, and replicas that need its vote would wait for as long as the partial network partition lasts. Entries
+//! that arrive, but whose acknowledgement does not, have the same effect, so they are not sent again during a pause.
 //!
 //! openraft has its own remedy, `quorum_loss_probe_interval`. It relies on the time since the last quorum
 //! acknowledgement, and so mistakes a quiesced leader for a partitioned one: half of the requests that wake a leader
@@ -23,13 +24,17 @@ const LEASES: u32 = 3;
 
 /// Whether a leader sends heartbeats.
 #[derive(Debug, Default)]
-pub(super) struct HeartbeatPause {
+pub(crate) struct HeartbeatPause {
     /// When the leader lost contact with a quorum.
     unheard_since: Option<Instant>,
     is_silent: bool,
 }
 
 impl HeartbeatPause {
+    pub(crate) fn is_silent(&self) -> bool {
+        self.is_silent
+    }
+
     /// Records whether the leader has quorum contact and returns whether `is_silent` changed. Without contact, silent
     /// and active periods alternate, so that the leader resumes once the network heals.
     fn update(&mut self, now: Instant, has_quorum_contact: bool, period: Duration) -> bool {

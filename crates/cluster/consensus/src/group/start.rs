@@ -18,6 +18,7 @@ use super::recovery::{GapPolicy, recover};
 use super::{Group, GroupStatus, RaftHandle, Role};
 use crate::fence::Fence;
 use crate::format_version::Formats;
+use crate::group::HeartbeatPause;
 use crate::history::History;
 use crate::log_store::LogStore;
 use crate::machine::Machine;
@@ -64,6 +65,7 @@ struct OpenedReplica {
     machine: StateMachine,
     task_guards: TaskGuards,
     fence: Fence,
+    silence: Arc<Mutex<HeartbeatPause>>,
     history: Arc<History>,
     withheld_until: Option<Instant>,
     is_sole_voter: bool,
@@ -97,7 +99,7 @@ impl<M: Machine> Group<M> {
             quiescence: Mutex::new(quiescence),
             activity: Arc::clone(&parts.activity),
             uptime: Arc::clone(&parts.uptime),
-            silence: Mutex::default(),
+            silence: opened.silence,
             last_observed: Mutex::default(),
             campaign_changed: Notify::new(),
             preferred: Mutex::new(None),
@@ -152,7 +154,8 @@ impl SharedContext {
             let withheld_until = withholds.then(|| Instant::now() + self.options.vote_withholding());
             let config = self.options.config(!withholds)?;
             let (fence, history) = (Fence::default(), Arc::clone(&log_store.history));
-            let shared = (fence.clone(), Arc::clone(&history));
+            let silence = Arc::default();
+            let shared = (fence.clone(), Arc::clone(&silence), Arc::clone(&history));
             let network = PeerNetwork::new((id, replica), self, shared, task_guards.task_guard());
             let held = machine.with_task_guard(task_guards.task_guard());
             let built = Raft::build(replica, config, network, log_store, held);
@@ -168,6 +171,7 @@ impl SharedContext {
                 machine,
                 task_guards,
                 fence,
+                silence,
                 history,
                 withheld_until,
                 is_sole_voter: startup_state.is_sole_voter,

@@ -17,13 +17,14 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::coalesce::coalesced;
 use super::messages::{self, WireChunk, WireChunkOutcome};
 use super::{CHUNK_BYTES_MAX, PeerCall, PeerCallKind, PeerTransport, SnapshotThrottle};
 use crate::fence::Fence;
-use crate::group::SharedContext;
+use crate::group::{HeartbeatPause, SharedContext};
 use crate::history::History;
 use crate::snapshot::{OutgoingSnapshot, SnapshotHandle};
 use crate::state_machine::Snapshot;
@@ -56,6 +57,7 @@ pub(crate) struct PeerNetwork {
     throttle: Arc<SnapshotThrottle>,
     transfers: Arc<AtomicU64>,
     fence: Fence,
+    silence: Arc<Mutex<HeartbeatPause>>,
     history: Arc<History>,
     task_guard: TaskGuard,
 }
@@ -65,6 +67,8 @@ pub(crate) struct PeerClient {
     network: PeerNetwork,
     target: ReplicaId,
     host: Host,
+    /// Whether the last entries may have arrived without an acknowledgement.
+    is_unacknowledged: bool,
 }
 
 impl PeerNetwork {
@@ -72,7 +76,7 @@ impl PeerNetwork {
     pub(crate) fn new(
         (group, replica): (GroupId, ReplicaId),
         parts: &SharedContext,
-        (fence, history): (Fence, Arc<History>),
+        (fence, silence, history): (Fence, Arc<Mutex<HeartbeatPause>>, Arc<History>),
         task_guard: TaskGuard,
     ) -> Self {
         Self {
@@ -83,6 +87,7 @@ impl PeerNetwork {
             throttle: Arc::clone(&parts.snapshot_throttle),
             transfers: Arc::default(),
             fence,
+            silence,
             history,
             task_guard,
         }
@@ -97,13 +102,18 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
             network: self.clone(),
             target,
             host: *host,
+            is_unacknowledged: false,
         }
     }
 }
 
 impl PeerClient {
     async fn call(&self, kind: PeerCallKind, payload: Bytes, deadline: Duration) -> Result<Bytes, RpcError> {
-        self.network.fence.check().map_err(rpc_error)?;
+        self.send(kind, payload, deadline).await.map_err(rpc_error)
+    }
+
+    async fn send(&self, kind: PeerCallKind, payload: Bytes, deadline: Duration) -> crate::Result<Bytes> {
+        self.network.fence.check()?;
         let call = PeerCall {
             group: self.network.group,
             target: self.target,
@@ -112,11 +122,7 @@ impl PeerClient {
             payload,
         };
         let response = self.network.transport.call(call, deadline);
-        self.network
-            .task_guard
-            .unless_stopped(response)
-            .await
-            .map_err(rpc_error)
+        self.network.task_guard.unless_stopped(response).await
     }
 
     /// Waits for other transfers to the node, sends the manifest, every part and the end marker, and returns the peer's
@@ -238,6 +244,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Appended {
+        if self.is_unacknowledged && self.network.silence.lock().is_silent() {
+            return Err(rpc_error(Error::NoQuorum));
+        }
         let (history, term) = (&self.network.history, request.vote.leader_id.term);
         let lineage = history.lineage(term, self.target);
         let (acknowledged, payload) = (lineage.acknowledged, messages::encode_append(&request, lineage));
@@ -245,8 +254,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             true => option.soft_ttl(),
             false => option.soft_ttl() * APPEND_DEADLINE_FACTOR + transmission_time(payload.len()),
         };
-        let response = self.call(PeerCallKind::AppendEntries, payload, deadline).await;
+        let response = self.send(PeerCallKind::AppendEntries, payload, deadline).await;
+        self.is_unacknowledged = !request.entries.is_empty() && matches!(response, Err(Error::Timeout));
         let response = response
+            .map_err(rpc_error)
             .and_then(|response| messages::decode_append_outcome(response, &request).map_err(malformed));
         let previous = request.prev_log_id.map(|id| id.index);
         let matched = match &response {

@@ -359,6 +359,8 @@ pub(crate) struct TestNetwork {
     cut: Mutex<BTreeSet<u64>>,
     /// Pairs of nodes that cannot reach each other.
     severed: Mutex<BTreeSet<[u64; 2]>>,
+    /// Nodes whose messages arrive, but which receive none.
+    deaf: Mutex<BTreeSet<u64>>,
     /// One-way transmission time per KiB.
     kib_time: Mutex<Duration>,
     calls: Mutex<BTreeMap<&'static str, u64>>,
@@ -385,6 +387,17 @@ impl TestNetwork {
     /// Partitions two nodes from each other.
     pub(crate) fn sever(&self, one: u64, other: u64) {
         self.severed.lock().extend([[one, other], [other, one]]);
+    }
+
+    /// Drops all messages to a node, including the responses to its calls.
+    pub(crate) fn deafen(&self, number: u64) {
+        self.deaf.lock().insert(number);
+    }
+
+    async fn deliver_to(&self, number: u64) {
+        if self.deaf.lock().contains(&number) {
+            std::future::pending().await
+        }
     }
 
     pub(crate) fn is_cut(&self, number: u64) -> bool {
@@ -448,10 +461,12 @@ impl PeerTransport for TestTransport {
         let latency = self.network.latency(call.payload.len());
         let exchange = async {
             tokio::time::sleep(latency).await;
+            self.network.deliver_to(node.0).await;
             let target = self.network.find(self.from, node.0).ok_or_else(gone)?;
             let answer = target.serve(call).await;
             tokio::time::sleep(LATENCY).await;
             // The response must get through as well.
+            self.network.deliver_to(self.from).await;
             self.network.find(self.from, node.0).ok_or(Error::Timeout)?;
             answer
         };

@@ -144,3 +144,17 @@ async fn three_connected_voters_of_five_elect_a_leader() {
     let stalled = bridged(true).await;
     assert!(stalled < Duration::from_secs(6), "{stalled:?}");
 }
+
+/// The old leader's entries arrive each time that it sends them again, which renews its lease at both followers.
+#[tokio::test(start_paused = true)]
+async fn leader_that_hears_no_acknowledgement_is_replaced() {
+    let cluster = Cluster::started(3, GroupOptions::default()).await;
+    let leader = cluster.leader().await;
+    cluster.node(leader).set("a", "k", "1").await.expect("committed");
+    cluster.network.deafen(leader);
+    let since = Instant::now();
+    let unacknowledged = cluster.node(leader).set("a", "k", "lost").await;
+    assert!(unacknowledged.is_err());
+    let stalled = timeout(HALF_A_MINUTE, stall(&cluster, leader, since)).await;
+    assert!(stalled.is_ok_and(|stalled| stalled < Duration::from_secs(6)));
+}
