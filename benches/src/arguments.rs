@@ -33,6 +33,9 @@ pub struct Arguments {
     /// LMTP port for the delivery rows; may be repeated like --port.
     #[arg(long = "lmtp-port", default_value = "24")]
     pub lmtp_ports: Vec<u16>,
+    /// POP3 port for the row `poll` (implicit TLS with --tls); may be repeated like --port.
+    #[arg(long = "pop3-port", default_value = "110")]
+    pub pop3_ports: Vec<u16>,
     /// Recipient of deliveries, with `{}` as in --user; defaults to the login name.
     #[arg(long)]
     pub recipient: Option<String>,
@@ -54,7 +57,7 @@ pub struct Arguments {
     /// PID of a server process; memory and CPU time are reported for it and its descendants.
     #[arg(long = "pid")]
     pub pids: Vec<u32>,
-    /// Delay before the memory of idle sessions is measured, in seconds.
+    /// Delay before the memory of idle sessions is measured, and before each `store-paused`, in seconds.
     #[arg(long, default_value_t = 15.0)]
     pub settle_seconds: f64,
     /// Assume that an earlier invocation filled the mailboxes, so that the server does not touch them before the

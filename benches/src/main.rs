@@ -9,6 +9,7 @@ mod arguments;
 mod imap;
 mod lmtp;
 mod message;
+mod pop3;
 mod processes;
 mod reader;
 mod report;

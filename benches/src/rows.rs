@@ -6,6 +6,7 @@ mod list;
 mod mailbox;
 mod memory;
 mod notification_latency;
+mod polls;
 mod rates;
 mod runs;
 mod table;
@@ -60,6 +61,9 @@ async fn measure(row: Row, runs: &mut Runs<'_>) -> anyhow::Result<()> {
     let count = row.number;
     match row.kind {
         Kind::Login => rates::login(runs, count).await,
+        Kind::Check => polls::poll(runs, count, polls::Protocol::Imap).await,
+        Kind::Poll => polls::poll(runs, count, polls::Protocol::Pop3).await,
+        Kind::StorePaused => mailbox::store_after_pause(runs, count).await,
         Kind::Append => rates::append(runs, count, rates::Mailboxes::Own).await,
         Kind::AppendShared => rates::append(runs, count, rates::Mailboxes::Shared).await,
         Kind::Deliver => rates::deliver(runs, count, filing::ORDINARY).await,

@@ -90,6 +90,11 @@ impl Target {
         Lmtp::read_greeting(stream::connect(&self.arguments.host, port, None).await?).await
     }
 
+    pub async fn pop3(&self, number: usize) -> anyhow::Result<stream::Stream> {
+        let port = round_robin(&self.arguments.pop3_ports, number)?;
+        stream::connect(&self.arguments.host, port, self.tls.as_ref()).await
+    }
+
     pub fn message(&self, number: usize) -> Vec<u8> {
         self.message_about(Topic::default(), number)
     }

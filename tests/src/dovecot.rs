@@ -229,8 +229,8 @@ fn rights() -> String {
             .to_owned()
     };
     let (user, group) = (name("-u"), name("-g"));
-    let services =
-        ["anvil", "imap-login", "stats"].map(|service| format!("service {service} {{\n  chroot =\n}}\n"));
+    let services = ["anvil", "imap-login", "pop3-login", "stats"]
+        .map(|service| format!("service {service} {{\n  chroot =\n}}\n"));
     format!(
         "default_internal_user = {user}\ndefault_login_user = {user}\ndefault_internal_group = {group}\n{}",
         services.concat()

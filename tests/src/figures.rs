@@ -9,6 +9,7 @@
 //! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
+//! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
 
 pub mod appends;
 pub mod capacity;
@@ -17,6 +18,7 @@ mod checks;
 pub mod fairness;
 pub mod idle;
 pub mod import_and_backup;
+pub mod large;
 pub mod leader_change;
 pub mod offload;
 pub mod overload;

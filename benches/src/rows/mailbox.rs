@@ -259,3 +259,23 @@ pub async fn select(runs: &mut Runs<'_>, count: usize) -> anyhow::Result<()> {
     }
     client.logout().await
 }
+
+/// Times a STORE on the newest message in a session that has been idle.
+pub async fn store_after_pause(runs: &mut Runs<'_>, count: usize) -> anyhow::Result<()> {
+    let mailbox = runs.target.filled(count).await?;
+    let mut client = runs.target.session(0).await?;
+    client.select(&mailbox).await?;
+    client
+        .command(&format!("STORE {count} -FLAGS (\\Flagged)"))
+        .await?;
+    for sign in ['+', '-'].into_iter().cycle().take(runs.count()) {
+        tokio::time::sleep(std::time::Duration::from_secs_f64(
+            runs.target.arguments.settle_seconds,
+        ))
+        .await;
+        let command = format!("STORE {count} {sign}FLAGS (\\Flagged)");
+        let counts = runs.time(client.command(&command)).await?;
+        ensure!(counts.fetched == 1, "got {} responses", counts.fetched);
+    }
+    client.logout().await
+}

@@ -9,6 +9,8 @@ use crate::report::Unit::{self, Kibibytes, Milliseconds, PerSecond};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Login,
+    Check,
+    Poll,
     Append,
     AppendShared,
     Deliver,
@@ -24,6 +26,7 @@ pub enum Kind {
     FetchBodies,
     Store,
     StoreSilent,
+    StorePaused,
     Copy,
     Move,
     SearchFrom,
@@ -71,6 +74,20 @@ const ROWS: &[Description] = &[
         1,
         PerSecond,
         "connect, LOGIN, LOGOUT over N connections",
+    ),
+    row(
+        Kind::Check,
+        "check",
+        32,
+        PerSecond,
+        "LOGIN, LIST, SELECT, all flags, five headers, LOGOUT over N connections",
+    ),
+    row(
+        Kind::Poll,
+        "poll",
+        32,
+        PerSecond,
+        "POP3 login, STAT, UIDL, QUIT over N connections",
     ),
     row(
         Kind::Append,
@@ -176,6 +193,13 @@ const ROWS: &[Description] = &[
         10_000,
         Milliseconds,
         "the same with .SILENT",
+    ),
+    row(
+        Kind::StorePaused,
+        "store-paused",
+        100_000,
+        Milliseconds,
+        "STORE on one of N messages, after --settle-seconds",
     ),
     row(
         Kind::Copy,

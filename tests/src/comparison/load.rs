@@ -21,8 +21,7 @@ const PREPARATION_TIMEOUT: Duration = Duration::from_secs(3 * 3600);
 /// Seed of the messages in mailboxes that are filled once and read by many rows.
 const SEED: usize = 1;
 
-/// Delay before the memory of idle sessions is measured. Facteur frees their cached flags after 10 s, and jemalloc
-/// takes as long to return free pages.
+/// Delay before the memory of idle sessions is measured. jemalloc takes 10 s to return free pages.
 const SETTLE_SECONDS: &str = "12";
 
 /// A run to measure.
@@ -158,6 +157,12 @@ impl Load {
             all.push(format!("--port={}", imap.port()));
             all.push(format!("--lmtp-port={}", access.lmtp.port()));
         }
+        all.extend(
+            server
+                .pop3_ports()
+                .iter()
+                .map(|port| format!("--pop3-port={port}")),
+        );
         all.extend(arguments);
         let ended = Program::new(&self.program).arguments(all).within(timeout).run();
         if !ended.status.success() {

@@ -143,6 +143,17 @@ impl Row {
         self.new_server().message_bytes(600).repeats(3).once()
     }
 
+    /// A row that reads INBOX, which other rows fill with any number of messages. The fsync mode does not affect it.
+    const fn polls(mut self) -> Self {
+        self.optimized = false;
+        self.new_server().message_bytes(2048)
+    }
+
+    const fn after_pause(mut self) -> Self {
+        self.optimized = false;
+        self.message_bytes(600).repeats(5).once().on_request()
+    }
+
     const fn between(mut self, dovecot: ServerVariant, facteur: ServerVariant) -> Self {
         self.sides = (Some(dovecot), facteur);
         self.optimized = false;

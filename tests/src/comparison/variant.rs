@@ -1,5 +1,6 @@
 //! The server configurations in a comparison.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, Plan};
 use crate::dovecot::{Dovecot, DovecotOptions};
+use crate::network::Party;
 use crate::ports::free_address;
 use crate::server::{Access, PASSWORD};
 use crate::{Imap, Server, ServerOptions, mail, managesieve, wait};
@@ -33,6 +35,20 @@ service imap-login {
 service imap {
   service_count = 1000
   process_limit = 5000
+}
+protocols = imap lmtp pop3
+service pop3-login {
+  service_count = 0
+  process_min_avail = PROCESSORS
+  inet_listener pop3 {
+    port = POP3_PORT
+  }
+  inet_listener pop3s {
+    port = 0
+  }
+}
+service pop3 {
+  service_count = 1000
 }
 ";
 
@@ -192,6 +208,41 @@ pub trait Contender: std::fmt::Debug {
     /// # Panics
     /// If they cannot be created.
     fn add_mailboxes(&self, _account: &str, _count: usize) {}
+
+    /// Returns its POP3 ports, which need no TLS.
+    fn pop3_ports(&self) -> Vec<u16> {
+        Vec::new()
+    }
+}
+
+/// A server that also listens for POP3.
+#[derive(Debug)]
+struct WithPop3<C>(C, Vec<SocketAddr>);
+
+impl<C: Contender> Contender for WithPop3<C> {
+    fn accesses(&self) -> Vec<Access> {
+        self.0.accesses()
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        self.0.pids()
+    }
+
+    fn restart(&mut self) {
+        self.0.restart();
+    }
+
+    fn wait_for_text_index(&self, messages: usize) {
+        self.0.wait_for_text_index(messages);
+    }
+
+    fn add_mailboxes(&self, account: &str, count: usize) {
+        self.0.add_mailboxes(account, count);
+    }
+
+    fn pop3_ports(&self) -> Vec<u16> {
+        self.1.iter().map(SocketAddr::port).collect()
+    }
 }
 
 impl Contender for Dovecot {
@@ -324,20 +375,23 @@ fn listed(number: usize) -> String {
 
 fn dovecot(settings: &str, script: Option<&'static str>) -> Box<dyn Contender> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let settings = HIGH_PERFORMANCE.replace("PROCESSORS", &processors.to_string()) + settings;
+    let pop3 = free_address();
+    let common = HIGH_PERFORMANCE.replace("PROCESSORS", &processors.to_string());
+    let settings = common.replace("POP3_PORT", &pop3.port().to_string()) + settings;
     let options = DovecotOptions {
         accounts: (0..ACCOUNTS).map(account).collect(),
         password: PASSWORD_HASH.to_owned(),
         settings,
         script,
     };
-    Box::new(Dovecot::start(&options))
+    Box::new(WithPop3(Dovecot::start(&options), vec![pop3]))
 }
 
 fn facteur(options: ServerOptions) -> Box<dyn Contender> {
-    let server = Server::start_with(lift_limits(options));
+    let pop3 = free_address();
+    let server = Server::start_with(lift_limits(options).set("listen", "pop3", &format!("[\"{pop3}\"]")));
     add_accounts(&server);
-    Box::new(server)
+    Box::new(WithPop3(server, vec![pop3]))
 }
 
 fn facteur_filing(options: ServerOptions) -> Box<dyn Contender> {
@@ -355,13 +409,18 @@ fn cluster(binary: Option<&Path>) -> Box<dyn Contender> {
         proxies: 2,
         ..Plan::default()
     };
-    let cluster = Cluster::build(plan, |_, options| {
+    let pop3 = vec![free_address(), free_address()];
+    let cluster = Cluster::build(plan, |party, options| {
+        let options = match party {
+            Party::Proxy(index) => options.set("listen", "pop3", &format!("[\"{}\"]", pop3[index])),
+            Party::Node(_) | Party::Clients => options,
+        };
         binary
             .into_iter()
             .fold(lift_limits(options), ServerOptions::program)
     });
     add_accounts(cluster.nodes.first().expect("invariant: planned"));
-    Box::new(cluster)
+    Box::new(WithPop3(cluster, pop3))
 }
 
 /// All connections come from one IP address, and idle ones belong to one account.

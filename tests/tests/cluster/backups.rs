@@ -2,6 +2,7 @@
 
 mod damaged;
 mod repeated;
+mod spread;
 
 use std::time::{Duration, SystemTime};
 

@@ -22,6 +22,7 @@ mod security;
 mod sending;
 mod sessions;
 mod slots;
+mod storage_calls;
 mod takeover;
 mod teams;
 mod text_index;

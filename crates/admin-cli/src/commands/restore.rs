@@ -7,7 +7,8 @@ use mailstore::name::MailboxName;
 use mailstore::plural::counted;
 use mailstore::ports::AccountSelector;
 use mailstore::ports::backup::{
-    Backups, RestoreDestination, RestoreProgress, RestoreRequest, RestoreSelection,
+    Backups, RestoreDestination, RestoreOutlook, RestoreProgress, RestoreRequest, RestoreSelection,
+    RestoreStage,
 };
 use mailstore::{Rejection, StoreError, Uid, UidSet};
 use serde_json::{Value, json};
@@ -188,13 +189,39 @@ async fn restore(
             let (messages, waiting) = (counted(step.messages, "message"), step.waiting);
             let note = step.notes.first().filter(|_| !step.is_done);
             let note = note.map(|note| format!("; {note}")).unwrap_or_default();
-            line.show(format!("{address}: {messages}, {waiting} pending{note}"), console)?;
+            let account = format!("{address}: {messages}, {waiting} pending{note}");
+            line.show(with_outlook(account, step.outlook), console)?;
         }
         if step.is_done {
             restored.push(step);
         }
     }
     Ok(())
+}
+
+/// Returns the status line, given that of the current account.
+fn with_outlook(account: String, outlook: Option<RestoreOutlook>) -> String {
+    let Some(RestoreOutlook {
+        stage,
+        done,
+        total,
+        remaining,
+    }) = outlook
+    else {
+        return account;
+    };
+    let remaining = remaining
+        .filter(|time| !time.is_zero())
+        .map(humantime::format_duration);
+    let left = remaining
+        .map(|time| format!(", about {time} left"))
+        .unwrap_or_default();
+    match stage {
+        RestoreStage::Accounts => format!("step 1 of 2, creating accounts: {done} of {total}{left}"),
+        RestoreStage::Mail => {
+            format!("step 2 of 2, storing mail: {done} of {total} accounts{left}; {account}")
+        }
+    }
 }
 
 fn failed(step: &RestoreProgress) -> u64 {
@@ -288,4 +315,35 @@ fn parse_uid_range(text: &str) -> Result<(Uid, Uid), &'static str> {
     uid(first)
         .zip(uid(last))
         .ok_or("expected a UID or a UID range such as 4:9")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn status_line_of_all_accounts_has_the_remaining_time() {
+        let line = |stage| {
+            let remaining = Some(Duration::from_secs(3720));
+            with_outlook(
+                "anna: 5".to_owned(),
+                Some(RestoreOutlook {
+                    stage,
+                    done: 7,
+                    total: 90,
+                    remaining,
+                }),
+            )
+        };
+        assert_eq!(
+            line(RestoreStage::Accounts),
+            "step 1 of 2, creating accounts: 7 of 90, about 1h 2m left"
+        );
+        assert_eq!(
+            line(RestoreStage::Mail),
+            "step 2 of 2, storing mail: 7 of 90 accounts, about 1h 2m left; anna: 5"
+        );
+    }
 }

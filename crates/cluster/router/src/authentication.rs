@@ -9,9 +9,9 @@ use mailstore::backend::{BackendServer, passthrough_account_id};
 use mailstore::ids::Slot;
 use mailstore::ports::{
     Authentication, BoxStream, Caller, LoginFailure, LoginRequest, SaslExchange, SaslOutcome, SessionNotice,
-    StorageNode,
+    SessionSubscription, StorageNode,
 };
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
 use tokio::time::Instant;
 
 use crate::destination::Destination;
@@ -101,6 +101,54 @@ struct ExchangeParams {
 }
 
 impl ExchangeParams {
+    /// Starts the exchange without a lookup, if the user has logged in before and still has that account.
+    async fn resume(
+        router: &Router,
+        request: &LoginRequest,
+        attempts: &mut Attempts,
+    ) -> Result<Option<(AccountId, Box<dyn SaslExchange>)>, StoreError> {
+        let users = router.returning_users();
+        let Some((users, account)) = users.and_then(|users| Some((users, users.account_of(request)?))) else {
+            return Ok(None);
+        };
+        attempts.login_step = Some(LoginStep::BeginExchange);
+        let resume =
+            |node: Arc<dyn StorageNode>| async move { node.resume_login(account, request.clone()).await };
+        match router.at_leader_within(attempts, account, resume).await {
+            Ok(exchange) => Ok(Some((account, exchange))),
+            Err(StoreError::Overloaded) => Err(StoreError::Overloaded),
+            Err(error) => {
+                users.forget(request);
+                match error {
+                    StoreError::Rejected(Rejection::NoSuchAccount) => Ok(None),
+                    error => Err(error),
+                }
+            }
+        }
+    }
+
+    /// Finds the account or the default backend of the user.
+    async fn look_up(
+        router: &Router,
+        request: LoginRequest,
+        attempts: &mut Attempts,
+    ) -> Result<Self, StoreError> {
+        attempts.login_step = Some(LoginStep::LookUp);
+        let account = router.account_named(attempts, &request.user).await?;
+        let default_backend = match account {
+            Some(_) => None,
+            None => router.default_backend_of(attempts, &request.user).await?,
+        };
+        Ok(Self {
+            router: router.clone(),
+            account,
+            request: LoginRequest {
+                default_backend,
+                ..request
+            },
+        })
+    }
+
     async fn exchange(&self, attempts: &mut Attempts) -> Result<Box<dyn SaslExchange>, StoreError> {
         attempts.login_step = Some(LoginStep::BeginExchange);
         let destination = Router::login_destination(self.account, &self.request);
@@ -147,10 +195,16 @@ impl SaslExchange for RetryingExchange {
             outcome = self.answer(Bytes::new()).await?;
         }
         match outcome {
-            SaslOutcome::Success { login, additional } => Ok(SaslOutcome::Success {
-                login,
-                additional: additional.or(final_data),
-            }),
+            SaslOutcome::Success { login, additional } => {
+                let users = self.params.router.returning_users();
+                if let Some(users) = users.filter(|_| self.params.account == Some(login.account)) {
+                    users.remember(&self.params.request, &login);
+                }
+                Ok(SaslOutcome::Success {
+                    login,
+                    additional: additional.or(final_data),
+                })
+            }
             SaslOutcome::Handoff { .. } => Err(StoreError::Internal("too many login redirects".into())),
             SaslOutcome::Failure(failure @ LoginFailure::Credentials) if self.params.account.is_none() => {
                 if let Some(user) = Address::prepared(&self.params.request.user) {
@@ -161,27 +215,35 @@ impl SaslExchange for RetryingExchange {
             other => Ok(other),
         }
     }
+
+    fn take_subscription(&mut self) -> Option<Box<dyn SessionSubscription>> {
+        self.exchange.take_subscription()
+    }
 }
 
 impl RetryingExchange {
     async fn begin(router: &Router, request: LoginRequest) -> Result<Self, StoreError> {
         let mut attempts = router.attempts();
-        attempts.login_step = Some(LoginStep::LookUp);
-        let account = router.account_named(&mut attempts, &request.user).await?;
-        let default_backend = match account {
-            Some(_) => None,
-            None => router.default_backend_of(&mut attempts, &request.user).await?,
-        };
-        let params = ExchangeParams {
-            router: router.clone(),
-            account,
-            request: LoginRequest {
-                default_backend,
-                ..request
-            },
+        let (params, exchange) = match ExchangeParams::resume(router, &request, &mut attempts).await? {
+            Some((account, exchange)) => {
+                let (router, account) = (router.clone(), Some(account));
+                (
+                    ExchangeParams {
+                        router,
+                        account,
+                        request,
+                    },
+                    exchange,
+                )
+            }
+            None => {
+                let params = ExchangeParams::look_up(router, request, &mut attempts).await?;
+                let exchange = params.exchange(&mut attempts).await?;
+                (params, exchange)
+            }
         };
         Ok(Self {
-            exchange: params.exchange(&mut attempts).await?,
+            exchange,
             params,
             attempts,
             waits_since: Instant::now(),

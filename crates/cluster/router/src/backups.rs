@@ -1,8 +1,8 @@
 //! Router calls used by backup and restore.
 
 use bytes::Bytes;
-use mailstore::ports::backup::{BackupProgress, BackupRequest};
-use mailstore::ports::{StoredBlob, store_content};
+use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
+use mailstore::ports::{BoxStream, StoredBlob, store_content};
 use mailstore::{AccountId, GroupId, StoreError};
 
 use crate::router::Router;
@@ -24,6 +24,21 @@ impl Router {
             |node| async move { node.back_up_group(group, order).await },
         )
         .await
+    }
+
+    /// Has a node run a share of a restore. The call is not retried.
+    ///
+    /// # Errors
+    /// If the node is unavailable, or of an older version.
+    pub async fn restore_share(
+        &self,
+        node: &str,
+        share: RestoreShare,
+    ) -> Result<BoxStream<Result<ShareStep, StoreError>>, StoreError> {
+        let node = self
+            .node(node)
+            .ok_or(StoreError::unavailable("the node has left the cluster"))?;
+        node.restore_share(share).await
     }
 
     /// Stores content for an account that is being restored.

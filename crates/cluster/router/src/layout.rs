@@ -17,6 +17,8 @@ pub struct Layout {
     replicas: BTreeMap<GroupId, Vec<String>>,
     /// Whether the feature level lets nodes accept packed chunks.
     accepts_packed: bool,
+    /// Whether it lets proxies resume logins.
+    resumes_logins: bool,
     /// Whether one of the nodes that the cluster was bootstrapped with has never joined it.
     awaits_initial_node: bool,
 }
@@ -63,6 +65,7 @@ impl Layout {
             slots,
             redirects: BTreeMap::new(),
             accepts_packed: false,
+            resumes_logins: false,
             awaits_initial_node: false,
         })
     }
@@ -76,6 +79,7 @@ impl Layout {
             redirects: BTreeMap::new(),
             replicas: BTreeMap::new(),
             accepts_packed: false,
+            resumes_logins: false,
             awaits_initial_node: false,
         }
     }
@@ -102,6 +106,7 @@ impl Layout {
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
             accepts_packed: topology.feature_level >= FeatureLevel::BORDERS,
+            resumes_logins: topology.feature_level >= FeatureLevel::IDENTITIES,
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             redirects: BTreeMap::new(),
         }
@@ -128,6 +133,10 @@ impl Layout {
     /// Returns what prepares an upload's content for the nodes.
     pub(crate) fn packer(&self) -> Packer {
         Packer::new(self.accepts_packed.then_some(Packing::DecodedBase64))
+    }
+
+    pub(crate) fn resumes_logins(&self) -> bool {
+        self.resumes_logins
     }
 
     /// See [`Topology::awaited_nodes`].

@@ -30,6 +30,7 @@ mod refusal_log;
 mod request_limiter;
 mod resume;
 mod retry;
+mod returning_users;
 mod router;
 mod scripts;
 mod spool;

@@ -18,6 +18,7 @@ use mailstore::query::{
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::small_read::{SmallRead, SmallResponse};
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::{Reply, StoreError, UidSet};
@@ -28,6 +29,12 @@ use crate::router::Router;
 use crate::upload::{SpooledUpload, Target};
 
 impl Router {
+    /// Drops the request for a ticket if the group has a single replica, where it is useless.
+    fn useful_parts(&self, caller: &Caller, parts: MessageParts) -> MessageParts {
+        let ticket = parts.ticket && self.candidates(self.group_at(caller.owner)).len() > 1;
+        MessageParts { ticket, ..parts }
+    }
+
     fn origin(&self, caller: &Caller, mailbox: MailboxId) -> Origin {
         Origin {
             router: self.clone(),
@@ -133,6 +140,25 @@ impl Mail for Router {
         .await
     }
 
+    async fn small_read(
+        &self,
+        caller: &Caller,
+        read: &SmallRead,
+    ) -> Result<Option<SmallResponse>, StoreError> {
+        let mut read = read.clone();
+        read.messages.parts = self.useful_parts(caller, read.messages.parts);
+        let read = &read;
+        let response = self.for_session(caller, |node| async move { node.small_read(caller, read).await });
+        Ok(response.await?.map(|mut response| {
+            let chunks = std::mem::take(&mut response.messages.content).into_iter();
+            response.messages.content = chunks
+                .map(ContentChunk::unpacked)
+                .collect::<Option<_>>()
+                .unwrap_or_default();
+            response
+        }))
+    }
+
     async fn messages(
         &self,
         caller: &Caller,
@@ -140,9 +166,7 @@ impl Mail for Router {
         uids: UidSet,
         parts: MessageParts,
     ) -> Result<BoxStream<Result<Vec<FetchedMessage>, StoreError>>, StoreError> {
-        // A ticket is useless with a single replica.
-        let ticket = parts.ticket && self.candidates(self.group_at(caller.owner)).len() > 1;
-        let parts = MessageParts { ticket, ..parts };
+        let parts = self.useful_parts(caller, parts);
         let request = MessagePieces::new(self.origin(caller, mailbox), uids, parts);
         self.read_ahead().read(request).await
     }

@@ -27,6 +27,7 @@ use crate::read_ahead::ReadAhead;
 use crate::refusal_log::RefusalLog;
 use crate::request_limiter::{RequestLimiter, RequestLimits};
 use crate::retry::RetryPolicy;
+use crate::returning_users::ReturningUsers;
 use crate::spool::{Spool, SpoolOptions};
 use crate::topology_access::TopologyAccess;
 pub(crate) use calls::name_destination;
@@ -88,6 +89,7 @@ struct Inner {
     searches: AccountTurns,
     refusals: RefusalLog,
     leader_checks: LeaderChecks,
+    returning_users: ReturningUsers,
     backends: Backends,
     clock: Clock,
     random: Random,
@@ -127,6 +129,7 @@ impl Router {
             searches: AccountTurns::new(calls::SEARCHES_PER_USER_MAX),
             refusals: RefusalLog::default(),
             leader_checks: LeaderChecks::default(),
+            returning_users: ReturningUsers::default(),
             backends: Backends::default(),
             clock: options.clock,
             random,
@@ -288,6 +291,21 @@ impl Router {
 
     pub(crate) fn read_ahead(&self) -> &ReadAhead {
         &self.inner.read_ahead
+    }
+
+    /// Returns `None` while a node may not understand a resumed login.
+    pub(crate) fn returning_users(&self) -> Option<&ReturningUsers> {
+        self.routes()
+            .layout
+            .resumes_logins()
+            .then_some(&self.inner.returning_users)
+    }
+
+    /// Returns the nodes that have a replica of any group, except that of this process.
+    #[must_use]
+    pub fn other_nodes(&self) -> BTreeSet<String> {
+        let nodes = self.groups().into_iter().flat_map(|group| self.candidates(group));
+        nodes.filter(|name| !self.inner.near.contains(name)).collect()
     }
 
     pub(crate) fn hedges(&self) -> &HedgeBudget {

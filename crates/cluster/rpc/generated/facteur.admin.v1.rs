@@ -1919,6 +1919,22 @@ pub struct RestoreStep {
     /// What a restore of this kind changes or leaves out by design.
     #[prost(string, repeated, tag = "52")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only in a restore of all accounts.
+    #[prost(message, optional, tag = "53")]
+    pub outlook: ::core::option::Option<RestoreOutlook>,
+}
+/// The progress of the current stage: first the accounts are created, then their mail is stored.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreOutlook {
+    #[prost(bool, tag = "1")]
+    pub restores_mail: bool,
+    /// Numbers of accounts. The total is approximate.
+    #[prost(uint64, tag = "2")]
+    pub done: u64,
+    #[prost(uint64, tag = "3")]
+    pub total: u64,
+    #[prost(uint64, optional, tag = "4")]
+    pub remaining_seconds: ::core::option::Option<u64>,
 }
 /// The API behind `facteur backup` and `facteur restore`. Work stops when the caller disconnects; progress is kept, and
 /// the next call resumes it. Stable: third-party tools may use it.

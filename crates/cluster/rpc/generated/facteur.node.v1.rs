@@ -190,6 +190,51 @@ pub struct MessagesRequest {
     pub encoded_parts: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SmallReadRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_mailbox: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "3")]
+    pub since: u64,
+    #[prost(message, optional, tag = "4")]
+    pub messages: ::core::option::Option<WantedMessages>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WantedMessages {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub encoded_uids: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_parts: ::prost::bytes::Bytes,
+    /// The range of content to return of each message.
+    #[prost(uint32, tag = "3")]
+    pub offset: u32,
+    #[prost(uint32, tag = "4")]
+    pub length: u32,
+    #[prost(uint32, tag = "5")]
+    pub content_bytes_max: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SmallReadResponse {
+    /// Absent if there are too many.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub encoded_changes: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub encoded_glance: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(message, optional, tag = "3")]
+    pub messages: ::core::option::Option<FoundMessages>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FoundMessages {
+    /// The UIDs that were looked up.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub encoded_uids: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_batch: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub encoded_chunks: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContentRequest {
     #[prost(message, optional, tag = "1")]
     pub caller: ::core::option::Option<Caller>,
@@ -311,17 +356,17 @@ pub struct WatchRequest {
     #[prost(uint32, optional, tag = "2")]
     pub mailbox: ::core::option::Option<u32>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubscribeRequest {
     /// Chosen by the subscriber; unique within a stream.
     #[prost(uint64, tag = "1")]
     pub subscription: u64,
-    #[prost(oneof = "subscribe_request::Step", tags = "2, 3, 4")]
+    #[prost(oneof = "subscribe_request::Step", tags = "2, 3, 4, 5, 6, 7")]
     pub step: ::core::option::Option<subscribe_request::Step>,
 }
 /// Nested message and enum types in `SubscribeRequest`.
 pub mod subscribe_request {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Step {
         #[prost(message, tag = "2")]
         Watch(super::WatchRequest),
@@ -330,6 +375,47 @@ pub mod subscribe_request {
         /// Unsubscribes.
         #[prost(message, tag = "4")]
         End(super::Empty),
+        /// From feature level 12 on. The items are a ResumedLoginStep for each message, and then the session's notices.
+        #[prost(message, tag = "5")]
+        Login(super::ResumeLoginRequest),
+        /// The client's next SASL message in such a login.
+        #[prost(bytes, tag = "6")]
+        SaslMessage(::prost::bytes::Bytes),
+        /// Unsubscribes, and ends the session of such a login.
+        #[prost(message, tag = "7")]
+        LogOut(super::CallerRequest),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResumeLoginRequest {
+    /// The account that had the name at an earlier login.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request: ::prost::bytes::Bytes,
+    /// The caller's trace context (W3C Trace Context).
+    #[prost(map = "string, string", tag = "3")]
+    pub trace: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumedLoginStep {
+    /// Whether the notices of the new session follow.
+    #[prost(bool, tag = "3")]
+    pub has_notices: bool,
+    #[prost(oneof = "resumed_login_step::Result", tags = "1, 2")]
+    pub result: ::core::option::Option<resumed_login_step::Result>,
+}
+/// Nested message and enum types in `ResumedLoginStep`.
+pub mod resumed_login_step {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(bytes, tag = "1")]
+        EncodedOutcome(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "2")]
+        EncodedError(::prost::bytes::Bytes),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -437,6 +523,10 @@ pub mod mail {
         super::ChangesRequest,
         crate::call::Streamed<super::EncodedResponse>,
     > = Method::new("/facteur.node.v1.Mail/Changes");
+    /// Combines Changes, Messages and Content as far as their responses are small.
+    pub const SMALL_READ: Method<super::SmallReadRequest, super::SmallReadResponse> = Method::new(
+        "/facteur.node.v1.Mail/SmallRead",
+    );
     /// Each response is one batch.
     pub const MESSAGES: Method<
         super::MessagesRequest,
@@ -817,6 +907,62 @@ pub struct OffloadGroupsRequest {
     #[prost(uint32, repeated, tag = "2")]
     pub groups: ::prost::alloc::vec::Vec<u32>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreShareRequest {
+    /// A `facteur.admin.v1.RestoreRequest`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub encoded_request: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "2")]
+    pub dry_run: bool,
+    #[prost(uint64, tag = "3")]
+    pub began: u64,
+    /// Otherwise the accounts are only created.
+    #[prost(bool, tag = "4")]
+    pub restores_mail: bool,
+    /// The group in the backup, and the time of its state.
+    #[prost(uint32, tag = "5")]
+    pub group: u32,
+    #[prost(uint64, tag = "6")]
+    pub as_of: u64,
+    #[prost(bytes = "bytes", tag = "7")]
+    pub encoded_slots: ::prost::bytes::Bytes,
+    /// Accounts to leave out.
+    #[prost(bytes = "bytes", repeated, tag = "8")]
+    pub except: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreShareStep {
+    /// Absent if there is nothing new.
+    #[prost(oneof = "restore_share_step::Step", tags = "1, 2")]
+    pub step: ::core::option::Option<restore_share_step::Step>,
+}
+/// Nested message and enum types in `RestoreShareStep`.
+pub mod restore_share_step {
+    /// Absent if there is nothing new.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Step {
+        /// A `facteur.admin.v1.RestoreStep`.
+        #[prost(bytes, tag = "1")]
+        EncodedProgress(::prost::bytes::Bytes),
+        #[prost(message, tag = "2")]
+        Done(super::RestoreInventory),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreInventory {
+    #[prost(bool, tag = "1")]
+    pub has_accounts: bool,
+    #[prost(uint64, tag = "2")]
+    pub missing_accounts: u64,
+    #[prost(uint64, tag = "3")]
+    pub messages: u64,
+    #[prost(string, repeated, tag = "4")]
+    pub domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(string, repeated, tag = "6")]
+    pub tokens: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BucketAccessRequest {
     #[prost(bool, tag = "1")]
@@ -923,6 +1069,11 @@ pub mod node_admin {
     pub const SAVE_GROUP: Method<super::SaveGroupRequest, super::SaveGroupResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/SaveGroup",
     );
+    /// Runs a share of another node's restore of all accounts.
+    pub const RESTORE_SHARE: Method<
+        super::RestoreShareRequest,
+        crate::call::Streamed<super::RestoreShareStep>,
+    > = Method::new("/facteur.node.v1.NodeAdmin/RestoreShare");
     pub const STATUS: Method<super::Empty, super::EncodedResponse> = Method::new(
         "/facteur.node.v1.NodeAdmin/Status",
     );

@@ -6,6 +6,7 @@ mod chunks;
 mod delivery;
 mod login;
 mod mail;
+mod restore;
 mod scripts;
 mod subscriptions;
 mod tenants;

@@ -2860,7 +2860,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3014,6 +3014,8 @@ pub mod command {
         AccountRestoreIds(super::RestoreIds),
         #[prost(message, tag = "287")]
         AccountChangeLimits(super::QuotaChange),
+        #[prost(message, tag = "288")]
+        AccountFinishRestoration(super::FinishRestoration),
     }
 }
 /// Sets the limits that are not kept.
@@ -3888,6 +3890,16 @@ pub struct RestoreIds {
     pub next_mailbox: u32,
     #[prost(message, repeated, tag = "2")]
     pub mailboxes: ::prost::alloc::vec::Vec<SavedMailboxId>,
+    #[prost(message, repeated, tag = "3")]
+    pub empty: ::prost::alloc::vec::Vec<ImportedMailbox>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishRestoration {
+    #[prost(message, optional, tag = "1")]
+    pub restoration: ::core::option::Option<Restoration>,
+    /// The key of a tracking record.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub lease: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SavedMailboxId {

@@ -286,6 +286,9 @@ pub enum AccountCommand {
     ChangeLogin(LoginChange),
     /// Records that the account is restored from a backup, and the state of the restore.
     SetRestoration(Restoration),
+    /// Like [`SetRestoration`](Self::SetRestoration), and ends the restore's lease, which is this tracking record. It is rejected if
+    /// the record has expired. From feature level 12 on.
+    FinishRestoration(Restoration, crate::script::TrackingKey),
     /// Adds a body encryption key. A no-op unless its number follows that of the newest key.
     AddBodyKey(BodyKey),
     /// Stores the policy of the account's domain. A no-op if it has a later one, or has left that domain.

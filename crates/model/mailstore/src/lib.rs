@@ -50,6 +50,7 @@ pub mod script;
 pub mod search;
 pub mod sharing;
 pub mod slots;
+pub mod small_read;
 pub mod source_key;
 pub mod subaddress;
 pub mod target;

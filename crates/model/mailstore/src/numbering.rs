@@ -1,6 +1,7 @@
 //! Keeps an account's identifiers unique after changes that clients have seen were lost.
 
 use crate::ids::{MailboxId, ModSeq};
+use crate::import::ImportedMailbox;
 use crate::name::MailboxName;
 use crate::time::Timestamp;
 
@@ -8,6 +9,8 @@ use crate::time::Timestamp;
 pub const LOST_NUMBERS: u32 = 1 << 16;
 /// Modification sequences that are skipped for each skipped UID.
 const CHANGES_PER_UID: u64 = 256;
+/// The fewest modification sequences that are skipped.
+pub const LOST_CHANGES: u64 = LOST_NUMBERS as u64 * CHANGES_PER_UID;
 /// About two years. Limits a skip, so that a wrong clock cannot exhaust a counter.
 const AGE_SECONDS_MAX: u32 = 1 << 26;
 /// No counter skips beyond this.
@@ -73,5 +76,7 @@ pub enum NumberingCommand {
         next: MailboxId,
         /// Mailboxes to create under their saved IDs, parents first. One whose name or ID is in use is left out.
         mailboxes: Vec<(MailboxId, MailboxName)>,
+        /// Mailboxes without messages, which are then imported completely.
+        empty: Vec<ImportedMailbox>,
     },
 }

@@ -37,7 +37,7 @@ pub use script_admin::{NodeScriptAdmin, QueueScope, ScriptAdministration, Script
 pub use scripts::Scripts;
 pub use session::{
     Authentication, ChannelBinding, Login, LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome,
-    SessionNotice,
+    SessionNotice, SessionSubscription,
 };
 pub use tenants::{AccountPage, AclChange, AclEntry, NodeTenants, TenantAdministration};
 

@@ -18,6 +18,7 @@ use mailstore::query::{
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::small_read::{SmallRead, SmallResponse};
 use mailstore::transfer::{NewTransfer, TransferCommand, TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::{AccountId, MailboxId, ModSeq, Reply, StoreError, UidSet};
@@ -252,6 +253,14 @@ impl AccountStore {
         let mail = &self.services.mail;
         self.call("changes", |caller| async move {
             mail.changes(&caller, mailbox, since).await
+        })
+        .await
+    }
+
+    pub(crate) async fn small_read(&self, read: &SmallRead) -> Result<Option<SmallResponse>, StoreError> {
+        let mail = &self.services.mail;
+        self.call("small_read", |caller| async move {
+            mail.small_read(&caller, read).await
         })
         .await
     }

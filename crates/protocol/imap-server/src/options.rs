@@ -158,7 +158,7 @@ impl Default for Timeouts {
             write_max: Duration::from_secs(5 * 60),
             literal_pause_max: Duration::from_secs(60),
             append_max: Duration::from_secs(4 * 3600),
-            view_idle: Duration::from_secs(10),
+            view_idle: Duration::from_hours(1),
             handshake_max: Duration::from_secs(30),
             drain_max: Duration::from_secs(30),
         }

@@ -8,7 +8,6 @@ use listener::{
 };
 use logins::{Mechanisms, Stage, StorageSession};
 use mailstore::ErrorKind;
-use mailstore::ports::Caller;
 use sasl::Mechanism;
 
 use crate::service::Shared;
@@ -156,11 +155,11 @@ impl Connection {
         self.enter(Some(Stage::NotAuthenticated), Some(Stage::Authenticated));
     }
 
-    /// Releases the login, if any, and returns its caller identity.
-    pub(crate) fn log_out(&mut self) -> Option<Arc<Caller>> {
+    /// Releases the login, if any, and returns its session.
+    pub(crate) fn log_out(&mut self) -> Option<Arc<StorageSession>> {
         let login = self.login.take()?;
         self.enter(Some(Stage::Authenticated), Some(Stage::NotAuthenticated));
-        Some(login.session.caller())
+        Some(login.session)
     }
 
     /// Counts the connection as unauthenticated again.

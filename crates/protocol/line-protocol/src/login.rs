@@ -76,6 +76,7 @@ impl<S: Session> SessionIo<S> {
             login,
             permit,
             passthrough,
+            subscription,
         } = match verdict {
             Ok(admitted) => admitted,
             Err(failure @ LoginFailure::Unavailable) => {
@@ -89,17 +90,14 @@ impl<S: Session> SessionIo<S> {
             }
         };
         let protocol = self.connection.shared.logins.protocol;
-        let session = Arc::new(StorageSession::new(
-            &login,
-            protocol,
-            self.connection.client.address,
-        ));
+        let session = StorageSession::new(&login, protocol, self.connection.client.address);
+        let session = Arc::new(session.with_subscription(subscription));
         self.passthrough = passthrough;
         if self.passthrough.is_none()
             && let Err(error) = self.session.log_in(&login, Arc::clone(&session)).await
         {
             let shared = &self.connection.shared;
-            shared.logins.log_out(&shared.connections, session.caller());
+            shared.logins.end_session(&shared.connections, &session);
             return Err(error.into());
         }
         self.connection.log_in(LoggedIn {

@@ -181,12 +181,12 @@ impl<S: Session> SessionIo<S> {
 
     /// Ends the session, if any. Its remaining work runs to completion even if the connection closes.
     pub(crate) fn end_session(&mut self, has_quit: bool) -> Option<JoinHandle<Result<(), StoreError>>> {
-        let caller = self.connection.log_out()?;
+        let session = self.connection.log_out()?;
         let rest = self.session.log_out(has_quit);
         let shared = Arc::clone(&self.connection.shared);
         let ending = async move {
             let done = rest.await;
-            shared.logins.log_out(&shared.connections, caller);
+            shared.logins.end_session(&shared.connections, &session);
             done
         };
         Some(

@@ -11,7 +11,7 @@ use mailstore::StoreError;
 use mailstore::backend::BackendServer;
 use mailstore::ports::{
     AccessTokenFault, Authentication, Caller, Login, LoginFailure, LoginLimit, LoginRequest, SaslExchange,
-    SaslOutcome,
+    SaslOutcome, SessionSubscription,
 };
 use sasl::{ClaimedNames, Mechanism};
 use tokio::time::timeout;
@@ -21,6 +21,7 @@ use crate::metrics::LoginMetrics;
 use crate::options::LoginOptions;
 use crate::outcome::{self, LoginOutcome, is_guess};
 use crate::passthrough::BackendConnection;
+use crate::session::StorageSession;
 use crate::traced::in_span;
 
 /// The mechanism label, in metrics and the authentication log, of a password login without SASL.
@@ -49,6 +50,8 @@ pub struct Admitted {
     pub permit: AdmissionPermit,
     /// The backend connection, if the session is to be passed through.
     pub passthrough: Option<BackendConnection>,
+    /// The session's subscription, if it came with the login.
+    pub subscription: Option<Box<dyn SessionSubscription>>,
 }
 
 /// Sends SASL challenges to a client and reads its responses, in the protocol's encoding.
@@ -103,6 +106,7 @@ pub struct Exchange<'a> {
     relayed: Option<Box<dyn SaslExchange>>,
     /// A successful login whose client has yet to acknowledge the server's final message.
     proven: Option<Login>,
+    pub(crate) subscription: Option<Box<dyn SessionSubscription>>,
     /// The user's backend, if the account is still on one.
     pub(crate) backend: Option<BackendServer>,
 }
@@ -147,6 +151,7 @@ impl Logins {
             named,
             relayed: None,
             proven: None,
+            subscription: None,
             backend: None,
         }
     }
@@ -168,6 +173,14 @@ impl Logins {
         let authentication = Arc::clone(&self.authentication);
         let logout = async move { authentication.logout(&caller).await };
         connections.tasks.spawn(logout);
+    }
+
+    /// Like [`log_out`](Self::log_out), through the session's subscription if it still has that of its login.
+    pub fn end_session(&self, connections: &Connections, session: &StorageSession) {
+        match session.take_subscription() {
+            Some(subscription) => subscription.log_out(&session.caller()),
+            None => self.log_out(connections, session.caller()),
+        }
     }
 }
 
@@ -337,6 +350,7 @@ impl Exchange<'_> {
     ) -> Result<Step, StoreError> {
         let outcome = in_span(storage_span!("login"), relayed.respond(message.clone())).await;
         let outcome = outcome.inspect_err(|_| self.record_unavailable())?;
+        self.subscription = relayed.take_subscription();
         Ok(match outcome {
             SaslOutcome::Challenge(challenge) => {
                 self.relayed = Some(relayed);
@@ -384,6 +398,7 @@ impl Exchange<'_> {
             login,
             permit,
             passthrough,
+            subscription: self.subscription.take(),
         })
     }
 

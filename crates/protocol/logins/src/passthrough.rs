@@ -95,6 +95,7 @@ impl Exchange<'_> {
             Err(BackendLoginError::Unanswered) => BackendLoginResult::NoResponse,
         };
         let outcome = relayed.respond(Bytes::from_static(result.message())).await;
+        self.subscription = relayed.take_subscription();
         match outcome.inspect_err(|_| self.record_unavailable())? {
             SaslOutcome::Success { login, .. } => Ok(self.admit(login, connection.ok()).await),
             SaslOutcome::Failure(failure) => Ok(self.refuse(failure).await),

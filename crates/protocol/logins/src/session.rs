@@ -8,9 +8,10 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use audit::{Actor, Entry, Via};
 use bytes::Bytes;
 use mailstore::address::Address;
-use mailstore::ports::{Caller, Login};
+use mailstore::ports::{Caller, Login, SessionSubscription};
 use mailstore::time::Timestamp;
 use mailstore::{ErrorKind, RequestId, StoreError};
+use parking_lot::Mutex;
 use trace_context::{end_call, storage_span};
 use tracing::Instrument;
 
@@ -23,6 +24,8 @@ pub struct StorageSession {
     pub(crate) protocol: &'static str,
     pub(crate) client: IpAddr,
     pub(crate) program: ArcSwapOption<String>,
+    /// The subscription that came with the login, while it lasts.
+    pub(crate) subscription: Mutex<Option<Box<dyn SessionSubscription>>>,
 }
 
 impl StorageSession {
@@ -37,7 +40,21 @@ impl StorageSession {
             protocol,
             client,
             program: ArcSwapOption::empty(),
+            subscription: Mutex::default(),
         }
+    }
+
+    /// Takes over the subscription of its login, if there is one.
+    #[must_use]
+    pub fn with_subscription(self, subscription: Option<Box<dyn SessionSubscription>>) -> Self {
+        Self {
+            subscription: Mutex::new(subscription),
+            ..self
+        }
+    }
+
+    pub(crate) fn take_subscription(&self) -> Option<Box<dyn SessionSubscription>> {
+        self.subscription.lock().take()
     }
 
     /// Begins an entry of the audit log, for an administrative change that this session makes to its account.

@@ -131,6 +131,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })
         | AccountCommand::ChangeLimits(_)
+        | AccountCommand::FinishRestoration(..)
         | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_))
         | AccountCommand::Webhook(WebhookCommand::ReportRefusal)
         | AccountCommand::Numbering(NumberingCommand::SkipAhead | NumberingCommand::RestoreIds { .. }) => {
@@ -154,9 +155,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         | AccountCommand::Webhook(WebhookCommand::Acknowledge(_) | WebhookCommand::Expire(_))
         | AccountCommand::ChangeLogin(LoginChange::RecordLogin(_)) => FeatureLevel::BORDERS,
         AccountCommand::SetDomainPolicy(..) | AccountCommand::DropShares(_) => FeatureLevel::TENANTS,
-        AccountCommand::SetRestoration(restoration) if restoration.partial_at.is_some() => {
-            FeatureLevel::SAFEGUARDS
-        }
+        AccountCommand::SetRestoration(state) if state.partial_at.is_some() => FeatureLevel::SAFEGUARDS,
         AccountCommand::Create(NewAccount { credentials, .. })
         | AccountCommand::SetCredentials(credentials)
         | AccountCommand::UpgradeCredentials { credentials, .. }

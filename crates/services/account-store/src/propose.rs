@@ -283,6 +283,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::Numbering(_)
         | AccountCommand::ChangeBackend(_)
         | AccountCommand::SetRestoration(_)
+        | AccountCommand::FinishRestoration(..)
         | AccountCommand::AddBodyKey(_)
         | AccountCommand::SetDomainPolicy(..)
         | AccountCommand::DropShares(_)

@@ -211,7 +211,16 @@ impl AccountRouter {
             .await?;
         self.create_unreachable(prepare_creation, new, login_rules, first)
             .await?;
-        self.take_address(&address, account, AddressState::Active).await?;
+        match self
+            .propose_address(&address, AddressCommand::Activate { account })
+            .await
+        {
+            // The reservation has been released meanwhile.
+            Err(StoreError::Rejected(_)) => {
+                self.take_address(&address, account, AddressState::Active).await?
+            }
+            activated => drop(activated?),
+        }
         Ok(account)
     }
 

@@ -10,8 +10,11 @@ mod source_check;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use mailstore::account::{Account, AccountState};
+use mailstore::address::Address;
 use mailstore::ports::{LoginFailure, LoginRequest, SaslExchange};
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, Rejection, StoreError};
+use mailstore_engine::read;
 use replicas::random;
 use sasl::{Exchange, ExchangeOptions, Mechanism, ServerNonce};
 
@@ -30,6 +33,25 @@ impl Authenticator {
         Box::pin(async move {
             let (store, exchange) = (self.store.clone(), self.new_exchange(account, request).await?);
             Ok(Box::new(last_login::Recorded { store, exchange }) as _)
+        })
+    }
+
+    /// Like [`begin_login`](Self::begin_login), for an account that a proxy remembers. It is refused unless a lookup would find it.
+    pub fn resume_login(
+        self: &Arc<Self>,
+        account: AccountId,
+        request: LoginRequest,
+    ) -> BoxFuture<'_, Result<Box<dyn SaslExchange>, StoreError>> {
+        Box::pin(async move {
+            let found = self.store.read_account(account, |rows| Ok(read::account(rows)?));
+            // The name as it was written is the first that a lookup tries.
+            let has_name = |found: Account| {
+                found.state == AccountState::Active && Some(found.address) == Address::parse(&request.user)
+            };
+            match found.await?.is_some_and(has_name) {
+                true => self.begin_login(Some(account), request).await,
+                false => Err(Rejection::NoSuchAccount.into()),
+            }
         })
     }
 

@@ -12,10 +12,13 @@ mod lease;
 mod mailbox_ids;
 mod messages;
 mod origins;
+mod outlook;
 mod parts;
 mod present;
 mod queue;
 mod removed;
+mod share;
+mod spread;
 mod successor;
 mod target;
 mod tokens;
@@ -43,8 +46,9 @@ use crate::service::{BackupService, ProgressSender};
 use crate::show::{messages_of, own_mailboxes, uids_of};
 use counterparts::{counterparts, follow_only_local_renames};
 use counters::ClientKnowledge;
-use lease::RestoreLease;
+use lease::{LEASE_KEY, RestoreLease};
 use messages::Messages;
+pub(crate) use outlook::Outlook;
 use present::{Present, partition};
 use successor::is_served;
 use target::{Target, uid_list};
@@ -111,10 +115,10 @@ impl Restorer {
         }
     }
 
-    pub(crate) async fn run(&self) -> Result<(), StoreError> {
+    pub(crate) async fn run(&self, outlook: &Outlook) -> Result<(), StoreError> {
         match &self.request.accounts {
             RestoreSelection::One(account, to) => self.restore_one(account, to.as_ref()).await,
-            RestoreSelection::Missing => self.restore_missing().await,
+            RestoreSelection::Missing => self.restore_missing(outlook).await,
         }
     }
 
@@ -347,7 +351,9 @@ impl Restorer {
         };
         let work = Box::pin(async {
             let existing = self.current_account(id).await?;
-            self.restore_content(target, saved, Some(&existing), wanted).await
+            self.restore_content(target, saved, Some(&existing), wanted)
+                .await?;
+            Ok(target.has_ended_lease)
         });
         lease.hold(work).await
     }
@@ -357,7 +363,7 @@ impl Restorer {
         target: &mut Target,
         saved: Saved<'_>,
         existing: Option<&Account>,
-        wanted: Vec<WantedMailbox>,
+        mut wanted: Vec<WantedMailbox>,
     ) -> Result<(), StoreError> {
         let mode = self.mode(saved, existing)?;
         target.record_damage(saved.state, saved.account);
@@ -385,7 +391,7 @@ impl Restorer {
             follow_only_local_renames(target, &saved.state.rows)?;
         }
         if mode == Mode::Create {
-            self.restore_mailbox_ids(target, saved, &wanted).await?;
+            self.create_mailboxes(target, saved, &mut wanted).await?;
         }
         for wanted in wanted {
             let name = wanted.mailbox.name.clone();
@@ -442,6 +448,14 @@ impl Restorer {
         }
         if !is_served(saved.account) {
             target.note("the saved account had been removed; the restored one is not");
+        }
+        if self.service.backups.store.feature_level() >= FeatureLevel::IDENTITIES {
+            let finish = AccountCommand::FinishRestoration(restoration, LEASE_KEY);
+            match self.change(target, Command::Account(finish)).await {
+                // An account at its limit of tracking records evicts the lease.
+                Err(StoreError::Rejected(Rejection::DecisionConflict)) => {}
+                outcome => return outcome.map(|()| target.has_ended_lease = true),
+            }
         }
         self.set_restoration(target, restoration).await
     }

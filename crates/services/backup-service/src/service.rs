@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use backup::{AccountState, Fault, GroupState, Progress, Repository};
 use futures::channel::mpsc;
 use futures::future::try_join_all;
-use futures::{SinkExt, StreamExt, stream};
+use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use mailstore::ports::backup::{
     BackedUpAccount, BackupFault, BackupList, BackupProgress, BackupQuery, BackupRequest, Backups,
     ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, VerifyStep,
@@ -22,13 +22,13 @@ use topology::Epoch;
 use crate::error::store_error;
 use crate::identity::{Resolution, ambiguous};
 use crate::node_backups::NodeBackups;
-use crate::restore::Restorer;
+use crate::restore::{Outlook, Restorer};
 use crate::show;
 
 /// Interval between progress reports.
 pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Capacity of the progress channel.
-const STEPS_WAITING: usize = 16;
+pub(crate) const STEPS_WAITING: usize = 16;
 
 /// How long a request waits for a node that has just started to learn its cluster. Below the client's timeout.
 const STARTUP_WAIT: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ pub struct BackupService {
 pub(crate) type ProgressSender<T> = mpsc::Sender<T>;
 
 /// Runs an operation and streams its progress. Dropping the stream cancels it.
-fn progress_stream<T, W, F>(work: W) -> BoxStream<Result<T, StoreError>>
+pub(crate) fn progress_stream<T, W, F>(work: W) -> BoxStream<Result<T, StoreError>>
 where
     T: Send + 'static,
     W: FnOnce(ProgressSender<T>) -> F,
@@ -84,7 +84,7 @@ impl BackupService {
     }
 
     /// Returns the backups of this cluster, or of another one at the same destination.
-    async fn repository(&self, from: Option<ClusterId>) -> Result<Repository, StoreError> {
+    pub(crate) async fn repository(&self, from: Option<ClusterId>) -> Result<Repository, StoreError> {
         self.started().await?;
         let own = self.backups.agent()?.repository().await.map_err(store_error)?;
         let Some(other) = from.filter(|from| *from != own.cluster()) else {
@@ -250,11 +250,13 @@ impl Backups for BackupService {
         request: RestoreRequest,
     ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
         let repository = self.repository(request.from).await?.with_groups(request.groups);
-        let service = self.clone();
-        Ok(progress_stream(|sender| async move {
+        let (service, outlook) = (self.clone(), Outlook::default());
+        let measured = outlook.clone();
+        let steps = progress_stream(|sender| async move {
             let restorer = Restorer::new(service, repository, request, sender);
-            restorer.run().await
-        }))
+            restorer.run(&measured).await
+        });
+        Ok(steps.map_ok(move |step| outlook.add_to(step)).boxed())
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use mailstore::plural::counted;
 use mailstore::slots::{MoveId, SlotState};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, GroupId, Slot};
+use mailstore::{GroupId, Slot};
 
 use crate::error::{Damage, Error, Result};
 use crate::inference::GroupCount;
@@ -32,6 +32,10 @@ pub struct Coverage {
     pub damage: BTreeSet<Damage>,
     /// The first group that a backup without manifests could be missing undetectably.
     pub unchecked_groups: Option<Damage>,
+    /// The time of each group's state.
+    pub as_of: BTreeMap<GroupId, Timestamp>,
+    /// The number of accounts in the groups' runs, which lack those that were created later.
+    pub accounts: u64,
     /// For each slot that has moved, the newest claim to it.
     owners: HashMap<Slot, Claim>,
     /// Slots that a group has released, with their target.
@@ -147,16 +151,16 @@ impl Repository {
 }
 
 impl Coverage {
-    /// Returns whether another group has a newer state of an account than this one.
+    /// Returns whether another group has a newer state of a slot than this one.
     #[must_use]
-    pub fn is_superseded(&self, group: GroupId, account: AccountId) -> bool {
-        self.owners
-            .get(&account.slot())
-            .is_some_and(|claim| claim.group != group)
+    pub fn is_superseded(&self, group: GroupId, slot: Slot) -> bool {
+        self.owners.get(&slot).is_some_and(|claim| claim.group != group)
     }
 
     fn add(&mut self, group: GroupId, state: &GroupState) -> Result<()> {
         self.groups.push(group);
+        self.as_of.insert(group, state.as_of());
+        self.accounts += state.run.accounts.len() as u64;
         self.damage.extend(state.damage.iter().cloned());
         for (slot, slot_state) in state.slot_states()? {
             let (moving, has_ended) = match slot_state {

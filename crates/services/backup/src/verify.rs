@@ -275,7 +275,10 @@ impl Check {
             // Rows that move in from another group reference bodies that the entry does not.
             if matches!(
                 command,
-                Command::Rows(_) | Command::Account(AccountCommand::SetRestoration(_))
+                Command::Rows(_)
+                    | Command::Account(
+                        AccountCommand::SetRestoration(_) | AccountCommand::FinishRestoration(..)
+                    )
             ) || command.new_blobs().iter().any(|body| self.is_lost(body))
             {
                 return Ok(true);

@@ -2,6 +2,7 @@
 
 use account_store::{AccountStore, tables};
 use async_trait::async_trait;
+use backup_service::BackupService;
 use bytes::Bytes;
 use futures::future::OptionFuture;
 use futures::stream::try_unfold;
@@ -14,7 +15,7 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::login::LoginChange;
 use mailstore::outgoing::OutgoingCommand;
-use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange, SecretOwner, SessionInfo,
@@ -73,6 +74,7 @@ impl NodeAdmin for Node {
                 Subject::Account(account),
                 Command::Account(
                     AccountCommand::SetRestoration(_)
+                    | AccountCommand::FinishRestoration(..)
                     | AccountCommand::Restore
                     | AccountCommand::Border(BorderCommand::Restore),
                 ),
@@ -291,6 +293,13 @@ impl NodeAdmin for Node {
         self.backups.submit(group, request).await
     }
 
+    async fn restore_share(
+        &self,
+        share: RestoreShare,
+    ) -> Result<BoxStream<Result<ShareStep, StoreError>>, StoreError> {
+        Ok(BackupService::new(self, self.store.router()?).restore_share(share))
+    }
+
     async fn node_status(&self) -> Result<NodeStatus, StoreError> {
         let usage = self.store.content_store().usage();
         Ok(NodeStatus {
@@ -358,6 +367,7 @@ fn is_local_only(command: &Command) -> bool {
             | AccountCommand::ChangeBackend(_)
             | AccountCommand::ChangeLogin(_)
             | AccountCommand::SetRestoration(_)
+            | AccountCommand::FinishRestoration(..)
             | AccountCommand::AddBodyKey(_)
             | AccountCommand::SetDomainPolicy(..)
             | AccountCommand::DropShares(_)

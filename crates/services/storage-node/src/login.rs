@@ -28,6 +28,14 @@ impl NodeLogin for Node {
         self.authenticator.begin_login(account, request).await
     }
 
+    async fn resume_login(
+        &self,
+        account: AccountId,
+        request: LoginRequest,
+    ) -> Result<Box<dyn SaslExchange>, StoreError> {
+        self.authenticator.resume_login(account, request).await
+    }
+
     async fn notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {
         self.authenticator.notices(caller).await
     }

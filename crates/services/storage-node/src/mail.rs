@@ -2,6 +2,7 @@
 
 mod messages;
 mod ranges;
+mod small_read;
 mod urlauth;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ use mailstore::query::{
 };
 use mailstore::rights::{AccountAccess, Rights};
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::small_read::{SmallRead, SmallResponse};
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::virtual_mailbox::RefreshKind;
@@ -35,6 +37,9 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
 use crate::node::Node;
+
+/// The number of message states that take as long to read as one record.
+const STATES_PER_RECORD: u64 = 16;
 
 #[async_trait]
 impl Mail for Node {
@@ -114,19 +119,7 @@ impl Mail for Node {
         mailbox: &MailboxRef,
     ) -> Result<Option<MailboxSummary>, StoreError> {
         self.store.authorise_in(caller, mailbox, Rights::READ).await?;
-        let summary = self.summary_of(caller.owner, mailbox).await?;
-        let Some(known) = summary.as_ref().map(|summary| &summary.mailbox) else {
-            return Ok(None);
-        };
-        let kind = RefreshKind::of(mailbox, ModSeq::ZERO);
-        let summary = match known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
-            true => self.summary_of(caller.owner, mailbox).await?,
-            false => summary,
-        };
-        if let Some(opened) = summary.as_ref().filter(|_| kind == RefreshKind::Opening) {
-            self.store.sessions().record_open(caller, &opened.mailbox);
-        }
-        Ok(summary)
+        self.current_summary(caller, mailbox).await
     }
 
     async fn annotations(
@@ -181,16 +174,20 @@ impl Mail for Node {
         since: ModSeq,
     ) -> Result<MailboxChanges, StoreError> {
         self.store.authorise_in(caller, mailbox, Rights::READ).await?;
-        let changes = self.changes_of(caller.owner, mailbox, since).await?;
-        let (known, kind) = (&changes.mailbox, RefreshKind::of(mailbox, since));
-        let changes = match known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
-            true => self.changes_of(caller.owner, mailbox, since).await?,
-            false => changes,
-        };
-        if kind == RefreshKind::Opening {
-            self.store.sessions().record_open(caller, &changes.mailbox);
-        }
-        Ok(changes)
+        let states = if since == ModSeq::ZERO { u64::MAX } else { 0 };
+        self.current_changes(caller, mailbox, since, states).await
+    }
+
+    async fn small_read(
+        &self,
+        caller: &Caller,
+        read: &SmallRead,
+    ) -> Result<Option<SmallResponse>, StoreError> {
+        let group = self
+            .store
+            .authorise_in(caller, &read.mailbox, Rights::READ)
+            .await?;
+        self.read_small(group, caller, read).await.map(Some)
     }
 
     async fn messages(
@@ -353,6 +350,47 @@ impl Mail for Node {
 }
 
 impl Node {
+    /// Reads a summary for an authorised caller, after refreshing a virtual mailbox.
+    async fn current_summary(
+        &self,
+        caller: &Caller,
+        mailbox: &MailboxRef,
+    ) -> Result<Option<MailboxSummary>, StoreError> {
+        let summary = self.summary_of(caller.owner, mailbox).await?;
+        let Some(known) = summary.as_ref().map(|summary| &summary.mailbox) else {
+            return Ok(None);
+        };
+        let kind = RefreshKind::of(mailbox, ModSeq::ZERO);
+        let summary = match known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
+            true => self.summary_of(caller.owner, mailbox).await?,
+            false => summary,
+        };
+        if let Some(opened) = summary.as_ref().filter(|_| kind == RefreshKind::Opening) {
+            self.store.sessions().record_open(caller, &opened.mailbox);
+        }
+        Ok(summary)
+    }
+
+    /// Reads changes likewise. They are expected to have about this many `states`.
+    async fn current_changes(
+        &self,
+        caller: &Caller,
+        mailbox: &MailboxRef,
+        since: ModSeq,
+        states: u64,
+    ) -> Result<MailboxChanges, StoreError> {
+        let changes = self.changes_of(caller.owner, mailbox, since, states).await?;
+        let (known, kind) = (&changes.mailbox, RefreshKind::of(mailbox, since));
+        let changes = match known.is_virtual && self.search.refresh_if_stale(caller, known, kind).await? {
+            true => self.changes_of(caller.owner, mailbox, since, u64::MAX).await?,
+            false => changes,
+        };
+        if kind == RefreshKind::Opening {
+            self.store.sessions().record_open(caller, &changes.mailbox);
+        }
+        Ok(changes)
+    }
+
     async fn summary_of(
         &self,
         account: AccountId,
@@ -369,14 +407,13 @@ impl Node {
         account: AccountId,
         mailbox: &MailboxRef,
         since: ModSeq,
+        states: u64,
     ) -> Result<MailboxChanges, StoreError> {
         let mailbox = mailbox.clone();
         let read_rows = move |rows: &dyn ReadRows| tables::changes(rows, &mailbox, since);
-        match since {
-            // The whole mailbox.
-            ModSeq::ZERO => self.store.read_messages(account, u64::MAX, read_rows).await,
-            _ => self.store.read_account(account, read_rows).await,
-        }
+        self.store
+            .read_messages(account, states / STATES_PER_RECORD, read_rows)
+            .await
     }
 
     /// Returns change hints for the mailboxes of another account that the caller may read. The stream ends when the

@@ -41,6 +41,8 @@ pub const GROUPS: &[&[Row]] = &[
         ServerVariant::DovecotAlways,
         ServerVariant::FacteurWithoutLoginCache,
     )],
+    &[row("mail check, 32 connections", "check", 32, EquivalenceCheck::List).polls()],
+    &[row("POP3 poll, 32 connections", "poll", 32, EquivalenceCheck::Login).polls()],
     &[row("APPEND of 8 KiB", "append", 1, EquivalenceCheck::Append).writes()],
     &[row(
         "APPEND of 8 KiB, 32 connections",
@@ -139,6 +141,20 @@ pub const GROUPS: &[&[Row]] = &[
         EquivalenceCheck::Store,
     )
     .repeats(10)],
+    &[row(
+        "STORE on one of 1,000, after a pause",
+        "store-paused",
+        1_000,
+        EquivalenceCheck::Store,
+    )
+    .after_pause()],
+    &[row(
+        "STORE on one of 100,000, after a pause",
+        "store-paused",
+        100_000,
+        EquivalenceCheck::Store,
+    )
+    .after_pause()],
     &[row("COPY of 10,000", "copy", 10_000, EquivalenceCheck::Copy).repeats(3)],
     &[row("MOVE of 10,000", "move", 10_000, EquivalenceCheck::Copy).repeats(3)],
     &[row(

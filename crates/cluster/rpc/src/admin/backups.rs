@@ -5,8 +5,8 @@ use std::time::Duration;
 use mailstore::address::Address;
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
-    Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreProgress, RestoreRequest,
-    RestoreSelection, VerifyStep,
+    Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreOutlook, RestoreProgress,
+    RestoreRequest, RestoreSelection, RestoreStage, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
@@ -20,7 +20,7 @@ use crate::call::{Channel, Items, Method, Payload, PerActor, PortSource, calls};
 use crate::generated::admin as proto;
 use crate::generated::admin::verify_backups_step::Step;
 use crate::transport::{Access, Services};
-use crate::wire::{Format, Wire, decode, encode, messages};
+use crate::wire::{Format, Seconds, Wire, decode, encode, messages};
 
 /// How long to wait for a starting node, and how often to poll it.
 const STARTUP_WAIT: Duration = Duration::from_mins(1);
@@ -128,8 +128,19 @@ messages! {
         => SavedMessage { uid, seconds => date, zone_minutes as TimeZone, size => size_bytes, sender, subject };
     RestoreProgress => RestoreStep {
         address as EmptyIfNone, as_of, is_done => done, messages, present, lost, waiting, failures, skipped,
-        refused, notes,
+        refused, notes, outlook,
     };
+    RestoreOutlook => RestoreOutlook { stage => restores_mail, done, total, remaining => remaining_seconds as Option<Seconds> };
+}
+
+impl Wire<bool> for RestoreStage {
+    fn into_wire(self) -> bool {
+        self == Self::Mail
+    }
+
+    fn from_wire(restores_mail: bool) -> Result<Self, DecodeError> {
+        Ok(if restores_mail { Self::Mail } else { Self::Accounts })
+    }
 }
 
 /// An optional address in a field that is not optional.

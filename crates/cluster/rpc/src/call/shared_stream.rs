@@ -1,4 +1,4 @@
-//! Makes the unary calls that every message needs over one stream for each connection.
+//! Makes the short calls that every message and every session needs over one stream for each connection.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,17 +12,23 @@ use tonic::{Code, Status};
 use tracing::Instrument;
 
 use super::server::{Handled, Route};
-use super::{CallError, Channel, Context, Method, Service, Streamed, decode};
+use super::{CallError, Channel, Context, Method, Payload, Service, Streamed};
 use crate::generated::node::{self as proto, CallAnswer, CallEnvelope};
 use crate::multiplexer::{Multiplexer, NumberedResponse, serve_multiplexed};
 use crate::transport::{Access, Services, current_trace_context, multiplexed_span};
 
 /// The methods that the stream carries. None writes to the audit log.
-const METHODS: [&str; 4] = [
+const METHODS: [&str; 10] = [
     proto::login::ADDRESS_RECORD.path,
     proto::delivery::CHECK_DELIVERY.path,
     proto::delivery::DELIVER.path,
+    proto::login::END_SESSION.path,
+    proto::mail::CHANGES.path,
     proto::mail::CHECK_APPEND.path,
+    proto::mail::GLANCE.path,
+    proto::mail::MAILBOX_TREE.path,
+    proto::mail::QUOTA.path,
+    proto::mail::SMALL_READ.path,
 ];
 
 /// The server abandons a call after this time, as the client has: it cannot cancel one call of the stream.
@@ -43,22 +49,42 @@ impl SharedStream {
         }
     }
 
-    /// Like [`Channel::call`].
+    /// Like [`Channel::call`]. A streamed response of more than one message is computed twice.
     pub(crate) async fn call<Q, A>(&self, method: Method<Q, A>, request: Q) -> Result<A, StoreError>
     where
         Q: Message + Default + 'static,
-        A: Message + Default + 'static,
+        A: Payload,
     {
         let call = async {
-            match self.exchange(method.path, request.encode_to_vec().into()).await {
-                // The server is older, and has not executed it.
-                Err(status) if status.code() == Code::Unimplemented => {
-                    self.channel.send(method, request).await
-                }
-                response => decode(response?),
+            match self.try_call(method, &request).await? {
+                Some(response) => Ok(response),
+                None => self.channel.send(method, request).await,
             }
         };
         self.channel.complete(call).await
+    }
+
+    /// Like [`call`](Self::call), for a method that older servers lack altogether. They yield `None`.
+    pub(crate) async fn call_if_known<Q: Message, A: Payload>(
+        &self,
+        method: Method<Q, A>,
+        request: Q,
+    ) -> Result<Option<A>, StoreError> {
+        self.channel.complete(self.try_call(method, &request)).await
+    }
+
+    /// Returns `None` if the stream cannot carry the call, which then has changed nothing.
+    async fn try_call<Q: Message, A: Payload>(
+        &self,
+        method: Method<Q, A>,
+        request: &Q,
+    ) -> Result<Option<A>, Status> {
+        match self.exchange(method.path, request.encode_to_vec().into()).await {
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            response => A::receive(Streamed::of(futures::stream::iter([response?])))
+                .await
+                .map(Some),
+        }
     }
 
     async fn exchange(&self, method: &str, request: Bytes) -> Result<Bytes, Status> {
@@ -128,8 +154,13 @@ async fn exchange(
 async fn response(handled: Handled) -> Result<Bytes, Status> {
     let handled = tokio::time::timeout(CALL_TIME_MAX, handled).await;
     let handled = handled.map_err(|_| Status::deadline_exceeded("the call took too long"))?;
-    let frame = handled?.into_inner().message().await?;
-    Ok(frame.map(|frame| frame.0.to_bytes()).unwrap_or_default())
+    let mut frames = handled?.into_inner();
+    let frame = frames.message().await?;
+    // Only reads have streamed responses. A long one would delay the other calls.
+    match frames.message().await? {
+        Some(_) => Err(Status::unimplemented("the response needs a stream of its own")),
+        None => Ok(frame.map(|frame| frame.0.to_bytes()).unwrap_or_default()),
+    }
 }
 
 fn answer(number: u64, result: Result<Bytes, Status>) -> CallAnswer {

@@ -9,7 +9,7 @@ use mailstore::error::DecodeError;
 use mailstore::ids::RequestId;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
-use mailstore::ports::backup::{BackupProgress, BackupRequest};
+use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
     AccountSelector, AclEntry, BoxStream, ExportQuery, ExportedMessage, NodeAdmin, NodeStatus, SecretChange,
@@ -71,6 +71,8 @@ calls! {
         = node_admin::BUCKET_ACCESS(BucketAccessRequest { reads_claim }) for AuditedAdmin via requests;
     fn back_up_group(group: GroupId, backup: BackupRequest) -> BackupProgress
         = node_admin::SAVE_GROUP((group, backup)) for AuditedAdmin via requests;
+    fn restore_share(share: RestoreShare) -> BoxStream<Result<ShareStep, StoreError>> as Items
+        = node_admin::RESTORE_SHARE(share) for AuditedAdmin via listings;
     fn node_status() -> NodeStatus
         = node_admin::STATUS(Empty {}) for AuditedAdmin via requests;
 

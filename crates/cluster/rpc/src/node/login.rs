@@ -32,7 +32,7 @@ calls! {
     impl NodeLogin for NodeClient, served by routes;
 
     fn end_session(caller: &Caller) -> ()
-        = login::END_SESSION(caller) for Login via requests;
+        = login::END_SESSION(caller) for Login via checks;
 
     client {
         async fn address_record(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
@@ -45,6 +45,10 @@ calls! {
             request: LoginRequest,
         ) -> Result<Box<dyn SaslExchange>, StoreError> {
             self.begin_exchange(encode!(ExchangeStart { account, request => encoded_request })).await
+        }
+
+        async fn resume_login(&self, account: AccountId, request: LoginRequest) -> Result<Box<dyn SaslExchange>, StoreError> {
+            self.subscribe_to_login(account, request).await
         }
 
         async fn notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {

@@ -17,38 +17,38 @@ use mailstore::query::{
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::small_read::{FoundMessages, SmallRead, SmallResponse, WantedMessages};
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::{DecodeError, Reply, StoreError, UidSet};
+use tonic::Status;
 
 use super::chunks::Chunks;
 use super::subscriptions::Overflow;
 use super::{Claim, NodeClient, upload};
-use crate::call::{Items, Service, Streamed, calls};
+use crate::call::{Items, ResponseFormat, Service, Streamed, calls};
 use crate::generated::node as proto;
 use crate::generated::node::subscribe_request::Step;
 use crate::generated::node::upload_start::Target;
 use crate::status::decoded;
 use crate::transport::{Access, Services};
-use crate::wire::{Wire, decode, encode, messages, wrappers};
+use crate::wire::{OrDefault, Wire, decode, encode, messages, wrappers};
 
 calls! {
     impl Mail for NodeClient, served by routes;
 
     fn mailbox_tree(caller: &Caller) -> Arc<MailboxTree> as Chunks
-        = mail::MAILBOX_TREE(caller) for Session via bulk;
+        = mail::MAILBOX_TREE(caller) for Session via bulk_calls;
     fn quota(caller: &Caller) -> Quota
-        = mail::QUOTA(caller) for Session via requests;
+        = mail::QUOTA(caller) for Session via checks;
     fn mailbox_summary(caller: &Caller, mailbox: &MailboxRef) -> Option<MailboxSummary>
-        = mail::GLANCE(GlanceRequest { caller, mailbox => encoded_mailbox }) for Session via requests;
+        = mail::GLANCE(GlanceRequest { caller, mailbox => encoded_mailbox }) for Session via checks;
     fn annotations(caller: &Caller, query: &AnnotationQuery) -> Vec<Annotation> as Chunks
         = mail::ANNOTATIONS(AnnotationsRequest { caller, query => encoded_query }) for Session via requests;
     fn access(caller: &Caller, mailbox: Option<&MailboxName>) -> AccountAccess as Chunks
         = mail::ACCESS(AccessRequest { caller, mailbox }) for Session via requests;
     fn transferred(caller: &Caller, mailbox: MailboxId, number: TransferNumber) -> Option<TransferState>
         = mail::TRANSFERRED(TransferredRequest { caller, mailbox, number }) for Session via requests;
-    fn changes(caller: &Caller, mailbox: &MailboxRef, since: ModSeq) -> MailboxChanges as Chunks
-        = mail::CHANGES(ChangesRequest { caller, mailbox => encoded_mailbox, since }) for Session via requests;
     fn messages(caller: &Caller, mailbox: MailboxId, uids: UidSet, parts: MessageParts)
         -> BoxStream<Result<Vec<FetchedMessage>, StoreError>> as Items
         = mail::MESSAGES(MessagesRequest { caller, mailbox, uids => encoded_uids, parts => encoded_parts })
@@ -87,6 +87,21 @@ calls! {
             self.submit_change(caller, id, command, contents).await
         }
 
+        async fn changes(&self, caller: &Caller, mailbox: &MailboxRef, since: ModSeq) -> Result<MailboxChanges, StoreError> {
+            let (caller, mailbox, is_whole) = (Claim::of(caller), mailbox.clone(), since == ModSeq::ZERO);
+            let request = encode!(ChangesRequest { caller, mailbox => encoded_mailbox, since });
+            let chunks = match is_whole {
+                true => self.requests.call(proto::mail::CHANGES, request).await?,
+                false => self.checks.call(proto::mail::CHANGES, request).await?,
+            };
+            Chunks::receive(chunks).await
+        }
+
+        async fn small_read(&self, caller: &Caller, read: &SmallRead) -> Result<Option<SmallResponse>, StoreError> {
+            let request = (Claim::of(caller), read.clone()).into_wire();
+            decoded(self.bulk_calls.call_if_known(proto::mail::SMALL_READ, request).await?)
+        }
+
         async fn search(
             &self,
             caller: &Caller,
@@ -123,6 +138,25 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
     routes(services, Arc::clone(&node));
     Service::new(services, node)
         .route(
+            proto::mail::CHANGES,
+            Access::Session,
+            |node, context, request| async move {
+                decode!(request => ChangesRequest { caller, mailbox => encoded_mailbox, since });
+                Ok(Chunks::respond(
+                    node.changes(&context.caller(caller), &mailbox, since).await?,
+                ))
+            },
+        )
+        .route(
+            proto::mail::SMALL_READ,
+            Access::Session,
+            |node, context, request| async move {
+                let (caller, read): (Claim, SmallRead) = Wire::from_wire(request)?;
+                let response = node.small_read(&context.caller(caller), &read).await?;
+                Ok(response.ok_or_else(|| Status::unimplemented(""))?.into_wire())
+            },
+        )
+        .route(
             proto::mail::SEARCH,
             Access::Session,
             |node, context, request| async move {
@@ -149,6 +183,11 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
 
 messages! {
     TicketMessage => TicketMessage { uid, blob, size };
+    (Claim, SmallRead) [(caller, SmallRead { mailbox, since, messages })]
+        => SmallReadRequest { caller, mailbox => encoded_mailbox, since, messages as OrDefault };
+    WantedMessages => WantedMessages { uids => encoded_uids, parts => encoded_parts, offset, length, content_bytes_max };
+    SmallResponse => SmallReadResponse { changes => encoded_changes, summary => encoded_glance, messages as OrDefault };
+    FoundMessages => FoundMessages { answered => encoded_uids, batch => encoded_batch, content => encoded_chunks };
 }
 
 wrappers! {

@@ -3,6 +3,7 @@
 //! A stream per watched mailbox and per session would soon exhaust HTTP/2's limit of streams per connection and block
 //! all other calls.
 
+mod login;
 mod server;
 #[cfg(test)]
 mod tests;
@@ -47,13 +48,15 @@ impl NodeClient {
         step: RequestStep,
         overflow: Overflow,
     ) -> Result<BoxStream<'static, T>, StoreError> {
-        let channel = self.requests.clone();
-        let call = move |requests| channel.send(mail::SUBSCRIBE, Streamed::of(requests));
         let items = self
             .subscriptions
-            .subscribe(step, overflow, Box::new(call))
-            .await?;
-        Ok(tokio_stream::StreamExt::map_while(items, |item| T::from_wire(item).ok()).boxed())
+            .subscribe(step, overflow, self.subscription_call());
+        Ok(tokio_stream::StreamExt::map_while(items.await?, |item| T::from_wire(item).ok()).boxed())
+    }
+
+    fn subscription_call(&self) -> Call {
+        let channel = self.requests.clone();
+        Box::new(move |requests| channel.send(mail::SUBSCRIBE, Streamed::of(requests)))
     }
 }
 
@@ -97,7 +100,7 @@ pub(super) struct Shared {
 
 #[derive(Default)]
 struct State {
-    /// Requests to send; at most two per subscription.
+    /// Requests to send; at most three per subscription.
     unsent: VecDeque<SubscribeRequest>,
     subscribers: HashMap<u64, Subscriber>,
     next_number: u64,
@@ -117,10 +120,27 @@ struct Reader {
     items: mpsc::Receiver<Bytes>,
     overflow: Overflow,
     missed: Arc<AtomicBool>,
-    _guard: UnsubscribeGuard,
+    guard: UnsubscribeGuard,
 }
 
 impl Reader {
+    /// Sends a further request of this subscription.
+    fn send(&self, step: RequestStep) {
+        let shared = &self.guard.stream.shared;
+        shared.state.lock().unsent.push_back(SubscribeRequest {
+            subscription: self.guard.number,
+            step: Some(step),
+        });
+        shared.waker.wake();
+    }
+
+    /// Unsubscribes with this request.
+    fn end_with(self, step: RequestStep) {
+        let UnsubscribeGuard { stream, number } = &self.guard;
+        stream.shared.state.lock().subscribers.remove(number);
+        self.send(step);
+    }
+
     async fn next(&mut self) -> Option<Bytes> {
         match self.items.try_recv() {
             Ok(item) => Some(item),
@@ -141,6 +161,15 @@ impl Subscriptions {
         overflow: Overflow,
         call: Call,
     ) -> Result<BoxStream<'static, Bytes>, StoreError> {
+        let reader = self.open(step, overflow, call).await?;
+        let items = futures::stream::unfold(reader, |mut reader| async move {
+            let item = reader.next().await?;
+            Some((item, reader))
+        });
+        Ok(items.boxed())
+    }
+
+    async fn open(&self, step: RequestStep, overflow: Overflow, call: Call) -> Result<Reader, StoreError> {
         let stream = self.stream(call);
         let (begun, begins) = oneshot::channel();
         let (items, queue) = mpsc::channel(overflow.queued_items_max());
@@ -156,18 +185,12 @@ impl Subscriptions {
             items: queue,
             overflow,
             missed,
-            _guard: UnsubscribeGuard { stream, number },
+            guard: UnsubscribeGuard { stream, number },
         };
         match tokio::time::timeout(CALL_TIMEOUT, begins).await {
-            Ok(Ok(Ok(()))) => {}
-            Ok(Ok(Err(error))) => return Err(error),
-            Ok(Err(_)) | Err(_) => return Err(LOST),
+            Ok(Ok(begun)) => begun.map(|()| reader),
+            Ok(Err(_)) | Err(_) => Err(LOST),
         }
-        let items = futures::stream::unfold(reader, |mut reader| async move {
-            let item = reader.next().await?;
-            Some((item, reader))
-        });
-        Ok(items.boxed())
     }
 
     fn stream(&self, call: Call) -> Arc<SharedStream> {
@@ -246,7 +269,9 @@ impl Shared {
         if state.subscribers.remove(&number).is_none() {
             return;
         }
-        let waits = |request: &SubscribeRequest| request.subscription == number;
+        let waits = |request: &SubscribeRequest| {
+            request.subscription == number && !matches!(request.step, Some(RequestStep::SaslMessage(_)))
+        };
         if let Some(at) = state.unsent.iter().position(waits) {
             // The request has not been sent yet.
             state.unsent.remove(at);

@@ -125,6 +125,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         }
         AccountCommand::ChangeLogin(change) => login::change(work, change)?,
         AccountCommand::SetRestoration(restoration) => work.profile.restoration = Some(*restoration),
+        AccountCommand::FinishRestoration(restoration, lease) => {
+            super::tracking::end(work, *lease)?;
+            work.profile.restoration = Some(*restoration);
+        }
         AccountCommand::AddBodyKey(new) => add_body_key(work, new)?,
         AccountCommand::SetDomainPolicy(domain, policy) => follow_domain(work, *domain, *policy),
         AccountCommand::DropShares(user) => rights::drop_shares(work, *user)?,

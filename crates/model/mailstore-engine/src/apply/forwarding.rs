@@ -92,6 +92,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::RenewUidValidity
         | AccountCommand::Numbering(_)
         | AccountCommand::SetRestoration(_)
+        | AccountCommand::FinishRestoration(..)
         | AccountCommand::AddBodyKey(_)
         | AccountCommand::SetDomainPolicy(..)
         | AccountCommand::DropShares(_)

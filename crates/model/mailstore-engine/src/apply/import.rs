@@ -40,7 +40,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ImportCommand) -> Result<R
     }
 }
 
-fn import_mailbox(work: &mut Workspace<'_>, source: &ImportedMailbox) -> Result<Reply, Abort> {
+pub(super) fn import_mailbox(work: &mut Workspace<'_>, source: &ImportedMailbox) -> Result<Reply, Abort> {
     let id = match work.name(&source.name)?.mailbox {
         Some(id) => id,
         None => {

@@ -1,7 +1,7 @@
 //! Skips the identifiers that lost changes may have assigned.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, mailbox};
+use super::{Abort, import, mailbox};
 use crate::layout::key;
 use crate::layout::row::Counters;
 use mailstore::account::QuotaLimits;
@@ -14,7 +14,16 @@ use mailstore::numbering::{Leap, NumberingCommand};
 pub(super) fn run(work: &mut Workspace<'_>, command: &NumberingCommand) -> Result<(), Abort> {
     match command {
         NumberingCommand::SkipAhead => skip_ahead(work),
-        NumberingCommand::RestoreIds { next, mailboxes } => restore_ids(work, *next, mailboxes),
+        NumberingCommand::RestoreIds {
+            next,
+            mailboxes,
+            empty,
+        } => {
+            restore_ids(work, *next, mailboxes)?;
+            empty
+                .iter()
+                .try_for_each(|source| import::import_mailbox(work, source).map(drop))
+        }
     }
 }
 

@@ -7,6 +7,17 @@ use super::workspace::Workspace;
 use crate::layout::{key, raw_value, tracking as tracking_rows};
 use mailstore::error::Rejection;
 use mailstore::script::{TrackingKey, TrackingRecord};
+use mailstore::time::Timestamp;
+
+/// Lets a tracking record expire now. Rejects the command if it has already.
+pub(super) fn end(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abort> {
+    let ended = TrackingRecord {
+        key,
+        until: Timestamp(0),
+        was_known: true,
+    };
+    record(work, &[ended])
+}
 
 /// Writes tracking records. Rejects the command if a record has appeared or expired since the script ran, because the
 /// script might then decide differently.

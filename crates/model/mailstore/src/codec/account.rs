@@ -16,6 +16,7 @@ use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
 use crate::numbering::NumberingCommand;
 use crate::query::{AccountInfo, Quota};
+use crate::script::TrackingKey;
 use crate::source_key::SourceKey;
 use crate::time::Timestamp;
 use proto::command::Kind;
@@ -31,7 +32,27 @@ impl TryFrom<proto::RestoreIds> for NumberingCommand {
         Ok(Self::RestoreIds {
             next: MailboxId(ids.next_mailbox),
             mailboxes: mailboxes.collect::<Result<_, DecodeError>>()?,
+            empty: ids
+                .empty
+                .into_iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
         })
+    }
+}
+
+impl TryFrom<proto::FinishRestoration> for AccountCommand {
+    type Error = DecodeError;
+
+    fn try_from(finish: proto::FinishRestoration) -> Result<Self, DecodeError> {
+        let restoration = finish.restoration.ok_or(DecodeError::Missing("restoration"))?;
+        let lease = finish.lease[..]
+            .try_into()
+            .map_err(|_| DecodeError::Invalid("lease"))?;
+        Ok(Self::FinishRestoration(
+            restoration.try_into()?,
+            TrackingKey(lease),
+        ))
     }
 }
 
@@ -80,7 +101,11 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         }
         AccountCommand::Pack(command) => Kind::AccountPack(command.into()),
         AccountCommand::Numbering(NumberingCommand::SkipAhead) => Kind::AccountSkipAhead(proto::Unit {}),
-        AccountCommand::Numbering(NumberingCommand::RestoreIds { next, mailboxes }) => {
+        AccountCommand::Numbering(NumberingCommand::RestoreIds {
+            next,
+            mailboxes,
+            empty,
+        }) => {
             let mailboxes = mailboxes.iter().map(|(id, name)| proto::SavedMailboxId {
                 id: id.0,
                 name: name.as_str().to_owned(),
@@ -88,6 +113,13 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
             Kind::AccountRestoreIds(proto::RestoreIds {
                 next_mailbox: next.0,
                 mailboxes: mailboxes.collect(),
+                empty: empty.iter().map(Into::into).collect(),
+            })
+        }
+        AccountCommand::FinishRestoration(restoration, lease) => {
+            Kind::AccountFinishRestoration(proto::FinishRestoration {
+                restoration: Some(restoration.into()),
+                lease: bytes_of(&lease.0),
             })
         }
         AccountCommand::Forwarding(command) => Kind::AccountForwarding(command.into()),

@@ -90,6 +90,7 @@ impl Command {
             | AccountCommand::ChangeBackend(_)
             | AccountCommand::ChangeLogin(_)
             | AccountCommand::SetRestoration(_)
+            | AccountCommand::FinishRestoration(..)
             | AccountCommand::AddBodyKey(_)
             | AccountCommand::SetDomainPolicy(..)
             | AccountCommand::DropShares(_)

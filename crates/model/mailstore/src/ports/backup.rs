@@ -1,12 +1,17 @@
 //! The backup port: creating, listing, verifying and restoring backups.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
 use crate::address::Address;
+use crate::domain::DomainName;
 pub use crate::error::StoreError;
 pub use crate::ids::ClusterId;
 use crate::ids::{AccountId, GroupId, Uid};
 use crate::name::MailboxName;
+use crate::slots::SlotSet;
 use crate::time::{InternalDate, Timestamp};
 use crate::uid_set::UidSet;
 use crate::undelete::PointInTime;
@@ -221,6 +226,89 @@ pub struct RestoreProgress {
     pub failures: Vec<String>,
     /// What a restore of this kind changes or leaves out by design.
     pub notes: Vec<String>,
+    /// How far a restore of all accounts has come.
+    pub outlook: Option<RestoreOutlook>,
+}
+
+/// A stage of a restore of all accounts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RestoreStage {
+    /// The accounts are created.
+    Accounts,
+    /// Their mail is stored.
+    Mail,
+}
+
+/// The progress of the current stage of a restore of all accounts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RestoreOutlook {
+    /// The stage.
+    pub stage: RestoreStage,
+    /// The number of accounts that have passed it.
+    pub done: u64,
+    /// About how many have to.
+    pub total: u64,
+    /// The time that the rest takes at the rate so far.
+    pub remaining: Option<Duration>,
+}
+
+/// The accounts of a saved group that one node takes through a stage, on behalf of the node that runs the restore.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RestoreShare {
+    /// The administrator's request, with an absolute time.
+    pub request: RestoreRequest,
+    /// When the restore began.
+    pub began: Timestamp,
+    /// The stage.
+    pub stage: RestoreStage,
+    /// The group in the backup.
+    pub group: GroupId,
+    /// The time of its state. A node that finds an older one reads another copy of the backup.
+    pub as_of: Timestamp,
+    /// The slots of the accounts.
+    pub slots: SlotSet,
+    /// Accounts to leave out.
+    pub except: BTreeSet<AccountId>,
+}
+
+/// A report on a [`RestoreShare`]. There is one at least every second.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ShareStep {
+    /// The progress of an account.
+    Progress(RestoreProgress),
+    /// There is nothing new.
+    Running,
+    /// The share is finished.
+    Done(RestoreInventory),
+}
+
+/// What a restore has found in a backup while it created the accounts.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RestoreInventory {
+    /// Whether there is any account.
+    pub has_accounts: bool,
+    /// The number of accounts that lack mail here.
+    pub missing_accounts: u64,
+    /// The number of their messages.
+    pub messages: u64,
+    /// The domains that have settings, or an account that is not removed. Of the others, the backup does not tell whether they exist.
+    pub domains: BTreeSet<DomainName>,
+    /// The removed accounts.
+    pub removed: BTreeSet<AccountId>,
+    /// The names of API tokens.
+    pub tokens: BTreeSet<String>,
+}
+
+impl RestoreInventory {
+    /// Adds what another node has found.
+    pub fn merge(&mut self, other: Self) {
+        self.has_accounts |= other.has_accounts;
+        self.missing_accounts += other.missing_accounts;
+        self.messages += other.messages;
+        self.domains.extend(other.domains);
+        self.removed.extend(other.removed);
+        self.tokens.extend(other.tokens);
+    }
 }
 
 port! {

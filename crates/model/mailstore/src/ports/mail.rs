@@ -22,6 +22,7 @@ use crate::query::{
 use crate::reply::Reply;
 use crate::rights::AccountAccess;
 use crate::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use crate::small_read::{SmallRead, SmallResponse};
 use crate::transfer::{TransferNumber, TransferState};
 use crate::uid_set::UidSet;
 use crate::urlauth::{UrlAuth, UrlAuthMessage};
@@ -145,6 +146,20 @@ pub trait Mail: Send + Sync {
         mailbox: &MailboxRef,
         since: ModSeq,
     ) -> Result<MailboxChanges, StoreError>;
+
+    /// Combines [`changes`](Self::changes), [`messages`](Self::messages) and [`content`](Self::content) as far as their
+    /// responses are small. Returns `None` if the node lacks this call.
+    ///
+    /// # Errors
+    /// As [`changes`](Self::changes).
+    async fn small_read(
+        &self,
+        caller: &Caller,
+        read: &SmallRead,
+    ) -> Result<Option<SmallResponse>, StoreError> {
+        let (_, _) = (caller, read);
+        Ok(None)
+    }
 
     /// Returns message records in batches, ascending by UID. Expunged messages whose records are still retained are
     /// included; other nonexistent UIDs are skipped.

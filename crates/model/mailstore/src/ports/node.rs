@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::Acceptance;
-use super::backup::{BackupProgress, BackupRequest};
+use super::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use super::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use super::{
     BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ExportQuery,
@@ -71,6 +71,20 @@ pub trait NodeLogin: Send + Sync {
         account: Option<AccountId>,
         request: LoginRequest,
     ) -> Result<Box<dyn SaslExchange>, StoreError>;
+
+    /// Like [`begin_login_at`](Self::begin_login_at), for a proxy that remembers the account from an earlier login instead of
+    /// looking up the name. It is for protocols with sessions, and needs feature level 12.
+    ///
+    /// # Errors
+    /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount) unless the account is active and has exactly that name.
+    async fn resume_login(
+        &self,
+        account: AccountId,
+        request: LoginRequest,
+    ) -> Result<Box<dyn SaslExchange>, StoreError> {
+        let (_, _) = (account, request);
+        Err(crate::Rejection::NoSuchAccount.into())
+    }
 
     /// See [`Authentication::session_notices`](super::Authentication::session_notices).
     ///
@@ -351,6 +365,18 @@ pub trait NodeAdmin: Send + Sync {
         request: BackupRequest,
     ) -> Result<BackupProgress, StoreError> {
         let (_, _) = (group, request);
+        Err(StoreError::Unavailable(Outage::NoBackups))
+    }
+
+    /// Runs a share of another node's restore of all accounts. Dropping the stream cancels it.
+    ///
+    /// # Errors
+    /// If the node cannot read the backup as that node does. The stream may also end with an error.
+    async fn restore_share(
+        &self,
+        share: RestoreShare,
+    ) -> Result<BoxStream<Result<ShareStep, StoreError>>, StoreError> {
+        drop(share);
         Err(StoreError::Unavailable(Outage::NoBackups))
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_core::Stream;
 
 use super::{AccessTokenFault, BoxStream, Caller, ClientCertificate};
 use crate::address::Address;
@@ -167,6 +168,17 @@ pub trait SaslExchange: Send {
     /// # Errors
     /// If the storage is unreachable. The client gets `[UNAVAILABLE]`, never an authentication failure.
     async fn respond(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError>;
+
+    /// Returns the subscription of the new session, if it came with the successful login.
+    fn take_subscription(&mut self) -> Option<Box<dyn SessionSubscription>> {
+        None
+    }
+}
+
+/// The [notices](Authentication::session_notices) of a session, as the continuation of its login.
+pub trait SessionSubscription: Stream<Item = SessionNotice> + Send + Unpin {
+    /// Ends the session like [`Authentication::logout`], without a further call.
+    fn log_out(self: Box<Self>, caller: &Caller);
 }
 
 /// A message from the session registry to a session.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use mailstore::flags::{FlagBits, KEYWORDS_MAX, SystemFlag};
 use mailstore::mailbox::Mailbox;
 use mailstore::message::MessageState;
+use mailstore::numbering::LOST_CHANGES;
 use mailstore::query::{MailboxChanges, Vanished};
 use mailstore::reply::Stored;
 use mailstore::view::MailboxView;
@@ -67,12 +68,20 @@ impl Snapshot {
                 .is_none()
     }
 
-    /// Returns whether `changes` can be applied to this snapshot.
+    /// Returns whether `changes` can be applied to this snapshot. After a recovery, it may show changes that were lost; the
+    /// mailbox's MODSEQ has then gone back, or has leapt ahead.
     pub(crate) fn fits(&self, changes: &MailboxChanges) -> bool {
-        self.mailbox.id == changes.mailbox.id
+        let continued = changes.since..ModSeq(self.modseq().0.saturating_add(LOST_CHANGES));
+        continued.contains(&changes.mailbox.highest_modseq)
+            && self.mailbox.id == changes.mailbox.id
             && self.mailbox.uid_validity == changes.mailbox.uid_validity
             && self.mailbox.created == changes.mailbox.created
             && changes.since <= self.modseq()
+    }
+
+    /// Returns whether it has as many messages as its mailbox counts.
+    pub(crate) fn matches_counts(&self) -> bool {
+        self.view.messages().len() == self.mailbox.messages as usize
     }
 
     /// Updates a shared snapshot with a response that [`fits`](Self::fits). A response older than the snapshot is

@@ -16,6 +16,9 @@ use crate::account_store::AccountStore;
 /// Maximum number of cached name-to-id mappings. They let a repeated SELECT find its view with one request.
 const NAMES_MAX: usize = 64 * 1024;
 
+/// The memory of a view without its messages, in messages.
+const VIEW_WEIGHT: usize = 32;
+
 type Key = (AccountId, MailboxId);
 
 /// Views by mailbox. A view is refreshed by one request before each use, so it is never stale. It is evicted when idle
@@ -68,11 +71,12 @@ impl ViewCache {
         self.load(store, MailboxRef::Id(mailbox), base).await
     }
 
-    /// Like [`refresh`](Self::refresh), for a mailbox given by name.
+    /// Like [`refresh`](Self::refresh), for a mailbox given by name. It needs no request if its messages have just been `read`.
     pub(crate) async fn open(
         &self,
         store: &AccountStore,
         name: &MailboxName,
+        read: Option<MailboxChanges>,
     ) -> Result<Arc<Snapshot>, StoreError> {
         let known = self
             .state
@@ -80,8 +84,13 @@ impl ViewCache {
             .names
             .get(&(store.account(), name.clone()))
             .copied();
-        let base = known.and_then(|mailbox| self.peek(store.account(), mailbox));
-        let snapshot = self.load(store, MailboxRef::Name(name.clone()), base).await?;
+        let snapshot = match read.and_then(|changes| self.merge(store.account(), &changes)) {
+            Some(snapshot) => snapshot,
+            None => {
+                let base = known.and_then(|mailbox| self.peek(store.account(), mailbox));
+                self.load(store, MailboxRef::Name(name.clone()), base).await?
+            }
+        };
         self.remember(store.account(), name, snapshot.mailbox().id);
         Ok(snapshot)
     }
@@ -151,18 +160,23 @@ impl ViewCache {
         })
     }
 
-    /// Applies a response to the cached view, or builds a new view from a full response.
-    fn merge(&self, account: AccountId, changes: &MailboxChanges) -> Option<Arc<Snapshot>> {
+    /// Applies a response to the cached view, or builds a new view from a full response. Returns `None` if that needs a full one.
+    pub(crate) fn merge(&self, account: AccountId, changes: &MailboxChanges) -> Option<Arc<Snapshot>> {
         let key = (account, changes.mailbox.id);
         let slot = self.slot(key);
         let mut guard = slot.0.lock();
-        match &mut *guard {
-            Some(snapshot) if snapshot.fits(changes) => Snapshot::update(snapshot, changes),
-            other => *other = Some(Arc::new(Snapshot::new(changes)?)),
+        if let Some(snapshot) = guard.as_mut().filter(|snapshot| snapshot.fits(changes)) {
+            Snapshot::update(snapshot, changes);
+            guard.take_if(|snapshot| !snapshot.matches_counts());
+        } else {
+            *guard = None;
+        }
+        if guard.is_none() {
+            *guard = Snapshot::new(changes).map(Arc::new);
         }
         let snapshot = guard.clone()?;
         drop(guard);
-        self.touch(key, snapshot.view().messages().len());
+        self.touch(key, snapshot.view().messages().len() + VIEW_WEIGHT);
         Some(snapshot)
     }
 

@@ -5,6 +5,7 @@ mod content;
 mod decoded;
 mod pieces;
 mod plan;
+mod prefetch;
 mod reader;
 mod section_reader;
 mod seen;
@@ -34,6 +35,7 @@ use crate::session::selected::Expunges;
 use crate::status;
 use content::FetchCounts;
 use plan::Plan;
+use prefetch::Prefetched;
 use seen::Marking;
 
 pub(crate) use announce::announce_new;
@@ -67,12 +69,11 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
         // RFC 7162 §3.2.6: before any FETCH response, which includes those of the sync.
         report_vanished(connection, &fetch, convert::modseq(since)).await?;
     }
-    let view = if plan.needs_view() {
-        Some(connection.sync_view(expunges).await?)
-    } else {
-        connection.sync(expunges).await?;
-        None
-    };
+    let wanted = prefetch::wanted(connection, &fetch, &plan);
+    let offset = wanted.offset;
+    let (view, found) = connection
+        .sync_and_read(expunges, plan.needs_view(), wanted)
+        .await?;
     let mut named = message_set::resolve(connection.login()?, &fetch.set, fetch.addressing.into())?;
     if let Some(range) = fetch.partial {
         // RFC 9394 §3.4: applied before the CHANGEDSINCE filter.
@@ -87,7 +88,7 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
         return Ok(Cut::report(cut, connection, completion));
     }
     job.marking = Marking::of(connection.selected()?, &job, &uids);
-    let counts = content::fetch(connection, &mut job, &uids).await?;
+    let counts = content::fetch(connection, &mut job, &uids, Prefetched::new(found, offset)).await?;
     if job.marking.mark_streamed(connection).await? {
         connection.sync(expunges).await?;
     }

@@ -63,10 +63,14 @@ pub(super) fn conclude(connection: &mut Connection, verdict: Result<Verdict, Fai
             login,
             permit,
             passthrough: backend,
-        }) => match backend {
-            None => Ok(accept(connection, &login, permit)),
-            Some(backend) => Err(pass_through(connection, &login, (backend, permit)).into()),
-        },
+            subscription,
+        }) => {
+            let session = storage_session(connection, &login).with_subscription(subscription);
+            match backend {
+                None => Ok(accept(connection, session, permit)),
+                Some(backend) => Err(pass_through(connection, session, (backend, permit)).into()),
+            }
+        }
         Err(failure) => {
             if logins::is_guess(failure) {
                 count_failure(connection)?;
@@ -77,11 +81,8 @@ pub(super) fn conclude(connection: &mut Connection, verdict: Result<Verdict, Fai
 }
 
 /// Enters the authenticated state. The response carries the post-login capabilities.
-fn accept(connection: &mut Connection, login: &Login, permit: AdmissionPermit) -> Completion {
-    let store = Arc::new(AccountStore::new(
-        Arc::clone(&connection.services),
-        storage_session(connection, login),
-    ));
+fn accept(connection: &mut Connection, session: StorageSession, permit: AdmissionPermit) -> Completion {
+    let store = Arc::new(AccountStore::new(Arc::clone(&connection.services), session));
     connection.session.login = Some(LoggedIn {
         selected_store: Arc::clone(&store),
         selected_level: None,
@@ -105,14 +106,13 @@ fn accept(connection: &mut Connection, login: &Login, permit: AdmissionPermit) -
 /// Passes the session through to a backend. The response carries the backend's capabilities.
 fn pass_through(
     connection: &mut Connection,
-    login: &Login,
+    session: StorageSession,
     (backend, permit): (BackendConnection, AdmissionPermit),
 ) -> Disconnect {
     let tag = connection.session.tag.as_ref().map_or("*", Tag::as_str);
     let response = format!("{tag} OK [CAPABILITY {}] Logged in\r\n", backend.capabilities);
     connection.out().extend_from_slice(response.as_bytes());
     connection.before_login = None;
-    let session = storage_session(connection, login);
     connection.passthrough = Some(PassthroughSession::new(session, backend, permit));
     Disconnect::PassedThrough
 }

@@ -9,6 +9,7 @@ use mailstore::flags::{FlagBits, KEYWORDS_MAX};
 use mailstore::mailbox::Mailbox;
 use mailstore::query::{MailboxRef, MailboxSummary, Vanished};
 use mailstore::rights::Rights;
+use mailstore::small_read::{SmallRead, SmallResponse, WantedMessages};
 use mailstore::{Uid, UidSet};
 
 use super::names;
@@ -39,9 +40,12 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
     let login = connection.login_mut()?;
     login.selected_store = Arc::clone(&store);
     login.selected_level = location.level.clone();
-    if select.qresync.is_none()
-        && !connection.services.views.holds(store.account(), &location.name)
-        && let Some(summary) = store.mailbox_summary(&MailboxRef::Name(location.name.clone())).await?
+    let views = &connection.services.views;
+    let first = match select.qresync.is_none() && !views.holds(store.account(), &location.name) {
+        true => first_read(&store, &location).await?,
+        false => SmallResponse::default(),
+    };
+    if let Some(summary) = first.summary
         // `\Recent` is reserved for the owner and does not apply to other users.
         && (summary.mailbox.recent == 0 || !store.is_own())
         // Only the messages show whether a full table has room.
@@ -49,7 +53,7 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
     {
         return select_by_summary(connection, (&select.mailbox, location), access, summary);
     }
-    let snapshot = connection.services.views.open(&store, &location.name).await?;
+    let snapshot = views.open(&store, &location.name, first.changes).await?;
     let recent = recent(&store, &snapshot, access).await;
     let resync = match &select.qresync {
         Some(known) => Some(resync(&store, &snapshot, known).await?),
@@ -70,6 +74,22 @@ pub(super) async fn select(connection: &mut Connection, select: Select, access: 
     }
     connection.login_mut()?.selected = Some(selected);
     Ok(done(access))
+}
+
+/// Reads a mailbox that has no view: the state of all messages if they are few, and otherwise its summary.
+async fn first_read(store: &AccountStore, location: &MailboxLocation) -> Result<SmallResponse, Failure> {
+    let read = SmallRead {
+        mailbox: MailboxRef::Name(location.name.clone()),
+        since: mailstore::ModSeq::ZERO,
+        messages: WantedMessages::default(),
+    };
+    Ok(match store.small_read(&read).await? {
+        Some(response) => response,
+        None => SmallResponse {
+            summary: store.mailbox_summary(&read.mailbox).await?,
+            ..SmallResponse::default()
+        },
+    })
 }
 
 /// Returns the access mode: as requested for the user's own mailbox, otherwise limited by the granted rights
@@ -247,6 +267,10 @@ async fn resync(store: &AccountStore, snapshot: &Snapshot, known: &QResync) -> R
         return Ok(resync);
     }
     let present = snapshot.sequence().uids();
+    let is_current = since == snapshot.modseq() && since >= mailbox.expunge_floor;
+    if is_current || resync.known.difference(&present).is_empty() {
+        return Ok(resync);
+    }
     let changes = store.changes(&MailboxRef::Id(mailbox.id), since).await?;
     let gone = match changes.vanished {
         Vanished::Exactly(gone) => gone,

@@ -242,7 +242,9 @@ impl Driver {
 }
 
 fn release_session(services: &Services, store: &AccountStore) {
-    services.logins.log_out(&services.connections, store.caller());
+    services
+        .logins
+        .end_session(&services.connections, store.session());
 }
 
 fn end_for_shutdown(control: &Control) {

@@ -45,6 +45,6 @@ impl Connection {
         if let Err(error) = relayed {
             tracing::debug!(%error, "passthrough relay failed; closing the connection");
         }
-        services.logins.log_out(&services.connections, session.caller());
+        services.logins.end_session(&services.connections, &session);
     }
 }

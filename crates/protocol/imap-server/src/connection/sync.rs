@@ -6,7 +6,8 @@ use imap_wire::response::{self, Condition, ResponseCode, Status};
 use mailstore::command::MessageCommand;
 use mailstore::mailbox::Mailbox;
 use mailstore::query::{MailboxChanges, MailboxRef, Vanished};
-use mailstore::{Rejection, Reply, StoreError, Uid, UidSet};
+use mailstore::small_read::{FoundMessages, SmallRead, WantedMessages};
+use mailstore::{ModSeq, Rejection, Reply, StoreError, Uid, UidSet};
 
 use super::Connection;
 use crate::account_store::AccountStore;
@@ -22,12 +23,57 @@ use crate::session::selected::{Access, Expunges, MailboxUpdate, Selected};
 impl Connection {
     /// Sends updates for the selected mailbox, if any. Fetches only the changes from the storage.
     pub(crate) async fn sync(&mut self, expunges: Expunges) -> Result<(), Failure> {
-        let is_wanted =
-            expunges == Expunges::Requested || self.session.message_events() > MessageEvents::Nothing;
         match self.selected() {
-            Ok(_) if is_wanted => self.sync_selected(expunges).await.map(drop),
+            Ok(_) if self.wants_updates(expunges) => self.sync_selected(expunges).await.map(drop),
             _ => Ok(()),
         }
+    }
+
+    fn wants_updates(&self, expunges: Expunges) -> bool {
+        expunges == Expunges::Requested || self.session.message_events() > MessageEvents::Nothing
+    }
+
+    /// Like [`sync`](Self::sync), or like [`sync_view`](Self::sync_view) if the caller `needs_view`. Reads a few messages with the
+    /// same storage call.
+    pub(crate) async fn sync_and_read(
+        &mut self,
+        expunges: Expunges,
+        needs_view: bool,
+        messages: WantedMessages,
+    ) -> Result<(Option<Arc<Snapshot>>, FoundMessages), Failure> {
+        let (store, selected) = (self.store()?, self.selected()?);
+        let cached = self.services.views.peek(store.account(), selected.mailbox);
+        let view_modseq = cached
+            .map(|view| view.modseq())
+            .or(needs_view.then_some(ModSeq::ZERO));
+        let read = SmallRead {
+            mailbox: MailboxRef::Id(selected.mailbox),
+            since: view_modseq.unwrap_or(selected.modseq()),
+            messages,
+        };
+        let response = match read.messages.uids.is_empty() {
+            true => None,
+            false => self
+                .in_progress(store.small_read(&read))
+                .await?
+                .map_err(lost_mailbox)?,
+        };
+        let response = response.unwrap_or_default();
+        let changes = response
+            .changes
+            .filter(|_| needs_view || self.wants_updates(expunges));
+        let merge = |changes: &MailboxChanges| self.services.views.merge(store.account(), changes);
+        let snapshot = changes.as_ref().filter(|_| view_modseq.is_some()).and_then(merge);
+        let view = match (snapshot, changes) {
+            (Some(snapshot), _) => Some(self.report_snapshot(snapshot, expunges).await?),
+            (None, Some(changes)) if view_modseq.is_none() => {
+                self.report_current(&changes, expunges).await?;
+                None
+            }
+            _ if needs_view => Some(self.sync_view(expunges).await?),
+            _ => self.sync(expunges).await.map(|()| None)?,
+        };
+        Ok((view.filter(|_| needs_view), response.messages))
     }
 
     /// Returns whether any of these messages is expunged without the client having been notified. Sends nothing and leaves
@@ -127,9 +173,19 @@ impl Connection {
         }
         let (mailbox, since) = (MailboxRef::Id(selected.mailbox), selected.modseq());
         let changes = self.in_progress(store.changes(&mailbox, since)).await?;
-        let (changes, selected) = (changes.map_err(lost_mailbox)?, self.selected()?);
+        self.report_current(&changes.map_err(lost_mailbox)?, expunges)
+            .await
+    }
+
+    /// Sends the updates from changes that this session has just fetched.
+    async fn report_current(
+        &mut self,
+        changes: &MailboxChanges,
+        expunges: Expunges,
+    ) -> Result<Arc<Mailbox>, Failure> {
+        let selected = self.selected()?;
         check_identity(selected, &changes.mailbox)?;
-        let update = MailboxUpdate::from_changes(selected, &changes);
+        let update = MailboxUpdate::from_changes(selected, changes);
         self.report_updates(update, expunges).await
     }
 
@@ -163,7 +219,16 @@ impl Connection {
         let (store, mailbox) = (self.store()?, self.selected()?.mailbox);
         let services = Arc::clone(&self.services);
         let refreshed = self.in_progress(services.views.refresh(&store, mailbox)).await?;
-        let (snapshot, selected) = (refreshed.map_err(lost_mailbox)?, self.selected()?);
+        self.report_snapshot(refreshed.map_err(lost_mailbox)?, expunges)
+            .await
+    }
+
+    async fn report_snapshot(
+        &mut self,
+        snapshot: Arc<Snapshot>,
+        expunges: Expunges,
+    ) -> Result<Arc<Snapshot>, Failure> {
+        let selected = self.selected()?;
         check_identity(selected, snapshot.mailbox())?;
         let update = MailboxUpdate::from_snapshot(selected, &snapshot);
         self.report_updates(update, expunges).await?;

@@ -2,35 +2,47 @@
 //!
 //! All accounts are created before any mail is restored. From then on incoming mail for them is deferred instead of
 //! bounced, and every grantee exists. Removed accounts are created last, when it is known which domains the backup has.
+//! The other nodes take [shares](super::spread) of the work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use account_store::tables;
-use backup::{Coverage, Damage, GroupState};
+use backup::{Damage, GroupState};
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::{Account, Restoration};
 use mailstore::address::Address;
 use mailstore::domain::{Domain, DomainName};
+use mailstore::ports::backup::{RestoreInventory, RestoreStage};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 use parking_lot::Mutex;
 
 use super::removed::{is_former, purge_time};
+use super::spread::Spread;
 use super::successor::{Successors, is_served};
 use super::target::Target;
-use super::{Restorer, Saved};
+use super::{Outlook, Restorer, Saved};
 use crate::error::store_error;
 use crate::identity::{continues, only_shares_id};
 
 /// A pass over all accounts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Pass {
+pub(super) enum Pass {
     /// Takes the inventory, and creates each account that is not removed.
     Accounts,
     /// Creates the removed accounts.
     RemovedAccounts,
     /// Restores each account's content. Failures of the earlier passes are retried and reported.
     Mail,
+}
+
+impl From<RestoreStage> for Pass {
+    fn from(stage: RestoreStage) -> Self {
+        match stage {
+            RestoreStage::Accounts => Self::Accounts,
+            RestoreStage::Mail => Self::Mail,
+        }
+    }
 }
 
 impl Pass {
@@ -44,28 +56,21 @@ impl Pass {
 }
 
 /// A group in the backup.
-struct SavedGroup<'a> {
+pub(super) struct SavedGroup<'a> {
     /// Its state at the requested time.
-    then: GroupState,
+    pub(super) then: GroupState,
     /// Its newest state, if an earlier time was requested.
-    latest: Option<GroupState>,
+    pub(super) latest: Option<GroupState>,
     /// Mail that a lost last run or log file named, and whose accounts are unknown.
-    unrecorded: Vec<Damage>,
-    successors: &'a Successors,
-    inventory: &'a Mutex<Inventory>,
-}
-
-/// What the first pass finds in the backup.
-#[derive(Default)]
-struct Inventory {
-    /// The domains that have settings, or an account that is not removed. Of the others, the backup does not tell whether they exist.
-    domains: BTreeSet<DomainName>,
-    removed: BTreeSet<AccountId>,
+    pub(super) unrecorded: &'a [Damage],
+    /// The accounts that earlier restores have given a new ID.
+    pub(super) successors: &'a Successors,
+    pub(super) inventory: &'a Mutex<RestoreInventory>,
 }
 
 impl Restorer {
     /// Restores all missing accounts. Damage does not stop the rest from being restored.
-    pub(super) async fn restore_missing(&self) -> Result<(), StoreError> {
+    pub(super) async fn restore_missing(&self, outlook: &Outlook) -> Result<(), StoreError> {
         let last_group = self.service.last_group(&self.repository);
         let coverage = self.repository.coverage(self.at, last_group).await;
         let coverage = coverage.map_err(store_error)?;
@@ -79,50 +84,34 @@ impl Restorer {
             unattributed.fail(damage.to_string());
         }
         let domains = self.saved_domains(&coverage.groups).await?;
-        let inventory = &Mutex::new(Inventory {
+        let inventory = RestoreInventory {
             domains: domains.iter().map(|domain| domain.name.clone()).collect(),
-            ..Inventory::default()
-        });
+            ..RestoreInventory::default()
+        };
         if !self.request.is_dry_run {
             self.restore_domains(domains, &mut unattributed).await?;
         }
-        let (successors, mut tokens, mut is_saved) = (&self.successors().await?, BTreeSet::new(), false);
-        for pass in [Pass::Accounts, Pass::RemovedAccounts, Pass::Mail] {
-            if pass == Pass::RemovedAccounts
-                && (self.request.is_dry_run || inventory.lock().removed.is_empty())
-            {
-                continue;
-            }
-            for id in &coverage.groups {
-                let group = match self.saved_group(*id, pass).await {
-                    Ok(Some((then, latest))) => SavedGroup {
-                        then,
-                        latest,
-                        unrecorded: unrecorded.get(id).cloned().unwrap_or_default(),
-                        successors,
-                        inventory,
-                    },
-                    Ok(None) => continue,
-                    Err(error) if error.is_loss() => {
-                        unattributed.fail(format!("group {}: {error}", id.0));
-                        continue;
-                    }
-                    Err(error) => return Err(store_error(error)),
-                };
-                tokens.extend(group.then.api_token_names().iter().cloned());
-                let mut accounts = current_accounts(&coverage, *id, &group.then);
-                accounts.retain(|id| pass != Pass::RemovedAccounts || inventory.lock().removed.contains(id));
-                is_saved |= !accounts.is_empty();
-                let accounts = stream::iter(accounts).map(Ok);
-                accounts
-                    .try_for_each_concurrent(pass.concurrency(), |id| self.visit(&group, id, pass))
-                    .await?;
-            }
+        let spread = Spread {
+            restorer: self,
+            coverage: &coverage,
+            unrecorded,
+            successors: self.successors(|current, saved| current != saved).await?,
+            inventory: Mutex::new(inventory),
+            report: Mutex::new(unattributed),
+        };
+        outlook.begin(RestoreStage::Accounts, coverage.accounts, 0);
+        spread.run(RestoreStage::Accounts).await?;
+        if !self.request.is_dry_run {
+            spread.create_removed_accounts().await?;
         }
-        if !is_saved && !unattributed.has_failures() {
+        let found = spread.inventory.lock().clone();
+        outlook.begin(RestoreStage::Mail, found.missing_accounts, found.messages);
+        spread.run(RestoreStage::Mail).await?;
+        let (mut unattributed, found) = (spread.report.into_inner(), spread.inventory.into_inner());
+        if !found.has_accounts && !unattributed.has_failures() {
             return Err(Rejection::NoSuchAccount.into());
         }
-        self.note_missing_tokens(tokens, &mut unattributed)?;
+        self.note_missing_tokens(found.tokens, &mut unattributed)?;
         match unattributed.has_failures() || unattributed.has_notes() {
             true => unattributed.finish(None).await,
             false => Ok(()),
@@ -160,7 +149,7 @@ impl Restorer {
     }
 
     /// Returns a group at the requested time, and at the end if the pass needs that.
-    async fn saved_group(
+    pub(super) async fn saved_group(
         &self,
         group: GroupId,
         pass: Pass,
@@ -174,6 +163,26 @@ impl Restorer {
             None => None,
         };
         Ok(Some((then, latest)))
+    }
+
+    /// Runs a pass on the selected accounts of a group.
+    pub(super) async fn visit_group(
+        &self,
+        group: &SavedGroup<'_>,
+        pass: Pass,
+        is_selected: impl Fn(AccountId) -> bool,
+    ) -> Result<(), StoreError> {
+        let mut accounts = group.then.accounts();
+        accounts.retain(|id| is_selected(*id));
+        group.inventory.lock().merge(RestoreInventory {
+            has_accounts: !accounts.is_empty(),
+            tokens: group.then.api_token_names().iter().cloned().collect(),
+            ..RestoreInventory::default()
+        });
+        let accounts = stream::iter(accounts).map(Ok);
+        accounts
+            .try_for_each_concurrent(pass.concurrency(), |id| self.visit(group, id, pass))
+            .await
     }
 
     /// Runs a pass on one account and reports the outcome.
@@ -223,7 +232,10 @@ impl Restorer {
         (target.step.address, target.step.as_of) = (Some(account.address.clone()), state.as_of);
         let purge_after = purge_time(account);
         if pass == Pass::Accounts {
-            group.inventory.lock().add(account);
+            group.record(account);
+            if self.request.is_dry_run {
+                group.count_missing(account);
+            }
             if purge_after.is_some() || self.request.is_dry_run {
                 return Ok(false);
             }
@@ -258,6 +270,9 @@ impl Restorer {
             Some(_) => return Ok(false),
             None => self.create_account(saved, &account.address).await?,
         };
+        if pass != Pass::Mail {
+            group.count_missing(account);
+        }
         match (pass, existing) {
             (Pass::Mail, existing) => self.restore(target, saved, existing.as_ref(), wanted).await?,
             (_, Some(existing)) if existing.is_being_restored() && is_served(&existing) => {
@@ -289,7 +304,11 @@ impl Restorer {
             },
             // Its creation was interrupted before it got the address.
             Some(same) if same.is_being_restored() && is_served(&same) => None,
-            Some(_) | None => group.successors.get(&saved.id).cloned(),
+            Some(same) => match self.earlier_restore(&same, saved.id) {
+                Some(earlier) => Some((same.address, earlier)),
+                None => group.successors.get(&saved.id).cloned(),
+            },
+            None => group.successors.get(&saved.id).cloned(),
         };
         if let Some(successor) = &successor {
             report_successor(target, saved, successor);
@@ -312,12 +331,19 @@ impl Restorer {
     }
 }
 
-impl Inventory {
-    fn add(&mut self, account: &Account) {
+impl SavedGroup<'_> {
+    fn record(&self, account: &Account) {
+        let mut inventory = self.inventory.lock();
         match is_served(account) {
-            true => self.domains.extend(DomainName::of(&account.address)),
-            false => self.removed.extend([account.id]),
+            true => inventory.domains.extend(DomainName::of(&account.address)),
+            false => inventory.removed.extend([account.id]),
         }
+    }
+
+    fn count_missing(&self, account: &Account) {
+        let mut inventory = self.inventory.lock();
+        inventory.missing_accounts += 1;
+        inventory.messages += account.usage.messages;
     }
 }
 
@@ -336,11 +362,4 @@ fn report_successor(target: &mut Target, saved: &Account, (current, restoration)
             "restored in part, and now named {current}; to complete it, use `{id} --to {current}` instead of --all"
         ));
     }
-}
-
-/// Returns the accounts of a group, without those of which another group has a newer state.
-fn current_accounts(coverage: &Coverage, group: GroupId, state: &GroupState) -> Vec<AccountId> {
-    let mut accounts = state.accounts();
-    accounts.retain(|account| !coverage.is_superseded(group, *account));
-    accounts
 }

@@ -57,10 +57,10 @@ impl<'a> RestoreLease<'a> {
         Ok(lease)
     }
 
-    /// Runs `work`, then releases the lease. Cancels `work` if the lease cannot be renewed.
+    /// Runs `work`, then releases the lease, unless `work` returns that it has done so. Cancels `work` if the lease cannot be renewed.
     pub(super) async fn hold(
         mut self,
-        work: impl Future<Output = Result<(), StoreError>>,
+        work: impl Future<Output = Result<bool, StoreError>>,
     ) -> Result<(), StoreError> {
         // A restore can be cancelled at any point, and repeating it resumes it.
         let outcome = tokio::select! {
@@ -68,10 +68,12 @@ impl<'a> RestoreLease<'a> {
             error = self.renew_until_lost() => return Err(error),
             outcome = work => outcome,
         };
-        if let Err(error) = self.write(Timestamp(0), true).await {
+        if outcome != Ok(true)
+            && let Err(error) = self.write(Timestamp(0), true).await
+        {
             tracing::debug!(account = %self.account, %error, "failed to release the restore lease; it will expire");
         }
-        outcome
+        outcome.map(drop)
     }
 
     async fn renew_until_lost(&mut self) -> StoreError {

@@ -16,11 +16,12 @@ const MAILBOXES_PER_ENTRY: usize = 200;
 
 impl Restorer {
     /// Creates the mailboxes that keep their UIDVALIDITY under their saved IDs. All others get IDs that no client has seen.
-    pub(super) async fn restore_mailbox_ids(
+    /// The same entries complete the mailboxes without messages, which are then removed from `wanted`.
+    pub(super) async fn create_mailboxes(
         &self,
-        target: &Target,
+        target: &mut Target,
         saved: Saved<'_>,
-        wanted: &[WantedMailbox],
+        wanted: &mut Vec<WantedMailbox>,
     ) -> Result<(), StoreError> {
         let store = &self.service.backups.store;
         let last = match saved.known {
@@ -31,7 +32,7 @@ impl Restorer {
         let mut kept = Vec::new();
         for WantedMailbox {
             mailbox, messages, ..
-        } in wanted
+        } in &*wanted
         {
             if numbers(mailbox, &uids_of(messages), saved.known, store.steady_now())?.uid_validity
                 == mailbox.uid_validity
@@ -41,18 +42,37 @@ impl Restorer {
         }
         kept.sort_by_key(|(_, name)| name.as_str().len());
         let next = Leap::since(last.as_of, store.steady_now()).mailbox_id(read::next_mailbox_id(&last.rows)?);
-        // The first entry is needed even without a mailbox.
-        for mailboxes in kept
-            .chunks(MAILBOXES_PER_ENTRY)
-            .chain(kept.is_empty().then_some(&[][..]))
-        {
+        let mut empty = Vec::new();
+        for mailbox in wanted.iter().filter(|wanted| wanted.messages.is_empty()) {
+            empty.push(self.recreated(target, saved, mailbox)?);
+        }
+        let restore = |mailboxes: &[_], empty: &[_]| {
+            let (mailboxes, empty) = (mailboxes.to_vec(), empty.to_vec());
             let command = NumberingCommand::RestoreIds {
                 next,
-                mailboxes: mailboxes.to_vec(),
+                mailboxes,
+                empty,
             };
             self.change(target, Command::Account(AccountCommand::Numbering(command)))
-                .await?;
+        };
+        // No mailbox is imported before all have their IDs. One entry is needed even without any mailbox.
+        let mut ids = kept.chunks(MAILBOXES_PER_ENTRY);
+        let mut last_ids = ids.next_back().unwrap_or_default();
+        for mailboxes in ids {
+            restore(mailboxes, &[]).await?;
         }
+        for mailboxes in empty
+            .chunks(MAILBOXES_PER_ENTRY)
+            .chain(empty.is_empty().then_some(&[][..]))
+        {
+            match restore(last_ids, mailboxes).await {
+                // One by one, the mailbox that is at fault is reported.
+                Err(StoreError::Rejected(_)) if !mailboxes.is_empty() => return restore(last_ids, &[]).await,
+                outcome => outcome?,
+            }
+            last_ids = &[];
+        }
+        wanted.retain(|wanted| !wanted.messages.is_empty());
         Ok(())
     }
 }

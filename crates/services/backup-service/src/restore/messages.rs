@@ -68,36 +68,18 @@ impl Restorer {
         saved: Saved<'_>,
         wanted: WantedMailbox,
     ) -> Result<(), StoreError> {
+        let finished = self.recreated(target, saved, &wanted)?;
         let WantedMailbox {
             mailbox,
-            is_subscribed,
             mut messages,
+            ..
         } = wanted;
-        let mut numbers = numbers(
-            &mailbox,
-            &uids_of(&messages),
-            saved.known,
-            self.service.backups.store.steady_now(),
-        )?;
-        // Keep the UIDVALIDITY that an earlier attempt chose.
-        let begun = read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?;
-        if let Some(begun) = begun.as_ref().filter(|begun| begun.uid_next != Some(Uid::MIN)) {
-            numbers.uid_validity = begun.uid_validity;
-        }
-        if numbers.uid_validity != mailbox.uid_validity {
-            target.note("some mailboxes have a new UIDVALIDITY, since clients may have seen a later state; they resynchronize");
-        }
-        let imported = |highest_modseq| ImportedMailbox {
-            name: mailbox.name.clone(),
-            special_use: mailbox.special_use,
-            subscribed: is_subscribed,
-            uid_validity: Some(numbers.uid_validity),
-            uid_next: numbers.uid_next,
-            highest_modseq,
+        let unfinished = ImportedMailbox {
+            highest_modseq: ModSeq::ZERO,
+            ..finished.clone()
         };
-        let into = self
-            .import_mailbox(&target.selector(), imported(ModSeq::ZERO))
-            .await?;
+        let into = self.import_mailbox(&target.selector(), unfinished).await?;
+        let begun = read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?;
         let (all, before) = (messages.len(), restored_before(target, begun.as_ref())?);
         messages.retain(|(record, _)| !before.contains(record.uid));
         target.count_present(all - messages.len());
@@ -117,9 +99,34 @@ impl Restorer {
             batches_at_once: BATCHES_AT_ONCE,
         };
         self.restore_messages(target, saved, transfer, numbered).await?;
-        self.import_mailbox(&target.selector(), imported(numbers.highest_modseq))
-            .await
-            .map(drop)
+        self.import_mailbox(&target.selector(), finished).await.map(drop)
+    }
+
+    /// Returns the properties that a recreated mailbox has once its messages are stored.
+    pub(super) fn recreated(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        wanted: &WantedMailbox,
+    ) -> Result<ImportedMailbox, StoreError> {
+        let (mailbox, now) = (&wanted.mailbox, self.service.backups.store.steady_now());
+        let mut numbers = numbers(mailbox, &uids_of(&wanted.messages), saved.known, now)?;
+        // Keep the UIDVALIDITY that an earlier attempt chose.
+        let begun = read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?;
+        if let Some(begun) = begun.filter(|begun| begun.uid_next != Some(Uid::MIN)) {
+            numbers.uid_validity = begun.uid_validity;
+        }
+        if numbers.uid_validity != mailbox.uid_validity {
+            target.note("some mailboxes have a new UIDVALIDITY, since clients may have seen a later state; they resynchronize");
+        }
+        Ok(ImportedMailbox {
+            name: mailbox.name.clone(),
+            special_use: mailbox.special_use,
+            subscribed: wanted.is_subscribed,
+            uid_validity: Some(numbers.uid_validity),
+            uid_next: numbers.uid_next,
+            highest_modseq: numbers.highest_modseq,
+        })
     }
 
     /// Adds messages to an account that is in use, under new UIDs.

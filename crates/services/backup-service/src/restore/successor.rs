@@ -39,13 +39,19 @@ impl Restorer {
     }
 
     /// Lists all accounts, because only an address or an ID leads to one, and a successor may have neither of the saved one.
-    pub(super) async fn successors(&self) -> Result<Successors, StoreError> {
+    /// Only those that `is_wanted` selects by their current and their saved ID are returned.
+    pub(super) async fn successors(
+        &self,
+        is_wanted: impl Fn(AccountId, AccountId) -> bool,
+    ) -> Result<Successors, StoreError> {
         let accounts = self.service.router.accounts_and_teams();
         let successors = accounts.try_filter_map(|info| {
             let restoration = self.restoration_from_backup(&info.account);
             let successor = restoration
                 .and_then(|restoration| Some((restoration.of?, (info.account.address, restoration))));
-            std::future::ready(Ok(successor))
+            std::future::ready(Ok(
+                successor.filter(|(saved, _)| is_wanted(info.account.id, *saved))
+            ))
         });
         successors.try_collect().await
     }
@@ -53,7 +59,7 @@ impl Restorer {
     /// Refuses to create an account that an earlier restore has created, since its old password would work again.
     pub(super) async fn check_not_restored(&self, saved: &Account) -> Result<(), StoreError> {
         let (id, address) = (saved.id, &saved.address);
-        match self.successors().await?.get(&id) {
+        match self.successors(|_, saved| saved == id).await?.get(&id) {
             Some((current, _)) if current != address => Err(ambiguous(&format!(
                 "account {id} is already restored, and now named {current}; add `--to {current}`, or `--to {address}` for a \
                  second account"

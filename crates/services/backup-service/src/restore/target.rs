@@ -43,6 +43,8 @@ pub(super) struct Target {
     pub(super) is_outdated: bool,
     /// Whether something is left out that repeating the restore may add.
     pub(super) is_partial: bool,
+    /// Whether its last entry has also released the lease.
+    pub(super) has_ended_lease: bool,
     /// The counts so far. Failures and notes are sent with the last step only.
     pub(super) step: RestoreProgress,
     failures: Vec<String>,
@@ -66,6 +68,7 @@ impl Target {
             elsewhere: None,
             is_outdated: false,
             is_partial: false,
+            has_ended_lease: false,
             step: RestoreProgress {
                 address,
                 as_of,

@@ -102,7 +102,7 @@ fn uids_after(uids: &UidSet, last: Uid) -> UidSet {
     })
 }
 
-fn without_summary(record: MessageRecord) -> FetchedMessage {
+pub(super) fn without_summary(record: MessageRecord) -> FetchedMessage {
     FetchedMessage {
         record,
         summary: None,

@@ -14,10 +14,11 @@ use mailstore::query::{ContentChunk, ContentRange, ContentTicket, TicketMessage}
 use mailstore::{AccountId, BlobId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
 
-/// Size of one content chunk, and the approximate size of one read.
+/// Size of one content chunk.
 const CHUNK_BYTES: u32 = 64 * 1024;
-/// Number of portions of about one chunk that are read concurrently, so that the next is ready when the last has been
-/// sent.
+/// About this much is read at once: a visit to another thread costs nearly as much as reading a chunk.
+const PORTION_BYTES: u32 = 4 * CHUNK_BYTES;
+/// Number of portions that are read concurrently, so that the next is ready when the last has been sent.
 const CONCURRENT_PORTIONS: usize = 2;
 
 /// The location of a mailbox.
@@ -105,6 +106,53 @@ pub(super) fn content_of(
     Ok(read_all(store, owner, located, policy))
 }
 
+/// Reads a few ranges in one go, up to the first that this replica cannot read. Chunks may be packed.
+pub(super) async fn local_content(
+    store: &AccountStore,
+    group: GroupId,
+    ranges: Vec<(MessageRecord, ContentRange)>,
+) -> Vec<ContentChunk> {
+    if ranges.is_empty() {
+        return Vec::new();
+    }
+    let located = ranges
+        .into_iter()
+        .zip(0_u32..)
+        .map(|((record, range), index)| LocatedRange {
+            index,
+            message: Some(TicketMessage::of(&record)),
+            range,
+        });
+    let (located, reader) = (located.collect(), store.clone());
+    let effort = effort_of(&located);
+    let policy = Policy {
+        on_missing: OnMissing::Report,
+        accepts_packed: true,
+    };
+    let parts: Vec<Part> = Portions(located).flatten().collect();
+    let read = store
+        .content_pool()
+        .run_as(effort, move || read_some(&reader, group, &parts, policy).0);
+    let mut chunks = read.await.unwrap_or_default();
+    // A failure within a message would cost the client its connection.
+    chunks.truncate(
+        chunks
+            .iter()
+            .rposition(|chunk| chunk.last)
+            .map_or(0, |last| last + 1),
+    );
+    chunks
+}
+
+/// A single chunk is too short to be worth reading concurrently with other work.
+fn effort_of(located: &VecDeque<LocatedRange>) -> CallCost {
+    let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
+    match total_bytes <= u64::from(CHUNK_BYTES) {
+        true => CallCost::Short,
+        false => CallCost::Long,
+    }
+}
+
 async fn records(
     store: &AccountStore,
     location: MailboxScope,
@@ -138,12 +186,7 @@ fn read_all(
     located: VecDeque<LocatedRange>,
     policy: Policy,
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
-    // A single read is too short to be worth running concurrently with other work.
-    let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
-    let effort = match total_bytes <= u64::from(CHUNK_BYTES) {
-        true => CallCost::Short,
-        false => CallCost::Long,
-    };
+    let effort = effort_of(&located);
     let portions = futures::stream::iter(Portions(located));
     let (first_store, how) = (store.clone(), (policy, effort));
     let ahead = portions.map(move |portion| {
@@ -175,7 +218,7 @@ fn read_all(
     until_error.boxed()
 }
 
-/// Splits ranges into portions of about one chunk: part of a large range, or several small ones.
+/// Splits ranges into portions: part of a large range, or several small ones.
 struct Portions(VecDeque<LocatedRange>);
 
 impl Iterator for Portions {
@@ -183,7 +226,7 @@ impl Iterator for Portions {
 
     fn next(&mut self) -> Option<Vec<Part>> {
         let mut portion = Vec::new();
-        let mut capacity = CHUNK_BYTES;
+        let mut capacity = PORTION_BYTES;
         while capacity > 0
             && let Some(next) = self.0.front_mut()
         {
@@ -364,17 +407,18 @@ mod tests {
         const CHUNK: u32 = CHUNK_BYTES;
         let all = (0, u32::MAX);
         check(&[], &[]);
+        let whole_chunks = [0, 1, 2, 3].map(|number| (0, number * CHUNK, CHUNK, false));
         check(
             &[
-                located(0, Some(CHUNK + 5), all),
+                located(0, Some(PORTION_BYTES + 5), all),
                 located(1, Some(7), all),
                 located(2, None, all),
                 located(3, Some(CHUNK), (1, 9)),
             ],
             &[
-                &[(0, 0, CHUNK, false)],
+                &whole_chunks,
                 &[
-                    (0, CHUNK, 5, true),
+                    (0, PORTION_BYTES, 5, true),
                     (1, 0, 7, true),
                     (2, 0, 0, true),
                     (3, 1, 9, true),

@@ -1,5 +1,6 @@
 //! Restores from a backup in a temporary directory.
 
+mod cost;
 mod domains;
 mod history;
 mod identity;

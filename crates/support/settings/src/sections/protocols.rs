@@ -55,8 +55,9 @@ section! {
         /// Whether local clients, such as a webmail server, may log in over loopback without TLS. All others must start
         /// TLS first (RFC 3501 §6.2.3). Also applies to POP3, ManageSieve and `listen.sasl`.
         plaintext_on_loopback: bool = "false";
-        /// Time for which the flags of an idle session's mailbox stay cached in memory.
-        idle_view_ttl: Duration = "10s" in "0" to "1d";
+        /// Time for which the flags of an idle session's mailbox stay cached in memory, unless `limits.view_messages_max` is
+        /// reached first.
+        idle_view_ttl: Duration = "1h" in "0" to "1d";
     }
 }
 

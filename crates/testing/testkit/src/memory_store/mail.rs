@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::command::{Command, MailboxCommand, MessageCommand};
 use mailstore::event::Event;
@@ -22,6 +22,7 @@ use mailstore::query::{
 };
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::small_read::{FoundMessages, SmallRead, SmallResponse};
 use mailstore::urlauth::{AccessKey, AccessKeyChange, UrlAuth, UrlAuthAudience, UrlAuthMessage};
 use mailstore::virtual_mailbox::{RefreshKind, RefreshOptions};
 use mailstore::{BlobId, MailboxId, ModSeq, Rejection, Reply, RequestId, StoreError, UidSet};
@@ -218,6 +219,46 @@ impl Mail for MemoryStore {
         };
         self.record_open(caller, &changes.mailbox, kind);
         Ok(changes)
+    }
+
+    /// Serves only FETCH, and only with its first message, so that tests also see what follows an incomplete response.
+    async fn small_read(
+        &self,
+        caller: &Caller,
+        read: &SmallRead,
+    ) -> Result<Option<SmallResponse>, StoreError> {
+        let wanted = &read.messages;
+        let Some(uid) = wanted.uids.first() else {
+            return Ok(None);
+        };
+        let changes = self.changes(caller, &read.mailbox, read.since).await?;
+        let (mailbox, answered) = (changes.mailbox.id, UidSet::range(uid, uid));
+        let batches = self
+            .messages(caller, mailbox, answered.clone(), wanted.parts)
+            .await?;
+        let batch = batches.try_concat().await?;
+        let range = ContentRange {
+            uid,
+            offset: wanted.offset,
+            length: wanted.length,
+        };
+        let mut content = Vec::new();
+        if batch
+            .first()
+            .is_some_and(|message| message.record.size < wanted.content_bytes_max)
+        {
+            let chunks = self.content(caller, mailbox, vec![range]).await?;
+            content = chunks.try_collect().await.unwrap_or_default();
+        }
+        Ok(Some(SmallResponse {
+            changes: Some(changes),
+            summary: None,
+            messages: FoundMessages {
+                answered,
+                batch,
+                content,
+            },
+        }))
     }
 
     async fn messages(

@@ -107,6 +107,12 @@ fn restore_step() -> RestoreProgress {
         skipped: 6,
         refused: 7,
         notes: vec!["new UIDVALIDITY".to_owned()],
+        outlook: Some(mailstore::ports::backup::RestoreOutlook {
+            stage: mailstore::ports::backup::RestoreStage::Mail,
+            done: 8,
+            total: 9,
+            remaining: Some(std::time::Duration::from_secs(10)),
+        }),
     }
 }
 

@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::channel::mpsc;
 use futures::stream::{BoxStream, SelectAll, once};
 use futures::{FutureExt, Stream, StreamExt};
 use mailstore::event::Event;
 use mailstore::ids::MailboxId;
-use mailstore::ports::{Caller, SessionNotice, StorageNode};
-use mailstore::{StoreError, codec};
+use mailstore::ports::{Caller, LoginRequest, SaslExchange, SessionNotice, StorageNode};
+use mailstore::{AccountId, StoreError, codec};
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::login;
 use crate::call::{CallError, Context, Service, Streamed};
 use crate::generated::node::subscribe_request::Step as RequestStep;
 use crate::generated::node::subscribe_response::Step as ResponseStep;
@@ -53,6 +55,14 @@ pub(super) trait Source: Send + Sync + 'static {
     ) -> Result<BoxStream<'static, Event>, StoreError>;
 
     async fn notices(&self, caller: &Caller) -> Result<BoxStream<'static, SessionNotice>, StoreError>;
+
+    async fn resume_login(
+        &self,
+        account: AccountId,
+        request: LoginRequest,
+    ) -> Result<Box<dyn SaslExchange>, StoreError>;
+
+    async fn end_session(&self, caller: &Caller) -> Result<(), StoreError>;
 }
 
 struct NodeSource(Arc<dyn StorageNode>);
@@ -70,6 +80,18 @@ impl Source for NodeSource {
     async fn notices(&self, caller: &Caller) -> Result<BoxStream<'static, SessionNotice>, StoreError> {
         self.0.notices(caller).await
     }
+
+    async fn resume_login(
+        &self,
+        account: AccountId,
+        request: LoginRequest,
+    ) -> Result<Box<dyn SaslExchange>, StoreError> {
+        self.0.resume_login(account, request).await
+    }
+
+    async fn end_session(&self, caller: &Caller) -> Result<(), StoreError> {
+        self.0.end_session(caller).await
+    }
 }
 
 /// The next request from the client or response to send.
@@ -85,8 +107,14 @@ pub(super) struct SubscriptionService {
     presenter: Arc<str>,
     /// The request stream, and one stream per subscription.
     streams: SelectAll<BoxStream<'static, Next>>,
-    /// Dropped to end a subscription.
-    open: HashMap<u64, oneshot::Sender<()>>,
+    open: HashMap<u64, Open>,
+}
+
+/// A subscription, which ends when this is dropped.
+struct Open {
+    _end: oneshot::Sender<()>,
+    /// Where the client's messages go, if it is a login.
+    messages: Option<mpsc::Sender<Bytes>>,
 }
 
 impl SubscriptionService {
@@ -138,9 +166,26 @@ impl SubscriptionService {
     /// Starts or ends a subscription. Returns an immediate response, if any.
     fn handle(&mut self, request: SubscribeRequest) -> Result<Option<SubscribeResponse>, Status> {
         let (number, node) = (request.subscription, Arc::clone(&self.node));
+        let mut messages = None;
         let items = match request.step {
+            Some(RequestStep::SaslMessage(message)) => return Ok(self.relay(number, message)),
+            Some(RequestStep::Login(start)) => {
+                // Each sender has one slot.
+                let (sender, receiver) = mpsc::channel(0);
+                messages = Some(sender);
+                login::serve(node, Arc::clone(&self.presenter), start, receiver).boxed()
+            }
             Some(RequestStep::End(_)) => {
                 self.open.remove(&number);
+                return Ok(None);
+            }
+            Some(RequestStep::LogOut(request)) => {
+                self.open.remove(&number);
+                let caller = self.caller(request.caller)?;
+                let ended = once(async move { node.end_session(&caller).await });
+                // Nobody waits for the result. A session that this fails for is unregistered nonetheless.
+                self.streams
+                    .push(ended.filter_map(|_| std::future::ready(None)).boxed());
                 return Ok(None);
             }
             Some(RequestStep::Watch(watch)) => {
@@ -167,14 +212,24 @@ impl SubscriptionService {
         if self.open.len() >= SUBSCRIPTIONS_MAX {
             return Ok(Some(end(number, Some(&StoreError::Overloaded))));
         }
-        let (open, ended) = oneshot::channel();
-        if self.open.insert(number, open).is_some() {
+        let (end, ended) = oneshot::channel();
+        if self.open.insert(number, Open { _end: end, messages }).is_some() {
             return Err(Status::invalid_argument("subscription started twice"));
         }
         let outgoing = once(items).flat_map(move |items| subscription_responses(number, items));
         self.streams
             .push(outgoing.map(Next::Response).take_until(ended).boxed());
         Ok(None)
+    }
+
+    /// Passes a message to a login. One that is not its turn ends the subscription.
+    fn relay(&mut self, number: u64, message: Bytes) -> Option<SubscribeResponse> {
+        let messages = self.open.get_mut(&number)?.messages.as_mut();
+        if messages.is_some_and(|messages| messages.try_send(message).is_ok()) {
+            return None;
+        }
+        self.open.remove(&number);
+        Some(end(number, None))
     }
 
     fn caller(&self, sent: Option<proto::Caller>) -> Result<Caller, CallError> {

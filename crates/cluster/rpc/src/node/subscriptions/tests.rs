@@ -6,16 +6,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use mailstore::address::Address;
 use mailstore::event::Event;
 use mailstore::ids::{MailboxId, ModSeq};
-use mailstore::ports::{Caller, SessionNotice};
-use mailstore::{AccountId, SessionId, StoreError, codec};
+use mailstore::ports::{
+    Caller, ChannelBinding, Login, LoginRequest, SaslExchange, SaslOutcome, SessionNotice,
+};
+use mailstore::{AccountId, Rejection, SessionId, StoreError, codec};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::server::{Source, SubscriptionService};
-use super::{Incoming, Outgoing, Overflow, Subscriptions};
+use super::{Call, Incoming, Outgoing, Overflow, Subscriptions};
 use crate::generated::node::subscribe_request::Step;
 use crate::generated::node::{CallerRequest, WatchRequest};
 use crate::node::Claim;
@@ -28,6 +31,7 @@ const ACCOUNT: AccountId = AccountId([1; 16]);
 struct FakeNode {
     watches: Mutex<Vec<(Option<MailboxId>, mpsc::Sender<Event>)>>,
     sessions: Mutex<Vec<mpsc::Sender<SessionNotice>>>,
+    ended: Mutex<Vec<Caller>>,
 }
 
 impl FakeNode {
@@ -68,6 +72,48 @@ impl Source for FakeNode {
         self.sessions.lock().push(sender);
         Ok(ReceiverStream::new(notices).boxed())
     }
+
+    async fn resume_login(
+        &self,
+        account: AccountId,
+        request: LoginRequest,
+    ) -> Result<Box<dyn SaslExchange>, StoreError> {
+        match account == ACCOUNT {
+            true => Ok(Box::new(FakeExchange(request.proxy))),
+            false => Err(Rejection::NoSuchAccount.into()),
+        }
+    }
+
+    async fn end_session(&self, caller: &Caller) -> Result<(), StoreError> {
+        self.ended.lock().push(caller.clone());
+        Ok(())
+    }
+}
+
+/// Succeeds on "right", fails on "busy", and otherwise repeats the message as a challenge.
+struct FakeExchange(Arc<str>);
+
+#[async_trait]
+impl SaslExchange for FakeExchange {
+    async fn respond(&mut self, message: bytes::Bytes) -> Result<SaslOutcome, StoreError> {
+        let login = Login {
+            account: ACCOUNT,
+            address: Address::parse("anna@example.org").expect("an address"),
+            session: SessionId([2; 16]),
+            token: "token".into(),
+            proxy: Arc::clone(&self.0),
+            master: None,
+            backend: None,
+        };
+        match &message[..] {
+            b"right" => Ok(SaslOutcome::Success {
+                login,
+                additional: None,
+            }),
+            b"busy" => Err(StoreError::Overloaded),
+            _ => Ok(SaslOutcome::Challenge(message)),
+        }
+    }
 }
 
 /// Client and node, and the number of streams opened between them.
@@ -86,6 +132,28 @@ impl Pair {
         step: Step,
         overflow: Overflow,
     ) -> Result<BoxStream<'static, bytes::Bytes>, StoreError> {
+        self.client.subscribe(step, overflow, self.call()).await
+    }
+
+    async fn log_in(&self, account: AccountId) -> Result<Box<dyn SaslExchange>, StoreError> {
+        let request = LoginRequest {
+            user: "anna@example.org".to_owned(),
+            mechanism: "PLAIN".to_owned(),
+            protocol: "imap",
+            peer: std::net::Ipv4Addr::LOCALHOST.into(),
+            peer_is_shared: false,
+            secure: true,
+            binding: ChannelBinding::default(),
+            proxy: "whatever the client says".into(),
+            certificate: None,
+            handoff_token: None,
+            supports_passthrough: false,
+            default_backend: None,
+        };
+        self.client.log_in(account, request, self.call()).await
+    }
+
+    fn call(&self) -> Call {
         let (node, streams) = (Arc::clone(&self.node), Arc::clone(&self.streams));
         let breaker = Arc::clone(&self.breaker);
         let call = move |requests: Outgoing| {
@@ -97,7 +165,7 @@ impl Pair {
             let incoming = Incoming::new(responses.take_until(broken.boxed()));
             async move { Ok(incoming) }.boxed()
         };
-        self.client.subscribe(step, overflow, Box::new(call)).await
+        Box::new(call)
     }
 
     async fn watch(&self, account: AccountId) -> Result<BoxStream<'static, Event>, StoreError> {
@@ -232,4 +300,53 @@ async fn slow_account_watcher_gets_refresh_hint() {
         .await
         .map(|item| codec::decode_event(item).expect("an event"));
     assert_eq!(next, Some(changed(201)));
+}
+
+#[tokio::test]
+async fn login_goes_on_with_notices_and_ends_the_session() {
+    let pair = Pair::default();
+    let mut exchange = pair.log_in(ACCOUNT).await.expect("an exchange");
+    assert_eq!(
+        exchange.respond("first".into()).await,
+        Ok(SaslOutcome::Challenge("first".into()))
+    );
+    assert!(exchange.take_subscription().is_none());
+    let Ok(SaslOutcome::Success { login, .. }) = exchange.respond("right".into()).await else {
+        panic!("the login failed");
+    };
+    assert_eq!(&*login.proxy, "proxy-1");
+    let mut notices = exchange.take_subscription().expect("a subscription");
+    drop(exchange);
+    let (registry, renewed) = (
+        pair.node.sessions.lock()[0].clone(),
+        SessionNotice::TokenRenewed("new".into()),
+    );
+    registry.send(renewed.clone()).await.expect("a subscriber");
+    assert_eq!(notices.next().await, Some(renewed));
+
+    notices.log_out(&Caller {
+        token: "new".into(),
+        ..login.caller()
+    });
+    registry.closed().await;
+    // Its response follows the end of the session.
+    drop(pair.watch(ACCOUNT).await);
+    let ended = pair.node.ended.lock();
+    assert!(matches!(&ended[..], [caller] if caller.token == "new" && &*caller.presenter == "proxy-1"));
+    assert_eq!(pair.streams.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn errors_of_a_login_reach_the_router_unchanged() {
+    let pair = Pair::default();
+    let refused = pair.log_in(AccountId([9; 16])).await.map(drop);
+    assert_eq!(refused, Err(Rejection::NoSuchAccount.into()));
+    let mut exchange = pair.log_in(ACCOUNT).await.expect("an exchange");
+    assert_eq!(exchange.respond("busy".into()).await, Err(StoreError::Overloaded));
+    let mut exchange = pair.log_in(ACCOUNT).await.expect("an exchange");
+    pair.breaker.lock().take();
+    assert_eq!(
+        exchange.respond("right".into()).await,
+        Err(StoreError::OutcomeUnknown)
+    );
 }

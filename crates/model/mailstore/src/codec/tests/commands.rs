@@ -154,8 +154,18 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
             crate::numbering::NumberingCommand::RestoreIds {
                 next: crate::MailboxId(9),
                 mailboxes: vec![(crate::MailboxId(7), crate::name::MailboxName::inbox())],
+                empty: vec![crate::import::ImportedMailbox {
+                    name: crate::name::MailboxName::inbox(),
+                    special_use: crate::mailbox::SpecialUse::NONE,
+                    subscribed: true,
+                    uid_validity: crate::UidValidity::new(5),
+                    uid_next: crate::Uid::new(6),
+                    highest_modseq: crate::ModSeq(8),
+                }],
             }
         )),
+        restoration()
+            .prop_map(|state| AccountCommand::FinishRestoration(state, crate::script::TrackingKey([3; 16]))),
         backend_change().prop_map(AccountCommand::ChangeBackend),
         login_change().prop_map(AccountCommand::ChangeLogin),
         restoration().prop_map(AccountCommand::SetRestoration),

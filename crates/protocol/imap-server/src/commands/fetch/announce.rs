@@ -77,7 +77,9 @@ pub(in crate::commands) async fn describe(
     }
     if job.plan.needs_record() {
         // An unreadable message is omitted; the client already knows that it exists.
-        content::fetch(connection, &mut job, &uids).await.map(drop)
+        content::fetch(connection, &mut job, &uids, super::Prefetched::default())
+            .await
+            .map(drop)
     } else {
         write::states(connection, &job, &uids).await
     }

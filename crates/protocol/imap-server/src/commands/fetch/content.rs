@@ -7,7 +7,7 @@ use imap_wire::types::SeqNum;
 use mail_message::{Span, SummaryRef};
 use mailstore::message::MessageRecord;
 use mailstore::ports::content::extend_without_nul;
-use mailstore::query::{ContentChunk, ContentTicket, FetchedMessage, MessageParts};
+use mailstore::query::{ContentChunk, ContentTicket, FetchedMessage};
 use mailstore::{StoreError, Uid, UidSet};
 use smallvec::SmallVec;
 
@@ -15,6 +15,7 @@ use super::FetchJob;
 use super::decoded::{self, EncodedBody};
 use super::pieces::{self, Piece};
 use super::plan::SectionItem;
+use super::prefetch::{Prefetched, PrefetchedContent};
 use super::reader::{ContentReader, Extent, Readable};
 use super::write::{self, Shown};
 use crate::completion::{Disconnect, Failure};
@@ -47,15 +48,22 @@ pub(super) async fn fetch(
     connection: &mut Connection,
     job: &mut FetchJob,
     uids: &UidSet,
+    prefetched: Prefetched,
 ) -> Result<FetchCounts, Failure> {
     let store = connection.store()?;
     let mailbox = connection.selected()?.mailbox;
-    let parts = MessageParts {
-        summary: job.plan.needs_summary(),
-        ticket: !job.plan.sections.is_empty(),
-        uidl: false,
-    };
-    let (mut rest, mut counts) = (uids.clone(), FetchCounts::default());
+    let parts = job.plan.message_parts();
+    let (mut rest, mut counts) = (uids.difference(&prefetched.answered), FetchCounts::default());
+    if !prefetched.batch.is_empty() {
+        write_batch(
+            connection,
+            job,
+            uids,
+            (prefetched.batch, prefetched.content),
+            &mut counts,
+        )
+        .await?;
+    }
     while !rest.is_empty() {
         let caller = store.caller();
         let asked = store.messages(mailbox, &rest, parts);
@@ -66,7 +74,14 @@ pub(super) async fn fetch(
                 Some(Err(error)) => break error,
                 Some(Ok(batch)) => {
                     let last = batch.last().map(|fetched| fetched.record.uid);
-                    write_batch(connection, job, batch, &mut counts).await?;
+                    write_batch(
+                        connection,
+                        job,
+                        uids,
+                        (batch, PrefetchedContent::default()),
+                        &mut counts,
+                    )
+                    .await?;
                     if let Some(last) = last {
                         rest = rest.difference(&UidSet::range(mailstore::Uid::MIN, last));
                     }
@@ -92,15 +107,16 @@ struct Message<'a> {
     pieces: Vec<Piece>,
 }
 
-/// Sends a batch of messages, requesting all of its content in one call.
+/// Sends those messages of a batch that have these UIDs, requesting all further content in one call.
 async fn write_batch(
     connection: &mut Connection,
     job: &mut FetchJob,
-    batch: Vec<FetchedMessage>,
+    uids: &UidSet,
+    (batch, content): (Vec<FetchedMessage>, PrefetchedContent),
     counts: &mut FetchCounts,
 ) -> Result<(), Failure> {
     let summaries = batch.iter().filter_map(|fetched| fetched.summary.as_ref());
-    let bytes = size_of_val(&*batch) + summaries.map(Bytes::len).sum::<usize>();
+    let bytes = size_of_val(&*batch) + summaries.map(Bytes::len).sum::<usize>() + content.bytes();
     let window_bytes = if job.marking.is_needed() {
         WINDOW_BYTES_MAX
     } else {
@@ -113,7 +129,7 @@ async fn write_batch(
     let selected = connection.selected()?;
     let mut walk = selected.sequence().walk();
     let mut messages = Vec::with_capacity(batch.len());
-    for fetched in &batch {
+    for fetched in batch.iter().filter(|fetched| uids.contains(fetched.record.uid)) {
         let uid = fetched.record.uid;
         let is_gone = job.view.is_some() && job.state(uid).0.is_none();
         if let Some(number) = walk.number(uid).and_then(convert::wire_seq).filter(|_| !is_gone) {
@@ -128,7 +144,8 @@ async fn write_batch(
         .iter()
         .flat_map(|message| pieces::ranges(message.record.uid, &message.pieces));
     let source = (selected.mailbox, ContentTicket::of(&batch));
-    let mut reader = ContentReader::new(connection.store()?, source, ranges.collect());
+    let mut reader =
+        ContentReader::new(connection.store()?, source, ranges.collect()).with_prefetched(content);
     let mut rest = messages.as_slice();
     while !rest.is_empty() {
         let mut bytes = 0;

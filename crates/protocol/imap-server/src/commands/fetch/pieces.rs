@@ -167,7 +167,7 @@ impl SectionItem {
     }
 
     /// Limits a section to the partial range. A range that starts past the end is empty (RFC 3501 §6.4.5).
-    fn partial_of(&self, span: Span) -> Span {
+    pub(super) fn partial_of(&self, span: Span) -> Span {
         let Some(partial) = self.partial else {
             return span;
         };

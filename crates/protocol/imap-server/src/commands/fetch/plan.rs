@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 
 use imap_wire::types::{FetchItem, Partial, Section, SectionText};
 use mail_message::{FieldSelection, Section as Part};
+use mailstore::query::MessageParts;
 
 /// Maximum number of slices of decoded parts per command. Each may require reading the part from its start.
 const DECODED_SLICES_MAX: usize = 16;
@@ -89,6 +90,15 @@ impl Plan {
     /// Returns whether the summary is needed. Whole messages can be read without it.
     pub(crate) fn needs_summary(&self) -> bool {
         self.fails_without_summary() || self.preview.is_some()
+    }
+
+    /// Returns what to request with the records of the messages.
+    pub(crate) fn message_parts(&self) -> MessageParts {
+        MessageParts {
+            summary: self.needs_summary(),
+            ticket: !self.sections.is_empty(),
+            uidl: false,
+        }
     }
 
     /// Returns whether a message without a summary cannot be sent.

@@ -12,6 +12,7 @@ use mailstore::{MailboxId, Rejection, StoreError};
 use tokio::time::Instant;
 
 use super::pieces::{self, Piece};
+use super::prefetch::PrefetchedContent;
 use crate::account_store::AccountStore;
 use crate::commands::urlauth::SignedUrl;
 use crate::status;
@@ -56,6 +57,7 @@ pub(super) struct ContentReader {
     caller: Arc<Caller>,
     /// Chunks that have arrived but are not consumed.
     loaded: VecDeque<ContentChunk>,
+    prefetched: PrefetchedContent,
 }
 
 impl ContentReader {
@@ -73,7 +75,13 @@ impl ContentReader {
             rest: ranges.into(),
             stream: None,
             loaded: VecDeque::new(),
+            prefetched: PrefetchedContent::default(),
         }
+    }
+
+    /// Lets the reader start with content that has arrived already.
+    pub(super) fn with_prefetched(self, prefetched: PrefetchedContent) -> Self {
+        Self { prefetched, ..self }
     }
 
     /// Lets the reader renew its ticket, which a slow client's read can outlast.
@@ -175,6 +183,12 @@ impl ContentReader {
     }
 
     async fn read(&mut self) -> Result<ContentChunk, StoreError> {
+        // An open stream has all remaining ranges.
+        let next = self.rest.front().filter(|_| self.stream.is_none());
+        if let Some(chunk) = next.and_then(|range| self.prefetched.chunk_of(range)) {
+            self.advance(&chunk);
+            return Ok(chunk);
+        }
         loop {
             let stream = match &mut self.stream {
                 Some(stream) => stream,
