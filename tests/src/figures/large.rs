@@ -137,7 +137,7 @@ fn start(options: &Options) -> Cluster {
             .set("storage", "groups", &options.groups.to_string());
         match party {
             Party::Node(index) => server.set("storage", "engine", "\"fjall\"").set(
-                "storage",
+                "cluster",
                 "zone",
                 &format!("\"zone-{}\"", index % ZONES),
             ),

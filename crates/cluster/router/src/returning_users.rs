@@ -29,11 +29,12 @@ impl ReturningUsers {
         if name_in(request).as_ref() != Some(&login.address) {
             return;
         }
-        let mut accounts = self.0.lock();
-        if accounts.len() >= USERS_MAX {
-            accounts.clear();
+        let (key, mut accounts) = (key(&login.address), self.0.lock());
+        if accounts.len() >= USERS_MAX && !accounts.contains_key(&key) {
+            // Forgets a random eighth.
+            accounts.retain(|other, _| other % 8 != key % 8);
         }
-        accounts.insert(key(&login.address), login.account);
+        accounts.insert(key, login.account);
     }
 
     pub(crate) fn forget(&self, request: &LoginRequest) {

@@ -64,6 +64,11 @@ impl GroupReader {
         Some(self.files.damage(&crate::run::path(line, run), detail))
     }
 
+    /// Returns whether every recorded pack exists and has its index.
+    pub(crate) async fn has_all_packs(&self) -> Result<bool> {
+        Ok(self.packs().await?.damaged.is_empty() && self.missing_packs().await?.is_empty())
+    }
+
     /// Returns the files that explain why these items cannot be read.
     pub(crate) async fn blame(&self, lost: &[BlobId]) -> Result<BTreeSet<Damage>> {
         let (packs, mut blamed, mut has_unlisted) = (self.packs().await?, BTreeSet::new(), false);

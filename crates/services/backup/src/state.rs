@@ -344,6 +344,14 @@ impl GroupState {
         self.reader.catalog.has_superseded
     }
 
+    /// Returns whether no file of the group is known to be missing or damaged. It reads no item.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn has_all_files(&self) -> Result<bool> {
+        Ok(self.damage.is_empty() && !self.is_truncated && self.reader.has_all_packs().await?)
+    }
+
     /// Returns the time of the last included change.
     #[must_use]
     pub fn as_of(&self) -> Timestamp {

@@ -1,5 +1,7 @@
 //! A restore of all accounts on several nodes.
 
+use std::path::Path;
+
 use cluster_tests::cluster::{Cluster, Plan};
 use cluster_tests::network::Party;
 use cluster_tests::server::PASSWORD;
@@ -27,10 +29,26 @@ fn lose_a_server(scratch: &Scratch) -> String {
     listed["cluster"].as_str().expect("an ID").to_owned()
 }
 
+fn copy_without_packs(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).expect("a directory");
+    for entry in std::fs::read_dir(from)
+        .expect("a directory")
+        .map(|entry| entry.expect("an entry"))
+    {
+        let (path, copy) = (entry.path(), to.join(entry.file_name()));
+        match path.is_dir() {
+            true if entry.file_name() == "packs" => {}
+            true => copy_without_packs(&path, &copy),
+            false => drop(std::fs::copy(path, copy).expect("a file")),
+        }
+    }
+}
+
 #[test]
-fn nodes_share_a_restore_and_one_without_the_backup_loses_nothing() {
+fn nodes_share_a_restore_and_one_with_an_incomplete_backup_loses_nothing() {
     let (scratch, elsewhere) = (Scratch::new(), Scratch::new());
     let from = lose_a_server(&scratch);
+    copy_without_packs(&scratch.join("backups"), &elsewhere.join("backups"));
     let cluster = Cluster::build(Plan::default(), |party, options| {
         let directory = if party == Party::Node(2) {
             &elsewhere

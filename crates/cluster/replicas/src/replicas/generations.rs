@@ -29,6 +29,9 @@ use super::{Peers, StartError};
 const FILE: ChecksummedFile = ChecksummedFile::new("generations", b"fgener-1");
 /// Interval between reports while the log grows, and their timeout. An idle node sends none.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// The peers take turns, because reports to all would grow with the square of the nodes. A starting node asks them all, so one
+/// that knows is enough.
+const PEERS_PER_REPORT: usize = 6;
 /// Delay before a starting node asks again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Minimum interval between writes of what the other nodes have reported.
@@ -55,6 +58,8 @@ struct State {
     current: Saved,
     /// What each peer has acknowledged of this node.
     reported: BTreeMap<NodeId, Generation>,
+    /// The peer after which the next report begins.
+    last_told: Option<NodeId>,
     /// The peers whose last start was refused.
     refused: BTreeSet<NodeId>,
     /// The groups whose local replica has diverged.
@@ -102,6 +107,7 @@ impl Generations {
             state: Mutex::new(State {
                 current: saved.clone(),
                 reported: BTreeMap::new(),
+                last_told: None,
                 refused: BTreeSet::new(),
                 diverged: Vec::new(),
             }),
@@ -192,6 +198,7 @@ impl Generations {
         let (run, batch) = (self.state.lock().current.run, (self.durable_batches)());
         let (generation, mut links) = (Generation { run, batch }, self.peers.links());
         links.retain(|(node, _)| self.state.lock().reported.get(node) < Some(&generation));
+        take_turn(&mut links, &mut self.state.lock().last_told);
         let diverged = &self.state.lock().diverged.clone();
         let reports = links.into_iter().map(|(node, link)| async move {
             let report = link
@@ -294,5 +301,33 @@ impl Generations {
             *saved = current;
         }
         Ok(())
+    }
+}
+
+/// Keeps the peers whose turn it is.
+fn take_turn<T>(peers: &mut Vec<(NodeId, T)>, last_told: &mut Option<NodeId>) {
+    if peers.len() > PEERS_PER_REPORT {
+        peers.sort_by_key(|(node, _)| (Some(*node) <= *last_told, *node));
+        peers.truncate(PEERS_PER_REPORT);
+        *last_told = peers.last().map(|(node, _)| *node);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_of_a_large_cluster_take_turns() {
+        let mut last_told = None;
+        let mut turn = |count| {
+            let mut peers = Vec::from_iter((1..=count).map(|node| (NodeId(node), ())));
+            take_turn(&mut peers, &mut last_told);
+            Vec::from_iter(peers.into_iter().map(|(node, ())| node.0))
+        };
+        assert_eq!(turn(10), [1, 2, 3, 4, 5, 6]);
+        assert_eq!(turn(10), [7, 8, 9, 10, 1, 2]);
+        assert_eq!(turn(10), [3, 4, 5, 6, 7, 8]);
+        assert_eq!(turn(3), [1, 2, 3]);
     }
 }

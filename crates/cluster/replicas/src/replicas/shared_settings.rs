@@ -80,9 +80,9 @@ impl Replicas {
         // A node without replicas serves no account, so its settings must not affect the others.
         peers.retain(|node, _| placement.groups.values().any(|group| group.on(*node).is_some()));
         let nodes: Vec<NodeId> = peers.into_keys().collect();
-        let mut found = BTreeMap::new();
+        let (ours, mut found) = (self.inner.settings.own(), BTreeMap::new());
         for (node, theirs) in self.settings_of(nodes).await {
-            found.insert(node, differing(&self.inner.settings.own(), &theirs));
+            found.insert(node, differing(&ours, &theirs));
         }
         let before = std::mem::replace(&mut *self.inner.settings.differences.lock(), found.clone());
         for (node, names) in found {

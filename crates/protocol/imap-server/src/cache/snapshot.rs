@@ -10,8 +10,12 @@ use mailstore::query::{MailboxChanges, Vanished};
 use mailstore::reply::Stored;
 use mailstore::view::MailboxView;
 use mailstore::{ModSeq, Uid, UidSet};
+use tokio::time::{Duration, Instant};
 
 use crate::session::sequence_map::SequenceMap;
+
+/// Bounds how long a snapshot can show changes that a rollback of all nodes has removed unnoticed.
+const AGE_MAX: Duration = Duration::from_hours(2);
 
 /// A mailbox's messages and their flags, as of one storage response.
 #[derive(Clone, Debug)]
@@ -20,6 +24,8 @@ pub(crate) struct Snapshot {
     view: MailboxView,
     sequence: Arc<SequenceMap>,
     first_unseen: Option<Uid>,
+    /// When all of its messages were last read.
+    loaded: Instant,
 }
 
 impl Snapshot {
@@ -31,6 +37,7 @@ impl Snapshot {
             mailbox: Arc::new(changes.mailbox.clone()),
             sequence: Arc::new(SequenceMap::new(&view.uids())),
             first_unseen: first_unseen(&changes.mailbox, &view),
+            loaded: Instant::now(),
             view,
         })
     }
@@ -73,15 +80,20 @@ impl Snapshot {
     pub(crate) fn fits(&self, changes: &MailboxChanges) -> bool {
         let continued = changes.since..ModSeq(self.modseq().0.saturating_add(LOST_CHANGES));
         continued.contains(&changes.mailbox.highest_modseq)
+            && self.loaded.elapsed() < AGE_MAX
             && self.mailbox.id == changes.mailbox.id
             && self.mailbox.uid_validity == changes.mailbox.uid_validity
             && self.mailbox.created == changes.mailbox.created
             && changes.since <= self.modseq()
     }
 
-    /// Returns whether it has as many messages as its mailbox counts.
+    /// Returns whether its messages agree with the counters of its mailbox.
     pub(crate) fn matches_counts(&self) -> bool {
-        self.view.messages().len() == self.mailbox.messages as usize
+        let (messages, mailbox) = (self.view.messages(), &self.mailbox);
+        let count = |flag| messages.iter().filter(|message| message.flags.has(flag)).count();
+        messages.len() == mailbox.messages as usize
+            && messages.len() - count(SystemFlag::Seen) == mailbox.unseen as usize
+            && count(SystemFlag::Deleted) == mailbox.deleted as usize
     }
 
     /// Updates a shared snapshot with a response that [`fits`](Self::fits). A response older than the snapshot is
@@ -268,6 +280,40 @@ mod tests {
             system: FlagBits::system(SystemFlag::Seen),
             keywords: Vec::new(),
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn snapshot_of_lost_changes_is_not_continued() {
+        let (mut lost, mut recovered) = (Store::new(), Store::new());
+        lost.append();
+        recovered.append();
+        lost.store(seen(), FlagOperation::Add, UidSet::range(uid(1), uid(1)));
+        let mut snapshot = lost.snapshot();
+        let (inbox, since) = (MailboxRef::Name(MailboxName::inbox()), snapshot.modseq());
+        let changes_of = |store: &Store| {
+            let changes = mailstore_engine::read::changes(&store.rows, &inbox, since);
+            changes.expect("rows are intact").expect("there is an INBOX")
+        };
+        assert!(snapshot.fits(&changes_of(&lost)) && snapshot.matches_counts());
+        assert!(
+            !snapshot.fits(&changes_of(&recovered)),
+            "its MODSEQ has gone back"
+        );
+
+        recovered.append();
+        recovered.append();
+        let mut continued = Arc::clone(&snapshot);
+        Snapshot::update(&mut continued, &changes_of(&recovered));
+        assert!(!continued.matches_counts(), "its MODSEQ has caught up");
+
+        let skip = mailstore::numbering::NumberingCommand::SkipAhead;
+        recovered.apply(Command::Account(AccountCommand::Numbering(skip)));
+        assert!(!snapshot.fits(&changes_of(&recovered)), "its MODSEQ has leapt");
+
+        tokio::time::advance(AGE_MAX).await;
+        assert!(!snapshot.fits(&changes_of(&lost)));
+        snapshot = lost.snapshot();
+        assert!(snapshot.fits(&changes_of(&lost)));
     }
 
     fn uid(number: u32) -> Uid {

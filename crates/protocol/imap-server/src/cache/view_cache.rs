@@ -21,8 +21,8 @@ const VIEW_WEIGHT: usize = 32;
 
 type Key = (AccountId, MailboxId);
 
-/// Views by mailbox. A view is refreshed by one request before each use, so it is never stale. It is evicted when idle
-/// or when the cache is full.
+/// Views by mailbox. A view is refreshed by one request before each use. It is evicted when idle or when the cache
+/// is full.
 pub(crate) struct ViewCache {
     state: Mutex<State>,
     messages_max: usize,
@@ -166,8 +166,9 @@ impl ViewCache {
         let slot = self.slot(key);
         let mut guard = slot.0.lock();
         if let Some(snapshot) = guard.as_mut().filter(|snapshot| snapshot.fits(changes)) {
+            let has_changed = changes.mailbox != **snapshot.mailbox();
             Snapshot::update(snapshot, changes);
-            guard.take_if(|snapshot| !snapshot.matches_counts());
+            guard.take_if(|snapshot| has_changed && !snapshot.matches_counts());
         } else {
             *guard = None;
         }

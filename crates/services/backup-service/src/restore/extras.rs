@@ -8,6 +8,7 @@ use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::domain::DomainName;
 use mailstore::login::AppPasswordError;
+use mailstore::plural::counted;
 use mailstore::ports::{AccountExtras, Administration, Import, ImportedAnnotation, ImportedGrant};
 use mailstore::rights::{Grantee, Rights};
 use mailstore::time::Timestamp;
@@ -309,7 +310,8 @@ fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Resu
         .len();
     if deleted > 0 {
         target.note(&format!(
-            "{deleted} deleted messages are left out; restore them with --at from before their deletion"
+            "left out {}; use --at with a time before the deletion",
+            counted(deleted, "deleted message")
         ));
     }
     Ok(())

@@ -27,6 +27,8 @@ const TRUSTED_DURATION: Duration = Duration::from_secs(25);
 /// Each write, even a rejected one, restarts the holder's copy of the account's rows, so writes must be rare.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
+const WAITING: &str = "waiting for another restore of the account, or up to 30 s for an interrupted one";
+
 /// The exclusive right to restore into an account.
 pub(super) struct RestoreLease<'a> {
     restorer: &'a Restorer,
@@ -50,7 +52,7 @@ impl<'a> RestoreLease<'a> {
         let mut pauses = 0;
         while !lease.extend(false).await? {
             tracing::debug!(%account, "waiting for another restore of the account");
-            target.report_progress().await?;
+            target.report_waiting(WAITING).await?;
             sleep(Backoff::new(PROGRESS_INTERVAL, RENEWAL_INTERVAL).pause(pauses)).await;
             pauses += 1;
         }

@@ -284,7 +284,7 @@ impl Restorer {
             let outcome = tokio::select! {
                 outcome = restored.next() => outcome,
                 () = waits.notified() => {
-                    target.report_waiting().await?;
+                    target.report_waiting(&ReachedLimit::Offloading.to_string()).await?;
                     continue;
                 }
             };

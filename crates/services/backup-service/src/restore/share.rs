@@ -58,6 +58,12 @@ impl BackupService {
                 "its copy of the backup lacks the newest state of the group",
             ));
         };
+        // The other node may have the files, and only it can tell what is really lost.
+        if !then.has_all_files().await.map_err(store_error)? {
+            return Err(StoreError::unavailable(
+                "its copy of the backup lacks files of the group",
+            ));
+        }
         let inventory = Mutex::default();
         let group = SavedGroup {
             then,

@@ -190,7 +190,7 @@ impl Spread<'_> {
                     tracing::warn!(node, group = part.group.0, %error, "a node failed to run its share of a restore; taking it over");
                     if has_begun && work.stage == RestoreStage::Mail {
                         self.report.lock().note(&format!(
-                            "{node} failed during its share, which another node completed; accounts that it finished last may not be listed"
+                            "{node} failed during its share, which another node completed; the accounts that it finished last, and what failed in them, may not be listed"
                         ));
                     }
                     rests.push((part, Rest::Unreported(done)));

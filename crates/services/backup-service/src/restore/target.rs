@@ -135,10 +135,10 @@ impl Target {
         send_progress(&mut self.progress, self.step.clone()).await
     }
 
-    /// Reports that the restore waits for disk space.
-    pub(super) async fn report_waiting(&mut self) -> Result<(), StoreError> {
+    /// Reports what the restore waits for.
+    pub(super) async fn report_waiting(&mut self, reason: &str) -> Result<(), StoreError> {
         let step = RestoreProgress {
-            notes: vec![mailstore::ReachedLimit::Offloading.to_string()],
+            notes: vec![reason.to_owned()],
             ..self.step.clone()
         };
         send_progress(&mut self.progress, step).await
