@@ -828,6 +828,55 @@ tests:
       - expr: ALERTS{alertname="NoLeader"}
         eval_time: 30m
 
+  - name: SiteBehind fires once in each site while the link is down, but not on a restart, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_site_recovery_point_age_seconds{job="paris", instance="s1"}
+        values: 1x4 61 121 1x3 61+60x9 1x10
+      - series: facteur_site_recovery_point_age_seconds{job="paris", instance="s2"}
+        values: 1x10 61+60x9 1x10
+      - series: facteur_site_recovery_point_age_seconds{job="lyon", instance="s11"}
+        values: 1x4 stale _ 1x3 61+60x9 1x10
+      - series: facteur_site_recovery_point_age_seconds{job="slow", instance="s1"}
+        values: 59x31
+    promql_expr_test:
+      - expr: ALERTS{alertname="SiteBehind", alertstate="firing"}
+        eval_time: 6m
+      - expr: ALERTS{alertname="SiteBehind", alertstate="firing"}
+        eval_time: 12m
+      - expr: ALERTS{alertname="SiteBehind", alertstate="firing"}
+        eval_time: 13m
+        exp_samples:
+          - labels: ALERTS{alertname="SiteBehind", alertstate="firing", severity="critical", job="paris"}
+            value: 1
+          - labels: ALERTS{alertname="SiteBehind", alertstate="firing", severity="critical", job="lyon"}
+            value: 1
+      - expr: ALERTS{alertname="SiteBehind"}
+        eval_time: 21m
+
+  - name: SiteUnfilled fires when a fill takes over an hour, but not on a switchover, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_site_groups_unfilled{job="facteur", instance="s1"}
+        values: 0x4 2 0x3 3x69 0x5
+      - series: facteur_site_groups_unfilled{job="facteur", instance="s2"}
+        values: 0x4 2 0x3 3x69 0x5
+    alert_rule_test:
+      - alertname: SiteUnfilled
+        eval_time: 69m
+      - alertname: SiteUnfilled
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: facteur}
+            exp_annotations:
+              summary: At least 3 Raft groups have no filled standby
+              description: >-
+                For an hour, the standby site of facteur has lacked a complete copy of some groups. A loss of the
+                primary site would lose all their mail that is not in the backup.
+              runbook_url: docs/runbooks/SiteUnfilled.md
+      - alertname: SiteUnfilled
+        eval_time: 80m
+
   - name: QuorumAtRisk fires when a node stays down, but not on a restart, and resolves
     interval: 1m
     input_series:

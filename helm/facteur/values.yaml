@@ -161,6 +161,19 @@ proxy:
   # Mounts of `proxy.extraVolumes`, as in a container's `volumeMounts`.
   extraVolumeMounts: []
 
+site:
+  # Name of this release's data centre, for a cluster with a second site: lower-case letters, digits and hyphens. Install one
+  # release for each site; see docs/install/kubernetes.md. Setting it causes a rolling restart of the storage nodes.
+  name: ""
+  # Number of the first storage pod, and ID of its node. Immutable. 0 selects 1, and is rejected with `site.seeds`: give a
+  # second site an ID that the first will not reach, such as 11.
+  firstNodeId: 0
+  # Storage nodes of the other site, as host:port. A release with seeds joins their cluster, and never bootstraps one.
+  seeds: []
+  # Address at which both sites reach a storage pod, with `{id}` for its number, such as "mail-{id}.example.org:7700".
+  # Defaults to the pod's DNS name, which resolves only in its own Kubernetes cluster.
+  advertise: ""
+
 tls:
   # Secret holding the cluster's mTLS certificates and shared key, as printed by `facteur pki secret`. Required for more
   # than one storage node.
@@ -249,6 +262,9 @@ networkPolicy:
   # NetworkPolicy peers that may scrape metrics. Defaults to all pods in the cluster.
   metricsFrom:
     - namespaceSelector: {}
+  # NetworkPolicy peers that cover the other site's pods, and any load balancers in front of the storage pods. Cluster
+  # traffic is allowed to and from them.
+  peers: []
   # Additional egress rules. DNS, the storage nodes and the ports of the endpoints in `settings` are always allowed;
   # docs/reference/kubernetes.md lists them.
   extraEgress: []

@@ -28,6 +28,8 @@ ALERTS = (
     "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
+    "SiteBehind",
+    "SiteUnfilled",
     "DiskFillsIn4h",
     "DiskAtReserve",
     "DiskHung",
@@ -182,7 +184,8 @@ NODES = Row(
         Panel(
             "Unreachable storage nodes",
             "Time since any peer last heard from each storage node. Using the minimum identifies a partitioned node "
-            "instead of the peers that it cannot reach.",
+            "instead of the peers that it cannot reach. A failed link between two sites shows only if each has its own "
+            "job.",
             (Query(f"min by (peer) ({live('facteur_peer_silence_seconds')})", "{{peer}}"),),
             unit=Unit.SECONDS,
             limits=(3, 30),

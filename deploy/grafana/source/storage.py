@@ -59,7 +59,8 @@ SAFETY = Row(
         ),
         Panel(
             "Peer silence",
-            "Time since each node last heard from each peer. A partitioned node has a rising line for every peer.",
+            "Time since each node last heard from each peer. A partitioned node has a rising line for every peer. "
+            "While the link between two sites is down, every node has one for each node of the other site.",
             (
                 Query(
                     "max by (instance, pod, peer) (facteur_peer_silence_seconds{$where})",
@@ -71,7 +72,7 @@ SAFETY = Row(
         ),
         Panel(
             "Replication lag",
-            "Log entries by which each node is behind, in its worst group.",
+            "Log entries by which each node is behind, in its worst group. Standbys are not counted.",
             (Query("max by (peer) (facteur_replication_lag{$where})", "{{peer}}"),),
             limits=(1000, 10000),
             runbooks=("FollowerLag",),
@@ -92,6 +93,33 @@ SAFETY = Row(
             (each("facteur_blobs_damaged_total"),),
             limits=(1, 2),
             runbooks=("ScrubCorruption",),
+        ),
+    ),
+)
+
+SITES = Row(
+    "Second site",
+    (
+        Panel(
+            "Recovery point age",
+            "A loss of the primary site would lose the changes of this period. Each node reports the oldest among its "
+            "groups that have a filled standby. SiteBehind fires above 60 s.",
+            (each("facteur_site_recovery_point_age_seconds"),),
+            unit=Unit.SECONDS,
+            limits=(10, 60),
+            width=12,
+            empty="no filled standby",
+            runbooks=("SiteBehind",),
+        ),
+        Panel(
+            "Groups without a filled standby",
+            "A loss of the primary site would lose these groups entirely. Each node counts those of which it has a "
+            "replica. SiteUnfilled fires after an hour above 0.",
+            (each("facteur_site_groups_unfilled"),),
+            limits=(1, 2),
+            width=12,
+            empty="no second site",
+            runbooks=("SiteUnfilled",),
         ),
     ),
 )
@@ -388,5 +416,5 @@ DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
     "Raft leadership, replication, disks, backups and offloading of the storage nodes.",
-    (GROUPS, SAFETY, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING),
+    (GROUPS, SAFETY, SITES, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING),
 )

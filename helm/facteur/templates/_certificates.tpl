@@ -30,6 +30,7 @@ proxy
 {{- define "facteur.storageCertificates" -}}
 {{- $secret := .Values.tls.clusterSecret -}}
 {{- $fullname := include "facteur.fullname" . -}}
+{{- $ids := include "facteur.nodeIds" (list . .Values.tls.storageNodes) | fromJsonArray -}}
 {{- if .Values.tls.clusterIssuer.name -}}
 - secret:
     name: {{ $secret }}
@@ -37,12 +38,12 @@ proxy
       - key: cluster.secret
         path: cluster.secret
 - secret:
-    name: {{ $fullname }}-node-1-tls
+    name: {{ $fullname }}-node-{{ first $ids }}-tls
     items:
       - key: ca.crt
         path: ca.pem
-{{- range $id := untilStep 1 (add1 .Values.tls.storageNodes | int) 1 }}
-{{ include "facteur.issuedPair" (list (printf "%s-node-%d-tls" $fullname $id) (printf "storage-node-%d" $id)) }}
+{{- range $id := $ids }}
+{{ include "facteur.issuedPair" (list (printf "%s-node-%s-tls" $fullname $id) (printf "storage-node-%s" $id)) }}
 {{- end }}
 {{- else -}}
 - secret:
@@ -62,7 +63,7 @@ proxy
     name: {{ $secret }}
     optional: true
     items:
-    {{- range $id := untilStep 1 (add1 .Values.tls.storageNodes | int) 1 }}
+    {{- range $id := $ids }}
       {{- range $extension := list "pem" "key" }}
       - key: storage-node-{{ $id }}.{{ $extension }}
         path: storage-node-{{ $id }}.{{ $extension }}

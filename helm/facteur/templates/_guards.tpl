@@ -1,5 +1,6 @@
 {{/* Rejects combinations of values that would lose mail or fail to start. Each message names the value and the fix. */}}
 {{- define "facteur.guards" -}}
+{{- include "facteur.guards.site" . -}}
 {{- include "facteur.guards.replicas" . -}}
 {{- include "facteur.guards.tls" . -}}
 {{- if include "facteur.hasApi" . }}{{ include "facteur.guards.api" . }}{{ end -}}
@@ -13,18 +14,20 @@
 
 {{- define "facteur.guards.replicas" -}}
 {{- $replicas := int .Values.storage.replicas -}}
+{{- $first := include "facteur.firstNodeId" . | int -}}
+{{- $last := include "facteur.lastNodeId" . | int -}}
 {{- if eq $replicas 2 -}}
 {{- fail "storage.replicas: 2 storage nodes tolerate no failure, so they are less available than 1: set 1 or 3" -}}
 {{- end -}}
 {{- /* A stale entry would let a later upgrade scale that node down while it holds mail. */ -}}
 {{- range .Values.storage.decommissioned -}}
-{{- if le (int .) $replicas -}}
+{{- if and (ge (int .) $first) (le (int .) $last) -}}
 {{- fail (printf "storage.decommissioned: node-%d was decommissioned and would be started again: delete its old volume with `kubectl delete pvc -n %s data-%s-%d` if it still exists, then remove its number from the list, for example with --set-json 'storage.decommissioned=[]'" (int .) $.Release.Namespace (include "facteur.storageName" $) (int .)) -}}
 {{- end -}}
 {{- end -}}
 {{- range .Values.storage.stopped -}}
-{{- if gt (int .) $replicas -}}
-{{- fail (printf "storage.stopped: there is no pod %s-%d: list only numbers from 1 to %d" (include "facteur.storageName" $) (int .) $replicas) -}}
+{{- if or (lt (int .) $first) (gt (int .) $last) -}}
+{{- fail (printf "storage.stopped: there is no pod %s-%d: list only numbers from %d to %d" (include "facteur.storageName" $) (int .) $first $last) -}}
 {{- end -}}
 {{- end -}}
 {{- if and (gt $replicas 1) (not .Values.tls.clusterSecret) -}}
@@ -73,7 +76,8 @@
   "server.data_dir" "" "listen.imap" "" "listen.imaps" "" "listen.lmtp" "" "listen.metrics" "" "listen.rpc" ""
   "tls.ca_dir" "tls.clusterSecret" "tls.authority_dir" "tls.clusterSecret"
   "tls.cert_file" "tls.mailSecret" "tls.key_file" "tls.mailSecret"
-  "cluster.node_id" "" "cluster.nodes" "storage.initialNodes" "cluster.seeds" "" "cluster.advertise" "" "cluster.zone" "" -}}
+  "cluster.node_id" "" "cluster.nodes" "storage.initialNodes" "cluster.zone" ""
+  "cluster.site" "site.name" "cluster.seeds" "site.seeds" "cluster.advertise" "site.advertise" -}}
 {{- with dig "telemetry" "otlp_endpoint" "" .Values.settings -}}
 {{- if not (regexMatch "^https?://" (toString .)) -}}
 {{- fail "settings.telemetry.otlp_endpoint: the URL must start with http:// or https://" -}}
@@ -169,13 +173,14 @@
 {{- include "facteur.guards.secret" . -}}
 {{- $name := include "facteur.storageName" . -}}
 {{- /* Volumes outlive a release, and so does the cluster stored on them. */ -}}
-{{- $disk := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" $name) -}}
+{{- $disk := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s" (include "facteur.firstPod" .)) -}}
 {{- $began := dig "metadata" "annotations" "facteur/initial-nodes" "" (default dict $disk) -}}
 {{- if and $began (ne $began (include "facteur.initialNodes" .)) -}}
 {{- fail (printf "storage.initialNodes: the cluster was bootstrapped with %s, which cannot be changed: add --set storage.initialNodes=%s" $began $began) -}}
 {{- end -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- include "facteur.guards.mode" (list $ .) -}}
+{{- include "facteur.guards.installedSite" (list $ .) -}}
 {{- include "facteur.guards.shrinking" (list $ .) -}}
 {{- include "facteur.guards.stopping" $ -}}
 {{- else -}}
@@ -204,9 +209,10 @@
 {{- $before := index . 1 -}}
 {{- $out := list -}}
 {{- range $root.Values.storage.decommissioned }}{{ $out = append $out (int .) }}{{ end -}}
-{{- range $id := untilStep (int $before.spec.replicas) (int $root.Values.storage.replicas) -1 -}}
+{{- $lastBefore := add (include "facteur.firstNodeId" $root) $before.spec.replicas -1 | int -}}
+{{- range $id := untilStep $lastBefore (include "facteur.lastNodeId" $root | int) -1 -}}
 {{- if not (has $id $out) -}}
-{{- fail (printf "storage.replicas: node-%d would be stopped while it may hold replicas: run `kubectl exec -n %s %s-1 -- facteur node decommission node-%d --reuse-name`; when that succeeds, or reports \"no such node\" because the pod never joined, add --set 'storage.decommissioned={%s}'" $id $root.Release.Namespace $before.metadata.name $id (append $out $id | join ",")) -}}
+{{- fail (printf "storage.replicas: node-%d would be stopped while it may hold replicas: run `kubectl exec -n %s %s -- facteur node decommission node-%d --reuse-name`; when that succeeds, or reports \"no such node\" because the pod never joined, add --set 'storage.decommissioned={%s}'" $id $root.Release.Namespace (include "facteur.firstPod" $root) $id (append $out $id | join ",")) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -216,7 +222,7 @@
 {{- define "facteur.guards.stopping" -}}
 {{- $stopped := list -}}
 {{- range .Values.storage.stopped }}{{ $stopped = append $stopped (int .) }}{{ end -}}
-{{- $all := untilStep 1 (add1 .Values.storage.replicas | int) 1 -}}
+{{- $all := untilStep (include "facteur.firstNodeId" . | int) (include "facteur.lastNodeId" . | add1 | int) 1 -}}
 {{- if and $stopped (lt (len (uniq $stopped)) (len $all)) -}}
 {{- /* A pod that is already listed stays ready until its kubelet updates the file. */ -}}
 {{- $listed := lookup "v1" "ConfigMap" .Release.Namespace (include "facteur.stoppedName" .) | dig "data" "nodes" "" | splitList "," -}}
@@ -243,7 +249,7 @@
 
 {{/* A cluster that is reinstalled on its old volumes needs all of its nodes. */}}
 {{- define "facteur.guards.leftovers" -}}
-{{- $next := add1 .Values.storage.replicas | int -}}
+{{- $next := include "facteur.lastNodeId" . | add1 | int -}}
 {{- $disk := printf "data-%s-%d" (include "facteur.storageName" .) $next -}}
 {{- if lookup "v1" "PersistentVolumeClaim" .Release.Namespace $disk -}}
 {{- fail (printf "storage.replicas: the volume of node-%d remains from an earlier installation: use the values of that installation, or delete the volume if its mail is no longer needed: `kubectl delete pvc -n %s %s`" $next .Release.Namespace $disk) -}}
@@ -255,7 +261,9 @@
 {{- define "facteur.guards.secret" -}}
 {{- $name := .Values.tls.clusterSecret -}}
 {{- if and $name .Chart.IsRoot (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") -}}
-{{- if not (lookup "v1" "Secret" .Release.Namespace $name) -}}
+{{- with lookup "v1" "Secret" .Release.Namespace $name -}}
+{{- include "facteur.guards.siteCertificates" (list $ .) -}}
+{{- else -}}
 {{- fail (printf "tls.clusterSecret: Secret %s not found in namespace %s: run %s" $name .Release.Namespace (include "facteur.makeSecret" (list . $name))) -}}
 {{- end -}}
 {{- end -}}

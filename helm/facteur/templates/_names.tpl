@@ -51,15 +51,24 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* Number of storage nodes that bootstrapped the cluster. */}}
+{{/* Number of the release's storage nodes that bootstrapped the cluster. */}}
 {{- define "facteur.initialNodes" -}}
 {{- $given := int .Values.storage.initialNodes -}}
-{{- if $given -}}{{ $given }}{{- else -}}{{ eq (int .Values.storage.replicas) 1 | ternary 1 3 }}{{- end -}}
+{{- if ne (include "facteur.firstNodeId" .) "1" -}}
+0
+{{- else if $given -}}{{ $given }}{{- else -}}{{ eq (int .Values.storage.replicas) 1 | ternary 1 3 }}{{- end -}}
 {{- end -}}
 
-{{/* The command that creates the cluster Secret. Arguments: root context, Secret name. */}}
+{{/* The command that creates the cluster Secret. A release that joins a cluster needs the existing CA, and `--renew` creates
+     no other. Arguments: root context, Secret name. */}}
 {{- define "facteur.makeSecret" -}}
-`facteur pki secret --directory facteur-pki --name {{ index . 1 }}{{ with (index . 0).Values.hostName }} --host-name {{ . }}{{ end }} | kubectl apply -n {{ (index . 0).Release.Namespace }} -f -`
+{{- $root := index . 0 -}}
+{{- $joining := "" -}}
+{{- if ($root.Values.site).seeds -}}
+{{- $joining = printf " --renew --storage-nodes %d" (add (include "facteur.firstNodeId" $root) $root.Values.tls.storageNodes -1 | min 99) -}}
+{{- end -}}
+`facteur pki secret --directory facteur-pki{{ $joining }} --name {{ index . 1 }}{{ with $root.Values.hostName }} --host-name {{ . }}{{ end }} | kubectl apply -n {{ $root.Release.Namespace }} -f -`
+{{- if $joining }} with the directory of the cluster's CA{{ end -}}
 {{- end -}}
 
 {{/* The ServiceAccount of the storage nodes; empty for the default. `helm upgrade --reuse-values` may lack the value. */}}

@@ -83,7 +83,7 @@ tls:
 tls:
   authority_dir: /etc/facteur/tls
 cluster:
-  seeds: ["{{ include "facteur.nodesService" . }}:7700"]
+  seeds: {{ prepend ((.Values.site).seeds | default list) (printf "%s:7700" (include "facteur.nodesService" .)) | toJson }}
 {{- end -}}
 
 {{- define "facteur.settings.storage" -}}
@@ -97,9 +97,10 @@ server:
 listen:
   rpc: ["[::]:7700", "0.0.0.0:7700"]
 {{- /* Nodes outside this list join the existing cluster. A cluster that grew from one node gets no list: otherwise
-     node 1, restarted with an empty volume and unable to reach its peers, would bootstrap a second cluster. */}}
+     node 1, restarted with an empty volume and unable to reach its peers, would bootstrap a second cluster. Neither does a
+     release with seeds. */}}
 {{- $initial := int (include "facteur.initialNodes" .) }}
-{{- if or (gt $initial 1) (eq (int .Values.storage.replicas) 1) }}
+{{- if and (not (.Values.site).seeds) (or (gt $initial 1) (eq (int .Values.storage.replicas) 1)) }}
 cluster:
   nodes:
   {{- range $id := untilStep 1 (add1 $initial | int) 1 }}
@@ -141,7 +142,7 @@ has pods but no StatefulSet.
 {{- define "facteur.replacesLostVolume" -}}
 {{- $name := include "facteur.storageName" . -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $pod := dig "spec" "template" (lookup "v1" "Pod" .Release.Namespace (print $name "-1")) $set -}}
+{{- $pod := dig "spec" "template" (lookup "v1" "Pod" .Release.Namespace (include "facteur.firstPod" .)) $set -}}
 {{- if $pod -}}
 {{- range (first $pod.spec.containers).env -}}
 {{- if and (eq .name "FACTEUR_CLUSTER__REPLACE_LOST_VOLUME") (eq (toString .value) "true") }}true{{ end -}}

@@ -2,8 +2,8 @@
 {{- with .Values.tls.clusterIssuer }}
 {{- if .name }}
 {{- $identities := dict "proxy" "facteur://proxy/proxy" "lmtp" "facteur://lmtp/proxy" }}
-{{- range $id := untilStep 1 (add1 $.Values.storage.replicas | int) 1 }}
-{{- $_ := set $identities (printf "node-%d" $id) (printf "facteur://storage/node-%d" $id) }}
+{{- range $id := include "facteur.nodeIds" (list $ $.Values.storage.replicas) | fromJsonArray }}
+{{- $_ := set $identities (printf "node-%s" $id) (printf "facteur://storage/node-%s" $id) }}
 {{- end }}
 {{- range $name, $identity := $identities }}
 ---

@@ -72,6 +72,14 @@ spec:
         - podSelector:
             matchLabels:
               {{- toYaml $storage | nindent 14 }}
+    {{- with and .Values.tls.clusterSecret .Values.networkPolicy.peers }}
+    - ports:
+        {{- range include "facteur.peerPorts" $ | fromJsonArray }}
+        - port: {{ . }}
+        {{- end }}
+      to:
+        {{- toYaml . | nindent 8 }}
+    {{- end }}
     {{- with dig "telemetry" "otlp_endpoint" "" $settings }}
     - ports:
         - port: {{ include "facteur.port" . }}
@@ -189,5 +197,8 @@ spec:
         - podSelector:
             matchLabels:
               {{- toYaml $release | nindent 14 }}
+        {{- with .Values.networkPolicy.peers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end }}
 {{- end }}

@@ -8,6 +8,7 @@
 {{- $settings = mustMergeOverwrite $settings (include (printf "facteur.settings.%s" .) $ | fromYaml) }}
 {{- end }}
 {{- $name := include "facteur.storageName" . }}
+{{- $firstId := include "facteur.firstNodeId" . }}
 {{- $claims := dict }}
 {{- range $volume := list "backup" "offload" "salvage" }}
 {{- with get $.Values.storage (printf "%sClaim" $volume) }}{{ $_ := set $claims $volume . }}{{ end }}
@@ -27,9 +28,9 @@ spec:
   serviceName: {{ include "facteur.nodesService" . }}
   # After a full restart, no pod becomes ready until a quorum is running.
   podManagementPolicy: Parallel
-  # Pod ordinals are node IDs, which start at 1.
+  # Pod ordinals are node IDs, which start at {{ $firstId }}.
   ordinals:
-    start: 1
+    start: {{ $firstId }}
   minReadySeconds: {{ ternary 0 .Values.storage.minReadySeconds (eq (int .Values.storage.replicas) 1) }}
   updateStrategy:
     type: {{ $strategy }}
@@ -86,7 +87,11 @@ spec:
               value: /etc/facteur/stopped/nodes
             {{- if $cluster }}
             - name: FACTEUR_CLUSTER__ADVERTISE
-              value: $(POD_NAME).{{ include "facteur.nodesService" . }}:7700
+              value: {{ include "facteur.advertise" . }}
+            {{- with (.Values.site).name }}
+            - name: FACTEUR_CLUSTER__SITE
+              value: {{ quote . }}
+            {{- end }}
             # Kubernetes sets this pod label from 1.35 on; on older versions the zone is empty.
             - name: FACTEUR_CLUSTER__ZONE
               valueFrom:
@@ -182,6 +187,10 @@ spec:
           # Claim templates are immutable, so the API server rejects a changed count, which could bootstrap a second
           # cluster.
           facteur/initial-nodes: {{ include "facteur.initialNodes" . | quote }}
+          {{- if ne $firstId "1" }}
+          # Likewise a changed first ID, which would replace every node with an empty one.
+          facteur/first-node-id: {{ quote $firstId }}
+          {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.storage.storageClass }}

@@ -19,6 +19,10 @@ NAMESPACE = "post"
 
 SINGLE: Values = {}
 CLUSTER: Values = {"storage": {"replicas": 3}, "tls": {"clusterSecret": "facteur-tls"}}
+SECOND_SITE: Values = CLUSTER | {
+    "site": {"name": "lyon", "firstNodeId": 11, "seeds": ["mail-facteur-nodes.paris.svc:7700"]},
+    "networkPolicy": {"peers": [{"ipBlock": {"cidr": "10.1.0.0/16"}}]},
+}
 
 
 def merged(*values: Values) -> Values:

@@ -12,10 +12,12 @@ import helm_python
 import pytest
 import yaml
 
-from .rendering import CHART, CLUSTER, NAMESPACE, RELEASE, SINGLE, Object, Values, merged, render
+from .rendering import CHART, CLUSTER, NAMESPACE, RELEASE, SECOND_SITE, SINGLE, Object, Values, merged, render
 
 GREW: Values = merged(CLUSTER, {"storage": {"initialNodes": 1}})
 SECURED: Values = {"tls": {"clusterSecret": "facteur-tls"}}
+NAMED: Values = merged(CLUSTER, {"site": {"name": "lyon"}})
+FOUR_IN_SECOND_SITE: Values = merged(SECOND_SITE, {"storage": {"replicas": 4}})
 
 
 def replicas(count: int, **storage: object) -> Values:
@@ -33,9 +35,10 @@ class Kubernetes(ThreadingHTTPServer):
     def install(self, values: Values | None) -> None:
         """Serves the objects rendered from these values, or none, in a namespace that has the cluster Secret."""
         core = f"/api/v1/namespaces/{NAMESPACE}"
+        certificates = {f"storage-node-{number}.pem": "" for number in range(1, 20)}
         self.objects = {
             f"{core}/configmaps/kube-root-ca.crt": {"kind": "ConfigMap", "apiVersion": "v1"},
-            f"{core}/secrets/facteur-tls": {"kind": "Secret", "apiVersion": "v1"},
+            f"{core}/secrets/facteur-tls": {"kind": "Secret", "apiVersion": "v1", "data": certificates},
         }
         if values is not None:
             manifests = render(values)
@@ -47,7 +50,8 @@ class Kubernetes(ThreadingHTTPServer):
                 self.objects[f"{apps}/deployments/mail-facteur-proxy"] = proxies
             self.objects[f"{core}/configmaps/mail-facteur-stopped"] = manifests.one("ConfigMap", "-stopped")
             claims = f"{core}/persistentvolumeclaims/data-mail-facteur-storage"
-            self.objects |= {f"{claims}-{number}": claim for number in range(1, made["spec"]["replicas"] + 1)}
+            first = made["spec"]["ordinals"]["start"]
+            self.objects |= {f"{claims}-{first + index}": claim for index in range(made["spec"]["replicas"])}
 
     def run_pods(self, count: int, ready: list[int]) -> None:
         """Serves this many storage pods, of which those with the given numbers are ready."""
@@ -129,6 +133,11 @@ def upgrade(kubernetes: Kubernetes, values: Values) -> dict[str, str]:
         (CLUSTER, replicas(5)),
         (replicas(5), replicas(4, decommissioned=[5])),
         (replicas(5), replicas(3, decommissioned=[4, 5])),
+        (CLUSTER, NAMED),
+        (NAMED, merged(SECOND_SITE, {"site": {"firstNodeId": 1}})),
+        (None, SECOND_SITE),
+        (merged(SECOND_SITE, {"storage": {"replicas": 1}}), FOUR_IN_SECOND_SITE),
+        (FOUR_IN_SECOND_SITE, merged(SECOND_SITE, {"storage": {"decommissioned": [14]}})),
     ],
 )
 def test_safe_upgrade_is_accepted(kubernetes: Kubernetes, before: Values | None, after: Values) -> None:
@@ -148,6 +157,11 @@ def test_safe_upgrade_is_accepted(kubernetes: Kubernetes, before: Values | None,
         (replicas(5), replicas(3, decommissioned=[5]), "add --set 'storage.decommissioned={5,4}'"),
         (replicas(5), replicas(3, decommissioned=[5]), "facteur node decommission node-4"),
         (replicas(5), replicas(3, decommissioned=[4]), "facteur node decommission node-5"),
+        (FOUR_IN_SECOND_SITE, SECOND_SITE, "mail-facteur-storage-11 -- facteur node decommission node-14"),
+        (NAMED, CLUSTER, "site.name: required, because the release is already the site lyon"),
+        (NAMED, SECOND_SITE, "add --set site.firstNodeId=1"),
+        (SECOND_SITE, NAMED, "add --set site.firstNodeId=11"),
+        (None, merged(SECOND_SITE, {"site": {"firstNodeId": 18}}), "has no certificate for node-20: run `facteur pki"),
     ],
 )
 def test_unsafe_upgrade_is_rejected(kubernetes: Kubernetes, before: Values, after: Values, fix: str) -> None:

@@ -45,7 +45,7 @@ def test_names_in_the_notes_exist(values: Values) -> None:
 
 def test_names_in_the_manual_exist() -> None:
     made = {each["metadata"]["name"] for each in render(merged(CLUSTER, {"api": {"enabled": True}})).objects}
-    named = {re.sub(r"-\d$", "", name) for name in re.findall(rf"(?<!data-)\b{RELEASE}-facteur[-a-z0-9]*", MANUAL)}
+    named = {re.sub(r"-\d+$", "", name) for name in re.findall(rf"(?<!data-)\b{RELEASE}-facteur[-a-z0-9]*", MANUAL)}
     assert named and named <= made
 
 

@@ -13,7 +13,20 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from .rendering import CHART, CLUSTER, SINGLE, Manifests, Object, Values, container, merged, render, texts, variables
+from .rendering import (
+    CHART,
+    CLUSTER,
+    SECOND_SITE,
+    SINGLE,
+    Manifests,
+    Object,
+    Values,
+    container,
+    merged,
+    render,
+    texts,
+    variables,
+)
 from .volumes import Secrets, files_of
 
 ISSUER: Values = {"tls": {"clusterIssuer": {"name": "facteur-ca"}}}
@@ -62,6 +75,7 @@ MATRIX: dict[str, Values] = {
     "cluster": CLUSTER,
     "cluster for a trial": merged(CLUSTER, {"storage": {"sharedMachines": True}, "service": {"type": "ClusterIP"}}),
     "cluster with an issuer": merged(CLUSTER, ISSUER, MONITORING),
+    "second site": SECOND_SITE,
     "cluster with everything": merged(CLUSTER, EVERYTHING, MONITORING),
 }
 VERSIONS = [f"1.{minor}" for minor in range(29, 38)]

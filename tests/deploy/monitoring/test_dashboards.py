@@ -22,6 +22,8 @@ NOTHING_TO_SHOW = {
     "proxies / Passthrough to backends / A": "no account is proxied",
     "proxies / Limits reached / A": "no client reaches a limit",
     "proxies / Limits reached / B": "no connection is refused",
+    "storage / Recovery point age / A": "there is no second site",
+    "storage / Groups without a filled standby / A": "there is no second site",
     "storage / Backup age / A": "nothing is backed up",
     "storage / Backup size / A": "nothing is backed up",
     "storage / Backup health / A": "nothing is backed up",

@@ -20,6 +20,8 @@ ALERTS = {
     "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
+    "SiteBehind",
+    "SiteUnfilled",
     "DiskFillsIn4h",
     "DiskAtReserve",
     "DiskHung",

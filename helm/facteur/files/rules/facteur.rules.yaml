@@ -2,6 +2,7 @@
 # absolute.
 #
 # Targets with the same `namespace` and `job` form one cluster; outside Kubernetes, `namespace` is simply absent.
+# The two sites of a cluster may have a job each, so no rule may need the targets of both.
 # With OTLP, `job` is `service.namespace/service.name`, and `instance` is `service.instance.id`.
 # `severity: critical` means that users or their mail are or will soon be affected; `warning` can wait for working hours.
 #
@@ -95,7 +96,7 @@ groups:
           summary: "No proxy of {{ $labels.job }} is serving"
           description: >-
             Every proxy is down, has not reached a storage node since it started, or is unreachable from Prometheus.
-            Users cannot log in.
+            Users cannot log in, except at the proxies of another site.
           runbook_url: docs/runbooks/NoProxy.md
       - alert: NoStorage
         expr: >-
@@ -107,8 +108,8 @@ groups:
         annotations:
           summary: "No storage node of {{ $labels.job }} is running"
           description: >-
-            Every storage node is down, still starting or unreachable from Prometheus. All accounts are unavailable, and
-            mail is queuing at the MTAs.
+            Every storage node is down, still starting or unreachable from Prometheus. Unless these are the nodes of a
+            standby site, all accounts are unavailable, and mail is queuing at the MTAs.
           runbook_url: docs/runbooks/NoStorage.md
       # A rolling restart lacks a process at times, but not for this long without a break.
       - alert: ProcessesMissing
@@ -532,6 +533,34 @@ groups:
             Replication to {{ $labels.peer }} of {{ $labels.job }} is slow or has stopped. The node provides no
             redundancy for new mail until it catches up.
           runbook_url: docs/runbooks/FollowerLag.md
+      # Both sites report it. If the primary site is lost with its Prometheus, this is the standby site's first alert.
+      # The wait covers the restart of a standby's node.
+      - alert: SiteBehind
+        expr: >-
+          max by (namespace, job) (
+            facteur_site_recovery_point_age_seconds unless on (namespace, job, instance) instance:facteur_process:silent
+          ) > 60
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The standby site is {{ $value | humanizeDuration }} behind"
+          description: >-
+            The link between the sites of {{ $labels.job }} is down or too slow, or nodes of one site have failed. Changes
+            since the recovery point exist only in the primary site, and would be lost with it.
+          runbook_url: docs/runbooks/SiteBehind.md
+      # Several nodes count the same group, so their values cannot be added.
+      - alert: SiteUnfilled
+        expr: max by (namespace, job) (facteur_site_groups_unfilled) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "At least {{ $value }} Raft groups have no filled standby"
+          description: >-
+            For an hour, the standby site of {{ $labels.job }} has lacked a complete copy of some groups. A loss of the
+            primary site would lose all their mail that is not in the backup.
+          runbook_url: docs/runbooks/SiteUnfilled.md
 
   - name: facteur-disks
     rules:

@@ -44,7 +44,7 @@ spec:
         - --request
         - NOOP
         - imaps://{{ $service }}:993
-        {{- range $id := untilStep 1 (add1 .Values.storage.replicas | int) 1 }}
+        {{- range $id := include "facteur.nodeIds" (list . .Values.storage.replicas) | fromJsonArray }}
         - --next
         - --silent
         - --show-error
