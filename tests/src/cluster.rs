@@ -15,6 +15,9 @@ use crate::ports::free_address;
 use crate::server::Access;
 use crate::{Scratch, Server, ServerOptions, wait};
 
+/// The name of the site that [`Cluster::start_second_site`] starts.
+pub const SECOND_SITE: &str = "second";
+
 /// Proxies and storage nodes, with mutual TLS between them.
 #[derive(Debug)]
 pub struct Cluster {
@@ -62,7 +65,9 @@ impl Cluster {
         let scratch = Scratch::new();
         let ca = scratch.join("authority");
         plan.make_ca(&ca);
-        let network = plan.namespaced.then(|| Network::create(plan.nodes, plan.proxies));
+        let network = plan
+            .namespaced
+            .then(|| Network::create(plan.nodes + plan.spare_hosts, plan.proxies));
         let address = |index: usize| match &network {
             Some(_) => SocketAddr::new(Party::Node(index).address(), plan::RPC_PORT),
             None => free_address(),
@@ -176,6 +181,32 @@ impl Cluster {
             .set("cluster", "seeds", &format!("[\"{seed}\"]"))
             .set("listen", "rpc", &format!("[\"{}\"]", free_address()))
             .set("tls", "authority_dir", &format!("{:?}", ca.to_string_lossy()))
+    }
+
+    /// Starts as many storage nodes again in the site [`SECOND_SITE`], and waits until they have joined. With network namespaces, they
+    /// take the spare hosts.
+    ///
+    /// # Panics
+    /// If they do not come up.
+    pub fn start_second_site(&mut self, adjust: impl Fn(ServerOptions) -> ServerOptions) {
+        let count = self.nodes.len();
+        for index in count..2 * count {
+            let mut options = self
+                .joining_node_options()
+                .set("cluster", "site", &format!("{SECOND_SITE:?}"));
+            if let Some(host) = self
+                .network
+                .as_ref()
+                .map(|network| network.host(Party::Node(index)))
+            {
+                let address = SocketAddr::new(host.address(), plan::RPC_PORT);
+                options = options
+                    .host(host)
+                    .set("listen", "rpc", &format!("[\"{address}\"]"));
+            }
+            self.nodes.push(Server::start_process(adjust(options)));
+            self.nodes[0].admin_ok(&["node", "add", "--wait", &format!("node-{}", index + 1)]);
+        }
     }
 
     /// Applies `act` to the leader of the only group and returns that node's index.

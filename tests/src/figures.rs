@@ -10,6 +10,7 @@
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
+//! [`sites`] measures the lag of a second site, and APPEND while its link is stalled.
 
 pub mod appends;
 pub mod capacity;
@@ -26,6 +27,7 @@ pub mod portal;
 pub mod recovery;
 pub mod repair;
 pub mod scaling;
+pub mod sites;
 pub mod stalls;
 pub mod telemetry;
 pub mod webhooks;

@@ -7,6 +7,8 @@
 //! Faults are packet filter rules at the receiver, so that, as in real networks, the sender is not notified of lost
 //! packets.
 
+mod distance;
+
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;

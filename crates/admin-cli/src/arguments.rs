@@ -27,6 +27,7 @@ use crate::commands::quota::QuotaCommand;
 use crate::commands::restore::RestoreArguments;
 use crate::commands::session::SessionCommand;
 use crate::commands::sieve::ScriptCommand;
+use crate::commands::site::SiteCommand;
 use crate::commands::team::TeamCommand;
 use crate::commands::token::TokenCommand;
 use crate::commands::undelete::UndeleteCommand;
@@ -77,7 +78,7 @@ pub enum AdminCommand {
     Status(CommonArguments),
     /// Check the whole cluster and the services that it uses, and print a fix for each problem
     ///
-    /// Checks nodes, proxies, zones, certificates, disks, whether each process would start again, and every external service,
+    /// Checks nodes, proxies, zones, the second site, certificates, disks, whether each process would start again, and every external service,
     /// within 10 seconds. Changes nothing. Exits with 75 if it finds a problem or cannot check everything.
     Doctor(DoctorArguments),
     /// List and terminate sessions
@@ -102,6 +103,9 @@ pub enum AdminCommand {
     /// Rebalance replicas across storage nodes
     #[command(after_help = examples::LAYOUT)]
     Layout(CommandGroup<LayoutCommand>),
+    /// Keep a copy of all mail in a second data centre, and switch over to it
+    #[command(after_help = examples::SITE)]
+    Site(CommandGroup<SiteCommand>),
 }
 
 /// A set of related subcommands with the common options.
@@ -151,6 +155,7 @@ impl AdminCommand {
             Self::Node(family) => &family.common,
             Self::Group(family) => &family.common,
             Self::Layout(family) => &family.common,
+            Self::Site(family) => &family.common,
             Self::Doctor(arguments) => &arguments.common,
             Self::Status(common) => common,
         }

@@ -31,6 +31,7 @@ impl ClusterError {
     pub(crate) fn exit(&self) -> Exit {
         match self {
             Self::Refused(Refusal::Misconfigured { .. }) => Exit::Configuration,
+            Self::Refused(Refusal::NoSuchSite { .. }) => Exit::Data,
             Self::Refused(_) => Exit::TemporaryFailure,
             Self::Replica { exit, .. } => *exit,
             Self::TopologyGroup => Exit::Data,

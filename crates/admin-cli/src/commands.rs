@@ -24,6 +24,7 @@ pub(crate) mod rename;
 pub(crate) mod restore;
 pub(crate) mod session;
 pub(crate) mod sieve;
+pub(crate) mod site;
 mod slots;
 pub(crate) mod status;
 pub(crate) mod team;

@@ -402,6 +402,10 @@ fn exit_of_topology(rejection: topology::Rejection) -> Exit {
         | Refusal::TooManyTokens
         | Refusal::BeyondIssuer
         | Refusal::TooManyIssued
+        | Refusal::OtherSite
+        | Refusal::NoSuchSite
+        | Refusal::SiteExists
+        | Refusal::RemoteNode
         | Refusal::NoChange => Exit::Data,
     }
 }

@@ -11,7 +11,7 @@ use crate::cluster_service::Services;
 use crate::commands::sieve::{self, ScriptCommand};
 use crate::commands::{
     account, acl, alias, backup, cluster, doctor, domain, group, layout, mailbox, node, offload, queue,
-    quota, restore, session, status, token, undelete,
+    quota, restore, session, site, status, token, undelete,
 };
 use crate::commands::{address, forwarding, team};
 use crate::console::{Console, Escaping};
@@ -114,6 +114,7 @@ async fn dispatch(
         AdminCommand::Node(family) => node::run(&family.command, format, cluster, console).await?,
         AdminCommand::Group(family) => group::run(&family.command, format, services, console).await?,
         AdminCommand::Layout(family) => layout::run(&family.command, format, cluster, console).await?,
+        AdminCommand::Site(family) => site::run(&family.command, format, cluster, console).await?,
         AdminCommand::Doctor(arguments) => doctor::run(arguments, cluster, console).await?,
         AdminCommand::Status(_) => status::run(format, services, console).await?,
     }

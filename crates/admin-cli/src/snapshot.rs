@@ -53,6 +53,18 @@ impl ClusterSnapshot {
         added.and_then(|added| added.content_bytes).unwrap_or(0)
     }
 
+    /// Returns the bytes on the newest standby of a group.
+    pub(crate) fn standby_bytes(&self, group: GroupId) -> u64 {
+        let newest = self
+            .topology
+            .groups
+            .get(&group)
+            .and_then(|known| known.standbys.last_key_value());
+        newest
+            .and_then(|(replica, node)| self.replica(*node, *replica)?.content_bytes)
+            .unwrap_or(0)
+    }
+
     /// Formats the size of a group for a table.
     pub(crate) fn size_cell(&self, group: GroupId) -> String {
         diagnosis::size_cell(self, group)

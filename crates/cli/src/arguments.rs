@@ -92,6 +92,9 @@ pub struct ServeArguments {
     /// With --demo: number of proxies, 1 to 9 [with --nodes: 2]
     #[arg(long, value_name = "COUNT")]
     pub proxies: Option<u32>,
+    /// With --demo: also start a second site with as many storage nodes
+    #[arg(long)]
+    pub second_site: bool,
     /// Exit when the process that holds the lock on this file releases it
     #[arg(long, value_name = "FILE", hide = true)]
     pub while_locked: Option<PathBuf>,

@@ -10,7 +10,7 @@ use clap::Parser;
 use cluster_tests::figures::leader_change::Change;
 use cluster_tests::figures::{
     BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, large, leader_change, offload,
-    overload, portal, recovery, repair, scaling, stalls, telemetry, webhooks,
+    overload, portal, recovery, repair, scaling, sites, stalls, telemetry, webhooks,
 };
 
 /// Number of leader changes to measure.
@@ -28,6 +28,7 @@ fn main() -> ExitCode {
         Some("portal") => portal::measure(&Parser::parse_from(names), &report),
         Some("repair") => repair::measure(&Parser::parse_from(names), &load(), &report),
         Some("scaling") => scaling::measure(&Parser::parse_from(names), &load(), &say),
+        Some("sites") => sites::measure(&Parser::parse_from(names), &report),
         Some("stalls") => stalls::measure(&Parser::parse_from(names), &say),
         Some("webhooks") => webhooks::measure(&Parser::parse_from(names), &report),
         _ => measure_named(&names),
@@ -61,7 +62,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|large|offload|overload|portal|repair|scaling|stalls|webhooks [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|large|offload|overload|portal|repair|scaling|sites|stalls|webhooks [options]",
             all.join("|")
         ));
     }

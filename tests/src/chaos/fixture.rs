@@ -38,6 +38,7 @@ impl ChaosCluster {
             nodes: NODES,
             proxies: PROXIES,
             namespaced: apart,
+            ..Plan::default()
         };
         let syncs = SyncFaults::build();
         let cluster = Cluster::build(plan, |party, options| {

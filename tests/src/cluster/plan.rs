@@ -8,7 +8,7 @@ use crate::server::test_name;
 use crate::{Program, ServerOptions, binary};
 
 /// The RPC port of storage nodes when each has its own address.
-pub(super) const RPC_PORT: u16 = 7700;
+pub(crate) const RPC_PORT: u16 = 7700;
 
 /// The shape of a cluster.
 #[derive(Clone, Copy, Debug)]
@@ -19,6 +19,8 @@ pub struct Plan {
     pub proxies: usize,
     /// Whether each process runs in its own network namespace, which requires root.
     pub namespaced: bool,
+    /// Number of namespaces for storage nodes that are started later.
+    pub spare_hosts: usize,
 }
 
 impl Default for Plan {
@@ -27,6 +29,7 @@ impl Default for Plan {
             nodes: 3,
             proxies: 1,
             namespaced: false,
+            spare_hosts: 0,
         }
     }
 }

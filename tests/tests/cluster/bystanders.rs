@@ -35,6 +35,7 @@ rows! {
     webhook_receiver_hangs: dependencies::webhook_receiver,
     collector_hangs: dependencies::collector,
     log_reader_hangs: dependencies::log_reader,
+    second_site_hangs: dependencies::second_site,
     downloads_stall: clients::downloads,
     listings_stall: clients::listings,
     pop3_downloads_stall: clients::pop3_downloads,

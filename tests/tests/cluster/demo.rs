@@ -17,8 +17,12 @@ struct Demo {
 
 impl Demo {
     fn start(scratch: &Scratch, data: &Path, log: &str) -> Self {
+        Self::start_with(scratch, data, log, &["--nodes", "3", "--proxies", "2"])
+    }
+
+    fn start_with(scratch: &Scratch, data: &Path, log: &str, options: &[&str]) -> Self {
         let mut command = Command::new(binary::path());
-        command.args(["serve", "--demo", "--nodes", "3", "--proxies", "2"]);
+        command.args(["serve", "--demo"]).args(options);
         command.arg("--data-dir").arg(data);
         let mut process = Process::start(&mut command, &scratch.join(log));
         wait::until("the demo's output", || {
@@ -118,6 +122,22 @@ fn bodies(client: &mut Imap) -> Vec<Vec<u8>> {
         .into_iter()
         .map(|stored| stored.body)
         .collect()
+}
+
+#[test]
+fn demo_with_a_second_site_switches_over_as_printed() {
+    let scratch = Scratch::new();
+    let mut demo = Demo::start_with(&scratch, &scratch.join("data"), "demo.log", &["--second-site"]);
+    let run = |command: &str| Program::new("sh").arguments(["-c", command]).succeed();
+    let (status, mut client) = (demo.output_after("sites: "), demo.log_in("proxy-1"));
+    let expected = bodies(&mut client);
+    assert!(run(&status).starts_with("A loss of site main would lose the changes"));
+    let switchover = status.replace("site status", "site switchover second");
+    assert!(demo.process.output().contains(&switchover));
+    run(&format!("{switchover} --yes"));
+    assert!(run(&status).starts_with("A loss of site second would lose the changes"));
+    assert!(bodies(&mut client) == expected, "the mail changed");
+    demo.stop();
 }
 
 #[test]

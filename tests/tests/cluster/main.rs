@@ -21,6 +21,7 @@ mod resizing;
 mod security;
 mod sending;
 mod sessions;
+mod sites;
 mod slots;
 mod storage_calls;
 mod takeover;

@@ -30,6 +30,7 @@ fn cluster_with(reload_interval: &str) -> Cluster {
         nodes: 1,
         proxies: 2,
         namespaced: false,
+        ..Plan::default()
     };
     Cluster::build(plan, |_, options| {
         options

@@ -50,6 +50,7 @@ impl ScenarioRunner {
             nodes: 3,
             proxies: 2,
             namespaced: true,
+            ..Plan::default()
         };
         let cluster = Cluster::build(plan, |party, options| {
             adjust(party, options.set("storage", "groups", "1"))

@@ -97,3 +97,9 @@ Examples:
   facteur layout apply
   facteur layout apply --yes --no-wait
   facteur layout watch";
+
+pub(crate) const SITE: &str = "\
+Examples:
+  facteur site add south
+  facteur site status
+  facteur site switchover south";

@@ -150,12 +150,17 @@ fn members(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>
         return write_array(nodes.map(|id| member_value(snapshot, *id)), console);
     }
     let mut table = TableWriter::begin(console.output, MEMBER_COLUMNS);
-    let silent = snapshot.silent();
+    let (silent, has_sites) = (snapshot.silent(), snapshot.topology.site_names().len() > 1);
     for (id, node) in &snapshot.topology.nodes {
         table.push([
             node.name.clone(),
             id.to_string(),
-            node.zone.clone(),
+            match has_sites {
+                true => format!("{}/{}", node.site, node.zone)
+                    .trim_end_matches('/')
+                    .to_owned(),
+                false => node.zone.clone(),
+            },
             node.address.clone(),
             node.state.as_str().to_owned(),
             node.version.clone(),
@@ -178,6 +183,7 @@ fn member_value(snapshot: &ClusterSnapshot, id: NodeId) -> serde_json::Value {
         "node": node.name,
         "id": id.0,
         "zone": node.zone,
+        "site": node.site,
         "address": node.address,
         "state": node.state.as_str(),
         "version": node.version,

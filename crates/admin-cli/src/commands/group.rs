@@ -205,6 +205,13 @@ fn role(snapshot: &ClusterSnapshot, (node, replica): (NodeId, ReplicaId)) -> &'s
     match snapshot.replica(node, replica) {
         Some(report) if report.leads => "leader",
         Some(report) if report.votes => "follower",
+        Some(report)
+            if snapshot
+                .group(report.group)
+                .is_ok_and(|group| group.standby_on(node).is_some()) =>
+        {
+            "standby"
+        }
         Some(_) => "learner",
         None => "silent",
     }
@@ -232,7 +239,7 @@ fn show(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let group = snapshot.group(id)?;
-    let replicas = group.replicas.iter().map(|(replica, node)| (*node, *replica));
+    let replicas = group.members().map(|(replica, node)| (node, replica));
     if format == Format::Json {
         let mut value = group_value(snapshot, id, group);
         let replicas: Vec<Value> = replicas.map(|at| replica_value(snapshot, at)).collect();
@@ -294,7 +301,7 @@ async fn add(
         let is_reachable = reports.get(node).is_some_and(|report| report.reachable);
         is_reachable && topology.nodes.get(node).map(|node| node.state) == Some(NodeState::Active)
     };
-    let nodes = topology.nodes.keys().copied().filter(takes_more);
+    let nodes = topology.primary_nodes().filter(takes_more);
     let on = nodes.min_by_key(|node| topology.replicas_on(*node).count());
     let on = on.ok_or(CliError::InvalidState(
         "no node accepts new replicas; `facteur cluster members` shows their states",
@@ -376,9 +383,13 @@ async fn begin_move(
     let (from, to) = (named(topology, source)?, named(topology, destination)?);
     let placed = snapshot.group(group)?;
     let invalid = |node, problem| replica_error(node, problem, group, Exit::Data);
-    let remove = placed
-        .on(from)
-        .ok_or_else(|| invalid(source, "has no replica of"))?;
+    let remove = placed.on(from).ok_or_else(|| match placed.standby_on(from) {
+        Some(_) => invalid(
+            source,
+            "has a standby, which only `layout apply` and `node decommission` move, of",
+        ),
+        None => invalid(source, "has no replica of"),
+    })?;
     if placed.on(to).is_some() {
         return Err(invalid(destination, "already has a replica of"));
     }
@@ -395,6 +406,7 @@ async fn begin_move(
         to: Some(to),
         reason: ChangeReason::Order.as_str(),
         begun: false,
+        is_standby: false,
     };
     quorum::require(Disruption::Moves(&[step]), force, service, console).await?;
     let command = Command::BeginChange {

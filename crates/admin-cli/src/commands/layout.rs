@@ -334,10 +334,10 @@ fn parts(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> Vec<Part> {
                 name(snapshot, step.to)
             ),
             bytes: if moved { snapshot.size(step.group) } else { 0 },
-            copied: if step.begun {
-                snapshot.copied(step.group)
-            } else {
-                0
+            copied: match (step.begun, step.is_standby) {
+                (true, true) => snapshot.standby_bytes(step.group),
+                (true, false) => snapshot.copied(step.group),
+                (false, _) => 0,
             },
             begun: step.begun,
         }

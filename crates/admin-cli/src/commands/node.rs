@@ -477,8 +477,15 @@ async fn replace(
 
 fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) -> String {
     let nodes = topology.nodes.iter();
-    let takes = nodes.filter(|(node, known)| **node != id && known.state == NodeState::Active);
-    let next = match takes.count() + 1 > usize::try_from(topology.voters).unwrap_or(usize::MAX) {
+    let takes = nodes.filter(|(node, known)| {
+        **node != id && known.state == NodeState::Active && Some(&*known.site) == topology.site_of(id)
+    });
+    let wanted = if topology.is_remote(id) {
+        1
+    } else {
+        topology.voters
+    };
+    let next = match takes.count() + 1 > usize::try_from(wanted).unwrap_or(usize::MAX) {
         true => "They are rebuilt on the other nodes in each group that still has a quorum",
         false => {
             "They will be rebuilt once another node joins (start one with an empty data directory; it \

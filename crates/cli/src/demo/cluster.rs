@@ -12,13 +12,14 @@ mod launch;
 mod layout;
 mod member;
 mod processes;
+mod second_site;
 mod seed;
 
 use data_dir::DataDir;
 use host::exit::{Exit, Failure, OrExit};
-use host::output;
 use host::service_manager::{State, notify};
 use host::signals::Signals;
+use host::{durable_file, output};
 use server::compose::ProcessContext;
 
 use crate::arguments::SettingsArguments;
@@ -31,6 +32,9 @@ use member::Member;
 use processes::{ExitedProcess, Processes};
 
 pub use layout::is_cluster;
+
+/// Marks a demo whose second site has been added.
+const SITE_ADDED_FILE: &str = "demo-site-added";
 
 /// Runs the cluster demo until a signal arrives.
 ///
@@ -99,11 +103,30 @@ impl Demo {
         processes::wait_for_others(&members).await;
     }
 
+    /// Seeds the cluster and adds its second site, and returns the password.
+    async fn prepare(&self) -> Result<String, Failure> {
+        let (socket, marker) = (
+            self.lines.admin_socket.as_deref(),
+            self.layout.data.join(SITE_ADDED_FILE),
+        );
+        if marker.exists() {
+            // The leaders may be in either site, and seeding knows only the first.
+            super::health::wait(socket).await;
+            return super::account::password(&self.context.data);
+        }
+        let password = seed::seed(&self.context, socket).await?;
+        if !self.layout.second_site.is_empty() {
+            second_site::add(socket).await?;
+            durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
+        }
+        Ok(password)
+    }
+
     /// Waits for the cluster, prints the banner, and reports process exits until a signal arrives.
     async fn supervise(&self, processes: &mut Processes, signals: &mut Signals) -> Result<(), Failure> {
         // A signal during startup simply stops the cluster.
         let password = tokio::select! {
-            password = Box::pin(seed::seed(&self.context, self.lines.admin_socket.as_deref())) => password?,
+            password = Box::pin(self.prepare()) => password?,
             ended = processes.next_exit() => return Err(console::failed_start(&ended)),
             () = signals.stop() => return Ok(()),
         };

@@ -7,7 +7,11 @@ use crate::arguments::ServeArguments;
 /// Maximum processes of each kind; each kind has a block of ten loopback addresses.
 const COUNT_MAX: u32 = 9;
 /// The count for whichever option is omitted.
-const DEFAULT: DemoSize = DemoSize { nodes: 3, proxies: 2 };
+const DEFAULT: DemoSize = DemoSize {
+    nodes: 3,
+    proxies: 2,
+    has_second_site: false,
+};
 
 /// The process counts of a cluster demo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +20,8 @@ pub struct DemoSize {
     pub nodes: u32,
     /// Proxies.
     pub proxies: u32,
+    /// Whether a second site has as many storage nodes again.
+    pub has_second_site: bool,
 }
 
 impl DemoSize {
@@ -25,16 +31,20 @@ impl DemoSize {
     ///
     /// Fails if a count is out of range or `--demo` is missing.
     pub fn of(arguments: &ServeArguments) -> Result<Option<Self>, Failure> {
-        if arguments.nodes.is_none() && arguments.proxies.is_none() {
+        if arguments.nodes.is_none() && arguments.proxies.is_none() && !arguments.second_site {
             return Ok(None);
         }
         let refused = |line: String| Err(Failure::new(Exit::Usage, line));
+        if !arguments.demo && arguments.second_site {
+            return refused("`--second-site` applies only to the demo: add `--demo`".to_owned());
+        }
         if !arguments.demo {
             return refused("`--nodes` and `--proxies` apply only to the demo: add `--demo`".to_owned());
         }
         let size = Self {
             nodes: arguments.nodes.unwrap_or(DEFAULT.nodes),
             proxies: arguments.proxies.unwrap_or(DEFAULT.proxies),
+            has_second_site: arguments.second_site,
         };
         for (option, count) in [("--nodes", size.nodes), ("--proxies", size.proxies)] {
             if !(1..=COUNT_MAX).contains(&count) {
@@ -100,7 +110,7 @@ mod tests {
 
     #[test]
     fn two_nodes_get_a_warning() {
-        let of = |nodes| DemoSize { nodes, proxies: 1 }.warning();
+        let of = |nodes| DemoSize { nodes, ..DEFAULT }.warning();
         assert!(of(2).is_some_and(|warning| warning.contains("do not survive")));
         assert_eq!((of(1), of(3)), (None, None));
     }

@@ -10,6 +10,7 @@ mod obstacles;
 mod plans;
 mod quorum;
 mod refusal;
+mod sites;
 mod state;
 mod voters;
 
@@ -17,5 +18,6 @@ pub use obstacles::Obstacle;
 pub use plans::{RebalancePlan, ReplicaChange};
 pub use quorum::{Counting, Disruption};
 pub use refusal::{Refusal, format_groups};
+pub use sites::Standby;
 pub use state::{ClusterState, name_of};
 pub use voters::{Disagreement, Voter};

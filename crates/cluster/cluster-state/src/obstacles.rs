@@ -36,18 +36,17 @@ impl ClusterState {
                 Some(_) => steps
                     .find_map(|step| step.to.filter(|to| !self.is_reachable(*to)))
                     .map(Obstacle::Silent),
-                None => self.obstacle_to_planning(id),
+                None => self.obstacle_to_planning(id, node),
             }
         })
     }
 
-    fn obstacle_to_planning(&self, id: GroupId) -> Option<Obstacle> {
+    fn obstacle_to_planning(&self, id: GroupId, leaving: NodeId) -> Option<Obstacle> {
         let group = self.topology.groups.get(&id)?;
         let usable = || {
-            self.topology
-                .nodes
-                .iter()
-                .filter(|(node, _)| self.is_usable(**node))
+            self.topology.nodes.iter().filter(|(node, known)| {
+                self.is_usable(**node) && Some(&*known.site) == self.topology.site_of(leaving)
+            })
         };
         let spare = usable().filter(|(node, _)| group.on(**node).is_none());
         let of_spare = spare.filter_map(|(node, known)| match known.state {

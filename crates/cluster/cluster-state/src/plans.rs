@@ -5,9 +5,11 @@ use std::time::Duration;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use topology::{
-    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, Topology, apply, plan,
+    ChangeReason, Command, Group, NodeLiveness, PlanLimits, PlannedChange, StandbyChange, Topology, apply,
+    plan, plan_standbys,
 };
 
+use crate::sites::Standby;
 use crate::state::ClusterState;
 
 /// Maximum number of planning rounds per group.
@@ -17,6 +19,10 @@ const REBALANCE: PlanLimits = PlanLimits {
     gone_after: Duration::MAX,
     changes_per_node_max: 1,
     balances: true,
+};
+pub(crate) const UNBALANCED: PlanLimits = PlanLimits {
+    balances: false,
+    ..REBALANCE
 };
 
 /// All planned replica changes and the resulting topology.
@@ -40,6 +46,8 @@ pub struct ReplicaChange {
     pub reason: &'static str,
     /// Whether the change is in progress.
     pub begun: bool,
+    /// Whether it concerns a standby, and so no quorum.
+    pub is_standby: bool,
 }
 
 impl ClusterState {
@@ -57,6 +65,18 @@ impl ClusterState {
             to: node(add),
             reason: change.reason.as_str(),
             begun: true,
+            is_standby: false,
+        })
+    }
+
+    /// Returns the standby of a group that is being filled, if any.
+    fn begun_standby(&self, id: GroupId) -> Option<ReplicaChange> {
+        let standbys = &self.topology.groups.get(&id)?.standbys;
+        let ((_, oldest), (_, newest)) = standbys.first_key_value().zip(standbys.last_key_value())?;
+        let from = Some(*oldest).filter(|_| standbys.len() > 1);
+        (from.is_some() || self.standby(id) == Standby::Filling).then(|| ReplicaChange {
+            begun: true,
+            ..standby_step(id, from, *newest)
         })
     }
 
@@ -96,7 +116,7 @@ impl ClusterState {
         .steps
     }
 
-    fn simulate(&self, observed: &NodeLiveness, limits: PlanLimits) -> RebalancePlan {
+    pub(crate) fn simulate(&self, observed: &NodeLiveness, limits: PlanLimits) -> RebalancePlan {
         let mut copy = Some(self.topology.clone());
         let begun = self.topology.groups.keys();
         let mut steps: Vec<ReplicaChange> = begun.filter_map(|id| self.begun(*id)).collect();
@@ -104,11 +124,20 @@ impl ClusterState {
             // A rejected command changes nothing, so the plan does not rely on it.
             let _ = apply(&mut copy, Command::FinishChange(step.group));
         }
+        steps.extend(
+            self.topology
+                .groups
+                .keys()
+                .filter_map(|id| self.begun_standby(*id)),
+        );
         for _ in 0..=self.topology.groups.len() * ROUNDS_PER_GROUP_MAX {
             let Some(current) = &copy else { break };
             let planned = plan(current, observed, &limits);
             if planned.is_empty() {
-                break;
+                match place_standbys(&mut copy, observed, &limits, &mut steps) {
+                    true => continue,
+                    false => break,
+                }
             }
             let violations = current.zone_violations();
             for change in planned {
@@ -129,6 +158,44 @@ impl ClusterState {
     }
 }
 
+/// Makes one round of changes to the standbys, as if all were filled. Returns whether there were any.
+fn place_standbys(
+    copy: &mut Option<Topology>,
+    observed: &NodeLiveness,
+    limits: &PlanLimits,
+    steps: &mut Vec<ReplicaChange>,
+) -> bool {
+    let Some(current) = copy.as_ref() else {
+        return false;
+    };
+    let standbys = current.groups.values().flat_map(|group| group.standbys.keys());
+    let observed = NodeLiveness {
+        current_standbys: standbys.copied().collect(),
+        ..observed.clone()
+    };
+    let planned = plan_standbys(current, &observed, limits);
+    for (id, change) in &planned {
+        if let StandbyChange::Add(to) = change {
+            let from =
+                current_group(copy, *id).and_then(|group| group.standbys.values().next_back().copied());
+            steps.push(standby_step(*id, from, *to));
+        }
+        let _ = apply(copy, Command::ChangeStandbys(*id, *change));
+    }
+    !planned.is_empty()
+}
+
+fn standby_step(group: GroupId, from: Option<NodeId>, to: NodeId) -> ReplicaChange {
+    ReplicaChange {
+        group,
+        from,
+        to: Some(to),
+        reason: "standby",
+        begun: false,
+        is_standby: true,
+    }
+}
+
 fn current_group(topology: &Option<Topology>, id: GroupId) -> Option<&Group> {
     topology.as_ref()?.groups.get(&id)
 }
@@ -141,5 +208,6 @@ fn step(group: Option<&Group>, change: &PlannedChange) -> ReplicaChange {
         to: change.add_on,
         reason: change.reason.as_str(),
         begun: false,
+        is_standby: false,
     }
 }

@@ -47,16 +47,13 @@ impl ClusterState {
         let check = |disruption: Disruption<'_>| {
             counting.map_or(Ok(()), |counting| self.check_quorum(disruption, counting))
         };
+        let strictest = Counting::UpToDate;
         match *command {
             Command::SetNodeState(node, NodeState::Drained) => check(Disruption::Drain(node)),
-            Command::SetNodeState(node, state) if self.state_of(node).is_none_or(|known| known == state) => {
-                Ok(())
-            }
+            Command::SetNodeState(node, state) if self.state_of(node).is_none_or(|is| is == state) => Ok(()),
             Command::SetNodeState(node, NodeState::Lost) => check(Disruption::Replace(node)),
             // No operator has looked, so it cannot be forced.
-            Command::ReplaceDisk(node) => {
-                self.check_replacement(node, counting.unwrap_or(Counting::UpToDate))
-            }
+            Command::ReplaceDisk(node) => self.check_replacement(node, counting.unwrap_or(strictest)),
             Command::SetNodeState(node, NodeState::Leaving) => match self.others_usable(node) {
                 0 => Err(Refusal::LastNode),
                 _ => check(Disruption::Decommission(node)),
@@ -81,12 +78,14 @@ impl ClusterState {
                     to: add_on,
                     reason: reason.as_str(),
                     begun: false,
+                    is_standby: false,
                 }]))
             }
             Command::SetBalancing(true) if !self.topology.balancing => {
                 check(Disruption::Moves(&self.rebalance_plan().steps))
             }
             Command::BeginSlotMove { ref slots, to } => self.check_slot_move(slots, to),
+            Command::ChangeSites(ref change) => self.check_sites(change),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
             | Command::Bootstrap(_)
             | Command::Announce(_)
@@ -108,6 +107,7 @@ impl ClusterState {
             | Command::MarkDomainsLinked
             | Command::MarkRolledBack
             | Command::TakeOver(_)
+            | Command::ChangeStandbys(..)
             | Command::IssueApiToken(..)
             | Command::AddApiToken(_)
             | Command::RevokeApiToken(_)
@@ -117,7 +117,8 @@ impl ClusterState {
         }
     }
 
-    /// Fails if the target of a new slot move has fewer voters than its source, or too little space.
+    /// Fails if the target of a new slot move has fewer voters than its source or too little space, or if it would have to wait
+    /// for the second site.
     fn check_slot_move(&self, slots: &SlotSet, to: GroupId) -> Result<(), Refusal> {
         let from = slots.iter().next().map(|slot| self.topology.slots.group_of(slot));
         let moved = SlotMove {
@@ -130,6 +131,9 @@ impl ClusterState {
         let voters = |id| Some(self.topology.groups.get(&id)?.current_voters().len());
         if !is_repeated && voters(to).is_some() && voters(to) < voters(moved.from) {
             return Err(Refusal::TooFewVoters { group: to.0 });
+        }
+        if !is_repeated && voters(to).is_some() && moved.from != to {
+            self.check_standbys([GroupId(0), moved.from, to].into_iter())?;
         }
         let full = self.space().overflowed_by(&self.topology, &moved);
         full.filter(|_| !is_repeated)
@@ -198,12 +202,14 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Returns how many other nodes can keep hosting voters.
+    /// Returns how many other nodes can keep hosting replicas; only in its site, if it has any.
     #[must_use]
     pub fn others_usable(&self, node: NodeId) -> usize {
-        let nodes = self.topology.nodes.keys();
+        let is_empty = self.topology.replicas_on(node).next().is_none();
+        let is_near = |other: NodeId| self.topology.site_of(other) == self.topology.site_of(node);
+        let nodes = self.topology.nodes.keys().copied();
         nodes
-            .filter(|other| **other != node && self.is_usable(**other))
+            .filter(|other| *other != node && self.is_usable(*other) && (is_empty || is_near(*other)))
             .count()
     }
 
@@ -307,14 +313,17 @@ impl ClusterState {
             }
             Disruption::Decommission(node) => {
                 after.remove(&node)?;
-                let spare = self.topology.nodes.keys().find(|spare| {
-                    let is_active = self.state_of(**spare) == Some(NodeState::Active);
-                    is_active && self.is_reachable(**spare) && !before.contains_key(*spare)
+                let spare = self.topology.primary_nodes().find(|spare| {
+                    let is_active = self.state_of(*spare) == Some(NodeState::Active);
+                    is_active && self.is_reachable(*spare) && !before.contains_key(spare)
                 });
-                after.extend(spare.map(|spare| (*spare, None)));
+                after.extend(spare.map(|spare| (spare, None)));
             }
             Disruption::Moves(moves) => {
-                for step in moves.iter().filter(|step| step.group == group) {
+                for step in moves
+                    .iter()
+                    .filter(|step| step.group == group && !step.is_standby)
+                {
                     after.retain(|node, _| Some(*node) != step.from);
                     step.to
                         .into_iter()

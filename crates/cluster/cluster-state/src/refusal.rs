@@ -89,6 +89,48 @@ pub enum Refusal {
         /// The group's number.
         group: u32,
     },
+    /// The name is misspelt, or that of a site with another role.
+    #[error("there is no standby site {site:?}; the nodes are in: {known}. Nothing was changed")]
+    NoSuchSite {
+        /// The name.
+        site: String,
+        /// The sites, with their roles.
+        known: String,
+    },
+    /// A site could not take all voters of a group.
+    #[error(
+        "site {site} needs {wanted} active nodes that respond, one for each voter of a group, but has {count}; nothing was changed"
+    )]
+    TooFewNodes {
+        /// The site.
+        site: String,
+        /// Its nodes that count.
+        count: usize,
+        /// The voters of a group.
+        wanted: usize,
+    },
+    /// The planner could not complete a change of the sites.
+    #[error("{cause}; nothing was changed")]
+    Unplaced {
+        /// Why, as a clause.
+        cause: String,
+    },
+    /// A change needs standbys that are absent or behind.
+    #[error(
+        "site {site} is not filled, or is behind, in {groups}; nothing was changed. See `facteur site status`"
+    )]
+    NotFilled {
+        /// The standby site.
+        site: String,
+        /// The groups.
+        groups: String,
+    },
+    /// The standby site still has voters.
+    #[error("the switchover of {groups} has not finished; nothing was changed. See `facteur site status`")]
+    Switching {
+        /// The groups.
+        groups: String,
+    },
     /// The command is a step that is only safe at a certain point of a procedure.
     #[error("only the cluster itself takes this step; nothing was changed")]
     Internal,

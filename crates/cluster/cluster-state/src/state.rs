@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
-use rpc::{CertificateView, NodeReport, ReplicaReport};
+use rpc::{CertificateView, NodeReport, RecoveryPoint, ReplicaReport};
 use topology::{DiskSpace, NodeLiveness, NodeState, SpaceBudget, Topology};
 
 /// The storage nodes and their groups at one time.
@@ -133,7 +133,12 @@ impl ClusterState {
             };
             Some((*node, disk))
         });
+        let replicas = self.reports.values().flat_map(|report| &report.replicas);
+        let current = replicas.filter(|replica| {
+            !replica.votes && replica.recovery_point.is_some_and(RecoveryPoint::is_current)
+        });
         NodeLiveness {
+            current_standbys: current.map(|replica| replica.replica).collect(),
             unreachable: self.silent(),
             disks: disks.collect(),
         }
@@ -147,11 +152,10 @@ impl ClusterState {
             .get(&group)
             .map(topology::Group::current_voters)
             .unwrap_or_default();
-        let active = self
-            .topology
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.state == NodeState::Active);
+        let active =
+            self.topology.nodes.iter().filter(|(_, node)| {
+                node.state == NodeState::Active && node.site == self.topology.sites.primary
+            });
         active
             .map(|(id, _)| *id)
             .filter(move |id| self.is_reachable(*id) && !voters.values().any(|node| node == id))

@@ -12,6 +12,7 @@ mod offload;
 pub(crate) mod processes;
 pub(crate) mod redundancy;
 mod services;
+mod sites;
 
 use crate::kubernetes::Workstation;
 use crate::problem::Problem;
@@ -19,7 +20,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 20] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 22] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -31,6 +32,8 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         services::problems,
         load::problems,
         redundancy::problems,
+        sites::standbys,
+        sites::idle_nodes,
         nodes::stalled_decommissions,
         nodes::differing_settings,
         certificates::problems,

@@ -34,8 +34,18 @@ pub(crate) struct Process {
     pub(crate) name: String,
     /// Its pod, if it runs on Kubernetes.
     pub(crate) pod: Option<String>,
+    /// The namespace of its pod, if it is known. Each site has its own.
+    pub(crate) namespace: Option<String>,
     pub(crate) settings_file: Option<String>,
     pub(crate) is_storage: bool,
+}
+
+/// Returns the start of a `kubectl` command.
+pub(crate) fn kubectl(namespace: Option<&str>) -> String {
+    namespace.map_or_else(
+        || "kubectl".to_owned(),
+        |name| format!("kubectl -n {}", word(name)),
+    )
 }
 
 impl Process {
@@ -49,11 +59,12 @@ impl Process {
                     advice.into()
                 ),
                 format!(
-                    "kubectl rollout status statefulset {}",
+                    "{} rollout status statefulset {}",
+                    self.kubectl(),
                     word(pod.rsplit_once('-').map_or(pod, |(set, _)| set))
                 ),
             ),
-            Some(pod) => Fix::new(advice, format!("kubectl delete pod {}", word(pod))),
+            Some(pod) => Fix::new(advice, format!("{} delete pod {}", self.kubectl(), word(pod))),
             None => self.locally(advice, "systemctl restart facteur".to_owned()),
         }
     }
@@ -63,11 +74,12 @@ impl Process {
         match &self.pod {
             Some(pod) => Fix::new(
                 format!(
-                    "{} The command shows why its pod does not run; `kubectl logs --previous {}` shows its last log.",
+                    "{} The command shows why its pod does not run; `{} logs --previous {}` shows its last log.",
                     advice.into(),
+                    self.kubectl(),
                     word(pod)
                 ),
-                format!("kubectl describe pod {}", word(pod)),
+                format!("{} describe pod {}", self.kubectl(), word(pod)),
             ),
             None => self.restart(advice),
         }
@@ -78,13 +90,17 @@ impl Process {
         match &self.pod {
             Some(pod) => Fix::new(
                 advice,
-                format!("kubectl exec {} -- facteur {arguments}", word(pod)),
+                format!("{} exec {} -- facteur {arguments}", self.kubectl(), word(pod)),
             ),
             None => {
                 let file = word(self.settings_file.as_deref().unwrap_or(SETTINGS_FILE));
                 self.locally(advice, format!("facteur {arguments} --config {file}"))
             }
         }
+    }
+
+    fn kubectl(&self) -> String {
+        kubectl(self.namespace.as_deref())
     }
 
     fn locally(&self, advice: impl Into<String>, command: String) -> Fix {

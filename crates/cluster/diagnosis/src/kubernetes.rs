@@ -1,6 +1,6 @@
 //! Adapts a fix to the workstation of a Kubernetes operator, which has `kubectl` but no admin socket.
 
-use crate::fix::{Fix, word};
+use crate::fix::{Fix, kubectl, word};
 use crate::verdict::Diagnosis;
 
 /// The commands that need a stopped server.
@@ -20,13 +20,13 @@ impl Workstation {
     pub(crate) fn of(cluster: &Diagnosis) -> Option<Self> {
         let pods = || cluster.processes.iter().filter(|process| process.pod.is_some());
         pods().next()?;
-        let namespace = pods().find_map(|process| process.namespace.as_deref());
         let storage = pods().find(|process| process.has_role("storage"));
+        let namespace = storage
+            .into_iter()
+            .chain(pods())
+            .find_map(|process| process.namespace.as_deref());
         Some(Self {
-            kubectl: namespace.map_or_else(
-                || "kubectl".to_owned(),
-                |name| format!("kubectl -n {}", word(name)),
-            ),
+            kubectl: kubectl(namespace),
             pod: storage.and_then(|process| process.pod.as_deref()).map(word),
         })
     }
@@ -71,6 +71,7 @@ impl Workstation {
             // Some ask for confirmation.
             (Some(arguments), Some(pod)) => format!("{} exec -it {pod} -- facteur {arguments}", self.kubectl),
             _ => match command.strip_prefix("kubectl ") {
+                Some(arguments) if arguments.starts_with("-n ") => command.to_owned(),
                 Some(arguments) => format!("{} {arguments}", self.kubectl),
                 None => command.replace("| kubectl ", &format!("| {} ", self.kubectl)),
             },

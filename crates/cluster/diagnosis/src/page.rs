@@ -49,6 +49,11 @@ pub fn status_page(cluster: &Diagnosis, served_by: &str, now: &str) -> String {
         element("h1", "", [text(cluster.verdict())]),
         element("p", "", [text(facts)]),
     ];
+    let loss = cluster.state.describe_loss();
+    let loss = loss.map(|loss| format!("A loss of site {} would lose {loss}.", topology.sites.primary));
+    let verdict = verdict
+        .into_iter()
+        .chain(loss.map(|loss| element("p", "", [text(loss)])));
     let body = [
         element("header", mood, verdict),
         element("ul", "checks", checks),
@@ -87,17 +92,22 @@ fn problem(problem: &Problem) -> Html {
 }
 
 fn zones(cluster: &Diagnosis) -> Html {
-    let mut zones: BTreeMap<&str, Vec<Html>> = BTreeMap::new();
-    for (id, node) in &cluster.state.topology.nodes {
+    let (topology, mut zones) = (&cluster.state.topology, BTreeMap::<_, Vec<Html>>::new());
+    for (id, node) in &topology.nodes {
+        let place = (topology.is_remote(*id), node.site.as_str(), node.zone.as_str());
         zones
-            .entry(&node.zone)
+            .entry(place)
             .or_default()
             .push(node_card(cluster, *id, node));
     }
-    let zones = zones.into_iter().map(|(zone, nodes)| {
-        let title = match zone {
-            "" => "No zone".to_owned(),
-            zone => format!("Zone {zone}"),
+    let has_sites = topology.site_names().len() > 1;
+    let zones = zones.into_iter().map(|((_, site, zone), nodes)| {
+        let role = topology.sites.role(site);
+        let title = match (has_sites, zone) {
+            (false, "") => "No zone".to_owned(),
+            (false, zone) => format!("Zone {zone}"),
+            (true, "") => format!("Site {site} ({role})"),
+            (true, zone) => format!("Site {site} ({role}), zone {zone}"),
         };
         element(
             "div",

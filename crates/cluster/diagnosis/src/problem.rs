@@ -14,6 +14,8 @@ pub enum Check {
     Load,
     /// The spread of voters over zones.
     Zones,
+    /// The standbys in the second site.
+    Site,
     /// The expiry of certificates.
     Certificates,
     /// Full and hung disks.
@@ -42,11 +44,12 @@ pub enum Check {
 
 impl Check {
     /// All checks, in the order in which they are shown.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Nodes,
         Self::Proxies,
         Self::Load,
         Self::Zones,
+        Self::Site,
         Self::Certificates,
         Self::Disks,
         Self::Restart,
@@ -69,6 +72,7 @@ impl Check {
             Self::Proxies => "proxies",
             Self::Load => "load",
             Self::Zones => "zones",
+            Self::Site => "second_site",
             Self::Certificates => "certificates",
             Self::Disks => "disks",
             Self::Backups => "backups",

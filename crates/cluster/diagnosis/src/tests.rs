@@ -386,3 +386,94 @@ fn commands_work_on_a_workstation_and_delete_no_storage_pod() {
         ]
     );
 }
+
+/// Adds a fourth node in another site, with a standby of group 1 whose recovery point has this age in seconds.
+fn add_standby(state: &mut ClusterState, processes: &mut Vec<ProcessReport>, age: Option<u64>) {
+    let (node, replica) = (NodeId(4), mailstore::ids::ReplicaId(4));
+    let mut added = state.topology.nodes[&NodeId(3)].clone();
+    (added.name, added.site) = ("node-4".to_owned(), "lyon".to_owned());
+    state.topology.nodes.insert(node, added);
+    state.topology.sites.standby = Some("lyon".to_owned());
+    state
+        .topology
+        .groups
+        .values_mut()
+        .for_each(|group| group.standbys = [(replica, node)].into());
+    let mut report = NodeReport {
+        node,
+        ..third(state).clone()
+    };
+    (report.replicas[0].replica, report.replicas[0].votes) = (replica, false);
+    report.replicas[0].recovery_point = age.map(|age| rpc::RecoveryPoint {
+        time: mailstore::time::Timestamp(0),
+        now: mailstore::time::Timestamp(age * 1000),
+    });
+    state.reports.insert(node, report);
+    processes.push(process("node-4", "storage"));
+}
+
+#[test]
+fn second_site_that_would_lose_mail_is_named() {
+    let with_age = |age| after(|state, processes| add_standby(state, processes, age));
+    assert_eq!(with_age(Some(2)).check_state(Check::Site), CheckState::Ok);
+    assert!(
+        status_page(&with_age(Some(2)), "node-1", "now")
+            .contains("the changes of at most the last 2 seconds")
+    );
+    check(
+        &with_age(Some(300)),
+        &[("site lyon is 5m behind in group 1", "facteur site status")],
+    );
+    let unfilled = "site lyon has no filled standby of group 1, which a loss of main would lose";
+    check(&with_age(None), &[(unfilled, "facteur site status")]);
+}
+
+#[test]
+fn site_without_the_space_is_not_added() {
+    let diagnosis = after(|state, processes| {
+        add_standby(state, processes, None);
+        state.topology.sites.standby = None;
+        for group in state.topology.groups.values_mut() {
+            group.standbys.clear();
+            group.replicas.retain(|_, node| *node == NodeId(1));
+        }
+        state.topology.voters = 1;
+        for (node, report) in &mut state.reports {
+            report.replicas.retain(|_| *node == NodeId(1));
+            report
+                .replicas
+                .iter_mut()
+                .for_each(|replica| replica.content_bytes = Some(1 << 30));
+            report.spare_bytes = Some(1 << 20);
+        }
+    });
+    let add = topology::Command::ChangeSites(topology::SiteChange::Add("lyon".to_owned()));
+    let refusal = diagnosis.state.check_command(&add, None).expect_err("refused");
+    assert_eq!(
+        refusal.to_string(),
+        "the nodes of site lyon lack the disk space for group 1; nothing was changed"
+    );
+}
+
+#[test]
+fn commands_name_the_namespace_of_each_site_and_guess_no_pod() {
+    for (address, command) in [
+        (
+            "mail-storage-3.mail-nodes.lyon.svc:7700",
+            "kubectl -n lyon describe pod mail-storage-3",
+        ),
+        ("192.0.2.7:7700", "systemctl restart facteur"),
+    ] {
+        let diagnosis = after(|state, processes| {
+            state.topology.nodes.get_mut(&NodeId(3)).expect("a node").address = address.to_owned();
+            (third(state).reachable, third(state).silent) = (false, Duration::from_millis(7_001));
+            (processes[0].pod, processes[0].namespace) =
+                (Some("mail-storage-1".to_owned()), Some("paris".to_owned()));
+            processes.remove(2);
+        });
+        check(
+            &diagnosis,
+            &[("node-3 has been unreachable for at least 7s", command)],
+        );
+    }
+}

@@ -101,6 +101,7 @@ impl Diagnosis {
             Check::Proxies => (self.has_running_proxy(), false),
             Check::Load => (checks::load::is_reported(self), false),
             Check::Zones => (nodes.any(|node| !node.zone.is_empty()), true),
+            Check::Site => (self.state.topology.sites.standby.is_some(), true),
             Check::Backups => (backups.any(|backup| backup.is_configured), has_reports),
             Check::Restart
             | Check::TokenIssuer
@@ -143,12 +144,25 @@ impl Diagnosis {
         if let Some(report) = self.report_of(node) {
             return Process::from(report);
         }
-        // The chart gives each node the address `POD.SERVICE:PORT`.
+        // The chart gives each node the address `POD.SERVICE:PORT` or `POD.SERVICE.NAMESPACE.svc:PORT`, unless the operator names another.
         let is_on_kubernetes = self.processes.iter().any(|process| process.pod.is_some());
         let known = self.state.topology.nodes.get(&node).filter(|_| is_on_kubernetes);
+        let labels: Vec<&str> = known
+            .iter()
+            .flat_map(|node| node.address.split(['.', ':']))
+            .collect();
+        let is_pod = |label: &&&str| {
+            label
+                .rsplit_once('-')
+                .is_some_and(|(set, _)| set.ends_with("storage"))
+        };
         Process {
             name: self.state.name(node),
-            pod: known.and_then(|node| Some(node.address.split_once('.')?.0.to_owned())),
+            pod: labels.first().filter(is_pod).map(|pod| (*pod).to_owned()),
+            namespace: match labels[..] {
+                [_, _, namespace, "svc", ..] => Some(namespace.to_owned()),
+                _ => None,
+            },
             settings_file: None,
             is_storage: true,
         }
@@ -166,6 +180,7 @@ impl From<&ProcessReport> for Process {
         Self {
             name: pod_name.unwrap_or(&report.name).clone(),
             pod: report.pod.clone(),
+            namespace: report.namespace.clone(),
             settings_file: report.settings_file.clone(),
             is_storage: report.has_role("storage"),
         }

@@ -8,6 +8,7 @@ mod audit;
 mod change;
 mod nodes;
 mod slots;
+mod standbys;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +18,9 @@ use futures::{StreamExt, stream};
 use mailstore::{GroupId, NodeId, StoreError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use topology::{Command, CommandApplied, NodeLiveness, NodeState, PlanLimits, Rejection, Topology, plan};
+use topology::{
+    Command, CommandApplied, NodeLiveness, NodeState, PlanLimits, Rejection, Topology, plan, plan_standbys,
+};
 
 use crate::replicas::{Replicas, TOPOLOGY};
 use nodes::LivenessTracker;
@@ -128,7 +131,8 @@ impl Controller {
         self.mark_initialized(&topology).await;
         self.remove_lost_nodes(&topology).await?;
         self.advance_changes(&topology, &observed).await;
-        self.begin_changes(&observed).await
+        self.begin_changes(&observed).await?;
+        self.place_standbys(&observed).await
     }
 
     /// Starts the changes that are due.
@@ -146,7 +150,10 @@ impl Controller {
                 "starting replica change"
             );
             let is_current = |now: &Topology| {
-                unchanged(now.nodes == topology.nodes && now.balancing == topology.balancing)
+                unchanged(
+                    now.nodes == topology.nodes
+                        && (now.balancing, &now.sites) == (topology.balancing, &topology.sites),
+                )
             };
             self.submit_if(&planned.into(), &is_current).await?;
             self.fast_rounds_left = FAST_ROUNDS;
@@ -186,6 +193,7 @@ impl Controller {
             && self.disagreeing.is_empty()
             && !topology.nodes.values().any(is_lost)
             && plan(topology, observed, &self.limits()).is_empty()
+            && plan_standbys(topology, observed, &self.limits()).is_empty()
     }
 
     async fn bootstrap(&self) -> Result<(), StoreError> {
@@ -268,6 +276,17 @@ impl Controller {
         });
         let done: Vec<_> = steps.buffer_unordered(CONCURRENT_GROUPS_MAX).collect().await;
         self.disagreeing.retain(|id| !done.contains(&Some(*id)));
+        if topology.sites.standby.is_some() {
+            // A demoted voter has left Raft's membership, and returns as a learner.
+            let had_change = |id: &GroupId| {
+                topology
+                    .groups
+                    .get(id)
+                    .is_some_and(|group| group.change.is_some())
+            };
+            self.disagreeing
+                .extend(done.into_iter().flatten().filter(had_change));
+        }
     }
 }
 

@@ -23,7 +23,7 @@ use router::{TopologyAccess, TopologyNodes};
 use rpc::{NodeDescription, Services, Submission, TopologyHandler};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use topology::{Announcement, Command, CommandApplied, Epoch, Rejection, Topology, codec};
+use topology::{Announcement, Command, CommandApplied, Epoch, FeatureLevel, Rejection, Topology, codec};
 
 use crate::replicas::{Placement, StartError};
 
@@ -283,6 +283,7 @@ impl<'a> JoiningNode<'a> {
             let command = Command::Announce(announcement.clone());
             let (mut last_rejection, mut has_failed, mut replaces_disk) = (None, false, false);
             loop {
+                self.await_support_for(announcement).await;
                 match self.access.submit(&command).await {
                     Ok(Ok(done)) => {
                         // Not where it is requested, because the response to that may be lost.
@@ -322,6 +323,21 @@ impl<'a> JoiningNode<'a> {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
+    }
+
+    /// Waits while the cluster would overlook the node's site, and give it voters.
+    async fn await_support_for(&self, announcement: &Announcement) {
+        let is_too_old = |known: Arc<Topology>| known.feature_level < FeatureLevel::IDENTITIES;
+        let mut is_logged = false;
+        while announcement.site.is_some() && self.access.known().get().is_some_and(is_too_old) {
+            let reason = "cannot join: `cluster.site` needs `facteur cluster finalize-upgrade`";
+            (self.report)(reason);
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::warn!("{reason}");
+            }
+            tokio::time::sleep(REPLACE_INTERVAL).await;
+            self.access.poll_all(&self.name).await;
+        }
     }
 
     /// Has the node with this name declared lost. The leader of group 0 checks that this is safe.

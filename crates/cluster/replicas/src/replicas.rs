@@ -29,6 +29,7 @@ mod replication;
 mod report;
 mod shared_settings;
 mod stable_reads;
+mod standby;
 mod stats;
 mod topology_group;
 
@@ -69,6 +70,7 @@ pub use peers::{GrpcLinks, PeerLink, PeerLinks, Peers, RaftService};
 pub use placement::{FixedLayout, GroupReplicas, NodeAddress, Placement, PlacementEpoch};
 pub use readiness::Readiness;
 pub use report::Reporter;
+pub(crate) use standby::BARRIER_TIMEOUT;
 pub use stats::LeaderStats;
 pub use topology_group::{TOPOLOGY, is_announcement_of};
 
@@ -105,6 +107,7 @@ struct Inner {
     peers: Peers,
     content: StoredContent,
     fills: Backfills,
+    recovery_points: standby::RecoveryPoints,
     fetch_limiter: Pacer,
     disk: Arc<dyn Disk>,
     blocking: Blocking,
@@ -173,10 +176,11 @@ impl Replicas {
                         topology_group::read_persisted(&*disk)?,
                         Quarantine::read(&*disk)?,
                         generations::Saved::read(&*disk)?,
+                        standby::RecoveryPoints::read(&*disk),
                     ))
                 })
             };
-            let (persisted, persisted_topology, quarantine, generations) =
+            let (persisted, persisted_topology, quarantine, generations, recovery_points) =
                 read.await.map_err(StartError::PersistInterrupted)??;
             if persisted.is_none() {
                 placement_file::check_unneeded(&placement, &parts.groups.log, persisted_topology.as_ref())?;
@@ -192,19 +196,17 @@ impl Replicas {
             }
             let generations = Generations::new(generations, &parts.groups, parts.peers.clone());
             let (groups, topology) = Groups::new_pair(parts.groups);
+            let machine = MailMachine::new(parts.events, Arc::new(parts.content.clone()), formats.clone());
             let inner = Inner {
                 topology,
                 groups,
                 known: parts.known,
-                machine: Arc::new(MailMachine::new(
-                    parts.events,
-                    Arc::new(parts.content.clone()),
-                    formats.clone(),
-                )),
+                machine: Arc::new(machine),
                 formats,
                 peers: parts.peers,
                 content: parts.content,
                 fills: Backfills::default(),
+                recovery_points,
                 fetch_limiter: Pacer::new(parts.fetch_bytes_per_second_max),
                 disk,
                 blocking,

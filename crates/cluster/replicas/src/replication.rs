@@ -58,6 +58,10 @@ pub trait Replication: Send + Sync + 'static {
     /// Returns whether this node leads a group, and knows that the log of every voter and learner has this entry.
     fn is_logged_everywhere(&self, group: GroupId, index: u64) -> bool;
 
+    /// Waits for at most two seconds until the second site has everything that a group has committed, including the bodies, and returns
+    /// whether it does. The group may be led elsewhere. Returns `false` at once if its standby is behind, and `true` if there is one site.
+    async fn is_on_standby(&self, group: GroupId) -> bool;
+
     /// Commits an entry and returns the reply of `apply`. The entry is durable on a quorum when this returns.
     ///
     /// # Errors
@@ -181,6 +185,6 @@ pub trait Replication: Send + Sync + 'static {
     /// Returns which groups this node leads with quorum contact. Called frequently.
     fn leadership(&self) -> Leadership;
 
-    /// Returns the state of every replica.
+    /// Returns the state of every replica that is not a standby.
     fn status(&self) -> Vec<GroupStatus>;
 }

@@ -10,6 +10,7 @@ mod copy;
 mod leader;
 mod mover;
 mod refusal;
+mod second_site;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -171,6 +171,11 @@ impl StoredContent {
         Ok(Box::new(upload))
     }
 
+    /// Returns a time that is unaffected by wall clock steps.
+    pub(crate) fn steady_now(&self) -> mailstore::time::Timestamp {
+        self.inner.environment.steady_now()
+    }
+
     fn now(&self) -> UnixSeconds {
         UnixSeconds(self.inner.environment.steady_now().seconds())
     }

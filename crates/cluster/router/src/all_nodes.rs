@@ -44,7 +44,7 @@ impl Router {
             None => None,
         };
         let lists = self
-            .at_every_node(|node| async move { node.sessions(account).await })
+            .at_serving_nodes(|node| async move { node.sessions(account).await })
             .await;
         let lists = NodeResponses::of(lists, "failed to list sessions on a storage node").partial()?;
         Ok(lists.into_iter().flatten().collect())
@@ -62,7 +62,7 @@ impl Router {
         let account = self.select(account).await?;
         // A session may be registered on a former leader.
         let ended = self
-            .at_every_node(|node| async move { node.kick(account, session).await })
+            .at_serving_nodes(|node| async move { node.kick(account, session).await })
             .await;
         let ended = NodeResponses::of(ended, "failed to end sessions on a storage node");
         let count = ended.answers.iter().sum();
@@ -81,7 +81,7 @@ impl Router {
         group: Option<GroupId>,
     ) -> Result<Vec<TextIndexStatus>, StoreError> {
         let lists = self
-            .at_every_node(|node| async move { node.text_index_status(group).await })
+            .at_serving_nodes(|node| async move { node.text_index_status(group).await })
             .await;
         let lists =
             NodeResponses::of(lists, "failed to get full-text index status from a storage node").partial()?;

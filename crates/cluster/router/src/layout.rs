@@ -1,6 +1,6 @@
 //! Maps groups to nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::ports::content::{Packer, Packing};
 use mailstore::{GroupId, Slot};
@@ -21,6 +21,8 @@ pub struct Layout {
     resumes_logins: bool,
     /// Whether one of the nodes that the cluster was bootstrapped with has never joined it.
     awaits_initial_node: bool,
+    /// The nodes outside the primary site that have no voter, and so serve nobody.
+    reserves: BTreeSet<String>,
 }
 
 /// Why a layout is invalid.
@@ -67,6 +69,7 @@ impl Layout {
             accepts_packed: false,
             resumes_logins: false,
             awaits_initial_node: false,
+            reserves: BTreeSet::new(),
         })
     }
 
@@ -81,6 +84,7 @@ impl Layout {
             accepts_packed: false,
             resumes_logins: false,
             awaits_initial_node: false,
+            reserves: BTreeSet::new(),
         }
     }
 
@@ -101,7 +105,11 @@ impl Layout {
             let names = nodes.filter_map(|node| Some(topology.nodes.get(node)?.name.clone()));
             (*id, names.collect())
         });
+        let reserves = topology.nodes.iter().filter(|(id, _)| {
+            topology.is_remote(**id) && topology.groups.values().all(|group| group.on(**id).is_none())
+        });
         Self {
+            reserves: reserves.map(|(_, node)| node.name.clone()).collect(),
             epoch: topology.epoch.0,
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
@@ -142,6 +150,11 @@ impl Layout {
     /// See [`Topology::awaited_nodes`].
     pub(crate) fn awaits_initial_node(&self) -> bool {
         self.awaits_initial_node
+    }
+
+    /// Returns whether a node may lead a group, or may have led one until recently.
+    pub(crate) fn is_serving(&self, name: &str) -> bool {
+        !self.reserves.contains(name)
     }
 
     /// Returns the slot map.

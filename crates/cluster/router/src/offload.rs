@@ -249,7 +249,7 @@ impl Job {
     ) -> Result<OffloadProgress, StoreError> {
         let started = self
             .router
-            .at_every_node(|node| async move { node.offload_groups(task, groups.to_vec()).await });
+            .at_serving_nodes(|node| async move { node.offload_groups(task, groups.to_vec()).await });
         let streams = started.await.into_iter().filter_map(|(_, steps)| steps.ok());
         let streams = streams.enumerate().map(|(index, steps)| {
             let until_silent = stream::unfold(steps, async |mut steps| {

@@ -1228,6 +1228,19 @@ pub struct GroupStatusResponse {
     /// The entry that set the members; absent from versions that cannot make a change conditional on it.
     #[prost(message, optional, tag = "21")]
     pub membership: ::core::option::Option<MembershipId>,
+    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    #[prost(message, optional, tag = "22")]
+    pub recovery_point: ::core::option::Option<RecoveryPoint>,
+}
+/// A standby has everything that its group acknowledged before this time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoveryPoint {
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    /// The time of the report, by the same clock.
+    #[prost(uint64, tag = "2")]
+    pub now: u64,
 }
 /// The position of a membership entry in a group's log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1379,6 +1392,9 @@ pub struct DiskSpaceResponse {
     /// The groups whose replica has stopped because its history differs from its leader's.
     #[prost(uint32, repeated, tag = "3")]
     pub diverged: ::prost::alloc::vec::Vec<u32>,
+    /// The standbys on this node that are filled and keep up with their groups.
+    #[prost(uint64, repeated, tag = "4")]
+    pub current_standbys: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupSize {
@@ -1428,6 +1444,49 @@ pub struct ReportGenerationResponse {
     /// The caller is starting, and this node has seen a later generation of it.
     #[prost(bool, tag = "1")]
     pub is_outdated: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollVotersRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub polls: ::prost::alloc::vec::Vec<VoterPoll>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VoterPoll {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// The replica that is asked, and the one that asks.
+    #[prost(uint64, tag = "2")]
+    pub voter: u64,
+    #[prost(uint64, tag = "3")]
+    pub standby: u64,
+    /// The standby's recovery point in milliseconds since 1970; absent until it is filled.
+    #[prost(uint64, optional, tag = "4")]
+    pub recovery_point: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PollVotersResponse {
+    /// One for each voter that runs on this node.
+    #[prost(message, repeated, tag = "1")]
+    pub ends: ::prost::alloc::vec::Vec<LogEnd>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogEnd {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub voter: u64,
+    #[prost(uint64, tag = "3")]
+    pub last_index: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwaitStandbyRequest {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AwaitStandbyResponse {
+    #[prost(bool, tag = "1")]
+    pub has_caught_up: bool,
 }
 /// Replica control, called by the cluster's controller and by group leaders.
 ///
@@ -1485,6 +1544,15 @@ pub mod control {
         super::ReportGenerationRequest,
         super::ReportGenerationResponse,
     > = Method::new("/facteur.node.v1.Control/ReportGeneration");
+    /// Returns the ends of the logs of this node's voters, for their standbys. Wakes no group.
+    pub const POLL_VOTERS: Method<super::PollVotersRequest, super::PollVotersResponse> = Method::new(
+        "/facteur.node.v1.Control/PollVoters",
+    );
+    /// Waits briefly until a standby of the group has all that is committed, including bodies. Leader only.
+    pub const AWAIT_STANDBY: Method<
+        super::AwaitStandbyRequest,
+        super::AwaitStandbyResponse,
+    > = Method::new("/facteur.node.v1.Control/AwaitStandby");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckAllRequest {
@@ -1753,6 +1821,9 @@ pub struct ReplicaReport {
     /// The voters and learners, according to its own log. Empty from versions that do not report them.
     #[prost(message, repeated, tag = "12")]
     pub members: ::prost::alloc::vec::Vec<Member>,
+    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    #[prost(message, optional, tag = "13")]
+    pub recovery_point: ::core::option::Option<RecoveryPoint>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferGroupLeaderRequest {

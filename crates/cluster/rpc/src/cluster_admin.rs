@@ -74,6 +74,8 @@ pub struct ReplicaReport {
     pub content_bytes: Option<u64>,
     /// The voters and learners according to its own log; empty if not reported.
     pub members: Vec<MemberView>,
+    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    pub recovery_point: Option<crate::RecoveryPoint>,
 }
 
 /// Handles cluster administration calls on a storage node.
@@ -135,7 +137,7 @@ messages! {
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
-        content_bytes, members,
+        content_bytes, members, recovery_point,
     };
     () [()] => TransferGroupLeaderResponse {};
 }
@@ -156,6 +158,7 @@ mod tests {
 
     fn reports() -> Vec<NodeReport> {
         let replica = ReplicaReport {
+            recovery_point: None,
             group: GroupId(7),
             replica: ReplicaId(1 << 40),
             leads: true,

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use mailstore::ids::ReplicaId;
 use mailstore::{GroupId, NodeId, StoreError};
 
 use crate::call::{Channel, calls};
 use crate::generated::node as proto;
 use crate::shared_settings::SettingDigest;
+use crate::standby::{LogEnd, RecoveryPoint, VoterPoll};
 use crate::transport::{Dialer, Services};
 use crate::wire::{Required, Seconds, messages};
 
@@ -51,6 +53,8 @@ pub struct GroupView {
     pub certificate: Option<CertificateView>,
     /// The state of the node's backups; `None` when it does not report one.
     pub backup: Option<crate::BackupHealth>,
+    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    pub recovery_point: Option<RecoveryPoint>,
 }
 
 /// The position of a membership entry in a group's log.
@@ -108,6 +112,8 @@ pub struct DiskView {
     pub groups: Vec<(GroupId, u64)>,
     /// The groups whose replica has stopped because its history differs from its leader's.
     pub diverged: Vec<GroupId>,
+    /// Its standbys that are filled and keep up with their groups.
+    pub current_standbys: Vec<ReplicaId>,
 }
 
 /// How far a replica has caught up.
@@ -226,6 +232,20 @@ pub trait GroupControl: Send + Sync + 'static {
         is_starting: bool,
         diverged: Vec<GroupId>,
     ) -> Result<bool, StoreError>;
+
+    /// Records the recovery points of standbys, and returns the ends of the logs of those voters that run here. Wakes no group.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unreachable.
+    async fn poll_voters(&self, polls: Vec<VoterPoll>) -> Result<Vec<LogEnd>, StoreError>;
+
+    /// Waits briefly until a standby has everything that the group has committed, including the bodies, and returns whether it does.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::NotLeader`], or [`StoreError::Unavailable`] without a quorum.
+    async fn await_standby(&self, group: GroupId) -> Result<bool, StoreError>;
 }
 
 impl Services {
@@ -267,6 +287,10 @@ calls! {
     fn report_generation(node: NodeId, generation: Generation, is_starting: bool, diverged: Vec<GroupId>) -> bool
         = control::REPORT_GENERATION(ReportGenerationRequest { node, generation as Required, is_starting, diverged })
         for Replication via channel;
+    fn poll_voters(polls: Vec<VoterPoll>) -> Vec<LogEnd>
+        = control::POLL_VOTERS(PollVotersRequest { polls }) for Replication via channel;
+    fn await_standby(group: GroupId) -> bool
+        = control::AWAIT_STANDBY(AwaitStandbyRequest { group }) for Replication via channel;
     fn add_learner(group: GroupId, replica: u64, node: u64, expected: Option<MembershipId>) -> ()
         = control::ADD_LEARNER(AddLearnerRequest { group, replica, node, expected }) for Replication via channel;
     fn change_voters(group: GroupId, voters: Vec<u64>, expected: Option<MembershipId>) -> ()
@@ -280,7 +304,7 @@ calls! {
 messages! {
     GroupView => GroupStatusResponse {
         replica, leads, term, leader, members, changing, last_index, committed_index, applied_index, missing_blobs,
-        content_bytes, disk_at_reserve => lacks_room, certificate, backup, membership,
+        content_bytes, disk_at_reserve => lacks_room, certificate, backup, membership, recovery_point,
         disk_stall => disk_stall_seconds as Seconds,
     };
     CertificateView => CertificateEnd { used_for, left => seconds_left as Seconds, is_overdue };
@@ -290,7 +314,7 @@ messages! {
     Bytes [history] => GroupHistoryResponse { history };
     bool [is_outdated] => ReportGenerationResponse { is_outdated };
     ReplicaProgress => ReplicaProgressResponse { replica, applied_index, checked_index, missing_blobs };
-    DiskView => DiskSpaceResponse { spare_bytes, groups, diverged };
+    DiskView => DiskSpaceResponse { spare_bytes, groups, diverged, current_standbys };
     (GroupId, u64) [(group, content_bytes)] => GroupSize { group, content_bytes };
     () [()] => AddLearnerResponse {};
     () [()] => ChangeVotersResponse {};

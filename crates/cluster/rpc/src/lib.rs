@@ -29,6 +29,7 @@ mod process_checks;
 mod raft;
 mod shared_settings;
 mod slots;
+mod standby;
 mod status;
 mod topology;
 mod transport;
@@ -55,6 +56,7 @@ pub use shared_settings::{SettingDigest, SettingsMismatch};
 pub use slots::{
     ContentProgress, CopyProgress, SlotControl, SlotMove, SlotSubject, SlotsClient, SubjectRows,
 };
+pub use standby::{LogEnd, RecoveryPoint, VoterPoll};
 pub use tls::{ClusterFiles, LogRate, LogThrottle};
 pub use topology::{DirectoryClient, NodeDescription, Submission, TopologyHandler};
 pub use transport::{

@@ -3469,6 +3469,17 @@ pub struct SettleTransfer {
     pub number: u64,
     #[prost(message, optional, tag = "2")]
     pub outcome: ::core::option::Option<TransferOutcome>,
+    /// Retains the moved messages as deleted mail. Written from feature level 12 on.
+    #[prost(message, optional, tag = "3")]
+    pub undelete: ::core::option::Option<KeepOriginals>,
+}
+/// The fields are those of KeepDeletion.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeepOriginals {
+    #[prost(string, optional, tag = "1")]
+    pub shown_in: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub purge: bool,
 }
 /// An atomic change of annotations.
 #[derive(Clone, PartialEq, ::prost::Message)]

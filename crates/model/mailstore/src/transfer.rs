@@ -89,6 +89,8 @@ pub enum TransferCommand {
         number: TransferNumber,
         /// The target account's response.
         outcome: TransferOutcome,
+        /// If set, the moved messages are retained as deleted mail, because the second site may lack their arrival.
+        undelete: Option<crate::undelete::SelfServicePolicy>,
     },
     /// Records whether another account shares mailboxes with this one.
     RecordSharing(SharingNotice),

@@ -53,6 +53,18 @@ pub struct Directory {
     /// Slot moves in progress.
     #[prost(message, repeated, tag = "20")]
     pub moves: ::prost::alloc::vec::Vec<SlotMove>,
+    /// Absent for one site with the default name. From feature level 12 on.
+    #[prost(message, optional, tag = "21")]
+    pub sites: ::core::option::Option<Sites>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Sites {
+    /// The site of the voters.
+    #[prost(string, tag = "1")]
+    pub primary: ::prost::alloc::string::String,
+    /// The site of the standbys.
+    #[prost(string, optional, tag = "2")]
+    pub standby: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Node {
@@ -73,6 +85,9 @@ pub struct Node {
     pub feature_level_max: u32,
     #[prost(string, tag = "8")]
     pub version: ::prost::alloc::string::String,
+    /// Absent for the default name.
+    #[prost(string, optional, tag = "9")]
+    pub site: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Group {
@@ -84,6 +99,9 @@ pub struct Group {
     pub founder: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "4")]
     pub change: ::core::option::Option<Change>,
+    /// Learners in the standby site.
+    #[prost(message, repeated, tag = "5")]
+    pub standbys: ::prost::alloc::vec::Vec<Replica>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replica {
@@ -102,6 +120,9 @@ pub struct Change {
     pub reason: i32,
     #[prost(bool, tag = "4")]
     pub abandoned: bool,
+    /// Replaces the reason, which is one that earlier versions know.
+    #[prost(bool, tag = "5")]
+    pub is_switchover: bool,
 }
 /// Slots from `first` to `last`, inclusive.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -119,7 +140,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -199,6 +220,48 @@ pub mod command {
         TakeOver(u64),
         #[prost(bool, tag = "31")]
         MarkRolledBack(bool),
+        #[prost(message, tag = "32")]
+        ChangeSites(super::SiteChange),
+        #[prost(message, tag = "33")]
+        ChangeStandbys(super::StandbyChange),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SiteChange {
+    /// The name of the site.
+    #[prost(oneof = "site_change::Kind", tags = "1, 2, 3")]
+    pub kind: ::core::option::Option<site_change::Kind>,
+}
+/// Nested message and enum types in `SiteChange`.
+pub mod site_change {
+    /// The name of the site.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(string, tag = "1")]
+        Add(::prost::alloc::string::String),
+        #[prost(string, tag = "2")]
+        Remove(::prost::alloc::string::String),
+        #[prost(string, tag = "3")]
+        SwitchOver(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyChange {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(oneof = "standby_change::Kind", tags = "2, 3")]
+    pub kind: ::core::option::Option<standby_change::Kind>,
+}
+/// Nested message and enum types in `StandbyChange`.
+pub mod standby_change {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// A node.
+        #[prost(uint64, tag = "2")]
+        AddOn(u64),
+        /// A replica.
+        #[prost(uint64, tag = "3")]
+        Drop(u64),
     }
 }
 /// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.
@@ -250,6 +313,9 @@ pub struct Announcement {
     /// The node's previous id; absent for a new node. Written from feature level 3 on.
     #[prost(uint64, optional, tag = "7")]
     pub returning: ::core::option::Option<u64>,
+    /// Ignored below feature level 12.
+    #[prost(string, optional, tag = "8")]
+    pub site: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetNodeState {
@@ -409,6 +475,7 @@ pub enum ChangeReason {
     Balance = 4,
     Order = 5,
     Shrink = 6,
+    Switchover = 7,
 }
 impl ChangeReason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -424,6 +491,7 @@ impl ChangeReason {
             Self::Balance => "CHANGE_REASON_BALANCE",
             Self::Order => "CHANGE_REASON_ORDER",
             Self::Shrink => "CHANGE_REASON_SHRINK",
+            Self::Switchover => "CHANGE_REASON_SWITCHOVER",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -436,6 +504,7 @@ impl ChangeReason {
             "CHANGE_REASON_BALANCE" => Some(Self::Balance),
             "CHANGE_REASON_ORDER" => Some(Self::Order),
             "CHANGE_REASON_SHRINK" => Some(Self::Shrink),
+            "CHANGE_REASON_SWITCHOVER" => Some(Self::Switchover),
             _ => None,
         }
     }
@@ -466,6 +535,10 @@ pub enum Rejection {
     MoveDecided = 21,
     BeyondIssuer = 22,
     TooManyIssued = 23,
+    OtherSite = 24,
+    NoSuchSite = 25,
+    SiteExists = 26,
+    RemoteNode = 27,
 }
 impl Rejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -497,6 +570,10 @@ impl Rejection {
             Self::MoveDecided => "REJECTION_MOVE_DECIDED",
             Self::BeyondIssuer => "REJECTION_BEYOND_ISSUER",
             Self::TooManyIssued => "REJECTION_TOO_MANY_ISSUED",
+            Self::OtherSite => "REJECTION_OTHER_SITE",
+            Self::NoSuchSite => "REJECTION_NO_SUCH_SITE",
+            Self::SiteExists => "REJECTION_SITE_EXISTS",
+            Self::RemoteNode => "REJECTION_REMOTE_NODE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -525,6 +602,10 @@ impl Rejection {
             "REJECTION_MOVE_DECIDED" => Some(Self::MoveDecided),
             "REJECTION_BEYOND_ISSUER" => Some(Self::BeyondIssuer),
             "REJECTION_TOO_MANY_ISSUED" => Some(Self::TooManyIssued),
+            "REJECTION_OTHER_SITE" => Some(Self::OtherSite),
+            "REJECTION_NO_SUCH_SITE" => Some(Self::NoSuchSite),
+            "REJECTION_SITE_EXISTS" => Some(Self::SiteExists),
+            "REJECTION_REMOTE_NODE" => Some(Self::RemoteNode),
             _ => None,
         }
     }

@@ -7,6 +7,7 @@ use crate::command::{Announcement, Command, CommandApplied, Rejection};
 use crate::model::{
     Change, ChangeReason, Epoch, FeatureLevel, MembershipStatus, Node, NodeState, Topology, VOTERS_MAX,
 };
+use crate::sites::Sites;
 
 /// Applies a command to the topology, which is `None` before bootstrap. The result is deterministic across replicas.
 /// The epoch increases only if something changed.
@@ -107,6 +108,8 @@ impl Topology {
             }
             Command::TakeOver(_) => {}
             Command::MarkRolledBack => self.is_rolled_back = true,
+            Command::ChangeSites(change) => self.change_sites(change)?,
+            Command::ChangeStandbys(group, change) => self.change_standbys(group, change)?,
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,
@@ -148,6 +151,7 @@ impl Topology {
             }
         };
         let node = Node {
+            site: self.settle_site(id, announcement.site)?,
             name: announcement.name,
             address: announcement.address,
             zone: announcement.zone,
@@ -223,12 +227,15 @@ impl Topology {
         if host.state != NodeState::Active {
             return Err(Rejection::Occupied);
         }
+        if self.is_remote(on) {
+            return Err(Rejection::RemoteNode);
+        }
         let founder = self.next_replica;
         self.next_replica = ReplicaId(founder.0 + 1);
         let group = crate::Group {
             replicas: [(founder, on)].into(),
             founder: Some(founder),
-            change: None,
+            ..crate::Group::default()
         };
         self.groups.insert(id, group);
         Ok(())
@@ -254,14 +261,20 @@ impl Topology {
                 if host.state != NodeState::Active || group.on(node).is_some() {
                     return Err(Rejection::Occupied);
                 }
+                if self.is_remote(node) {
+                    return Err(Rejection::RemoteNode);
+                }
             }
             None if remove.is_none() => return Err(Rejection::Invalid),
             None if group.replicas.len() == 1 => return Err(Rejection::LastReplica),
             None => {}
         }
-        let add = add_on.map(|_| self.next_replica);
-        self.next_replica = ReplicaId(self.next_replica.0 + u64::from(add.is_some()));
+        let promoted = add_on.and_then(|node| group.standby_on(node));
+        let add = promoted.or(add_on.map(|_| self.next_replica));
+        self.next_replica = ReplicaId(self.next_replica.0 + u64::from(add != promoted));
+        let reason = promoted.map_or(reason, |_| ChangeReason::Switchover);
         let group = self.group_mut(id)?;
+        group.standbys.retain(|replica, _| Some(*replica) != promoted);
         group.replicas.extend(add.zip(add_on));
         group.change = Some(Change {
             add,
@@ -275,9 +288,12 @@ impl Topology {
     fn finish_change(&mut self, id: GroupId) -> Result<(), Rejection> {
         let group = self.group_mut(id)?;
         let change = group.change.take().ok_or(Rejection::NoChange)?;
-        if let Some(leaving) = change.leaving() {
-            group.replicas.remove(&leaving);
-        }
+        let left = change
+            .leaving()
+            .and_then(|leaving| group.replicas.remove_entry(&leaving));
+        let lacks_standby = group.standbys.is_empty();
+        let demoted = left.filter(|(_, node)| lacks_standby && self.may_demote(*node, change.reason));
+        self.group_mut(id)?.standbys.extend(demoted);
         Ok(())
     }
 
@@ -288,10 +304,12 @@ impl Topology {
     }
 
     fn force_single_node(&mut self, last: NodeId) -> Result<(), Rejection> {
-        if !self.nodes.contains_key(&last) {
-            return Err(Rejection::NoSuchNode);
-        }
+        self.sites = Sites {
+            primary: self.site_of(last).ok_or(Rejection::NoSuchNode)?.to_owned(),
+            standby: None,
+        };
         for group in self.groups.values_mut() {
+            group.replicas.append(&mut group.standbys);
             group.replicas.retain(|_, host| *host == last);
             if group.replicas.is_empty() {
                 return Err(Rejection::LastReplica);

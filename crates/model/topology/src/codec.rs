@@ -5,6 +5,9 @@
 
 mod api_tokens;
 mod bucket_claim;
+mod sites;
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mailstore::domain::DomainName;
@@ -135,6 +138,7 @@ impl From<&Topology> for proto::Directory {
             is_rolled_back: topology.is_rolled_back,
             api_tokens: topology.api_tokens.values().map(Into::into).collect(),
             bucket_claim: bucket_claim::write(&topology.bucket_claim),
+            sites: sites::write(&topology.sites),
             kept_out: topology.blocked_nodes.iter().cloned().collect(),
         }
     }
@@ -146,6 +150,7 @@ fn node((id, node): (&NodeId, &Node)) -> proto::Node {
         name: node.name.clone(),
         address: node.address.clone(),
         zone: node.zone.clone(),
+        site: sites::write_name(&node.site),
         state: proto::NodeState::from(node.state).into(),
         disk: node
             .disk
@@ -157,18 +162,27 @@ fn node((id, node): (&NodeId, &Node)) -> proto::Node {
 }
 
 fn group((id, group): (&GroupId, &Group)) -> proto::Group {
-    let replicas = group.replicas.iter().map(|(replica, node)| proto::Replica {
-        id: replica.0,
-        node: node.0,
-    });
+    let write = |replicas: &BTreeMap<ReplicaId, NodeId>| {
+        let replicas = replicas.iter().map(|(replica, node)| proto::Replica {
+            id: replica.0,
+            node: node.0,
+        });
+        replicas.collect()
+    };
     proto::Group {
         id: id.0,
-        replicas: replicas.collect(),
+        replicas: write(&group.replicas),
+        standbys: write(&group.standbys),
         founder: group.founder.map(|founder| founder.0),
         change: group.change.map(|change| proto::Change {
             add: change.add.map(|replica| replica.0),
             remove: change.remove.map(|replica| replica.0),
-            reason: proto::ChangeReason::from(change.reason).into(),
+            // A proxy of an earlier version must go on following the topology.
+            reason: match change.reason {
+                ChangeReason::Switchover => proto::ChangeReason::Order.into(),
+                reason => proto::ChangeReason::from(reason).into(),
+            },
+            is_switchover: change.reason == ChangeReason::Switchover,
             abandoned: change.abandoned,
         }),
     }
@@ -231,6 +245,7 @@ impl TryFrom<proto::Directory> for Topology {
             is_rolled_back: wire.is_rolled_back,
             api_tokens: api_tokens::read_all(wire.api_tokens)?,
             bucket_claim: bucket_claim::read(wire.bucket_claim.unwrap_or_default())?,
+            sites: wire.sites.map(Into::into).unwrap_or_default(),
             blocked_nodes: wire.kept_out.into_iter().collect(),
         })
     }
@@ -242,6 +257,7 @@ fn read_node(wire: proto::Node) -> Result<(NodeId, Node), DecodeError> {
         name: wire.name,
         address: wire.address,
         zone: wire.zone,
+        site: sites::read_name(wire.site),
         disk: match wire.disk.is_empty() {
             true => None,
             false => Some(DiskId(fixed(&wire.disk, "disk")?)),
@@ -253,11 +269,15 @@ fn read_node(wire: proto::Node) -> Result<(NodeId, Node), DecodeError> {
 }
 
 fn read_group(wire: proto::Group) -> Result<(GroupId, Group), DecodeError> {
-    let replicas = wire.replicas.iter();
-    let group = Group {
-        replicas: replicas
+    let read = |replicas: &[proto::Replica]| {
+        let replicas = replicas.iter();
+        replicas
             .map(|replica| (ReplicaId(replica.id), NodeId(replica.node)))
-            .collect(),
+            .collect()
+    };
+    let group = Group {
+        replicas: read(&wire.replicas),
+        standbys: read(&wire.standbys),
         founder: wire.founder.map(ReplicaId),
         change: wire.change.map(Change::try_from).transpose()?,
     };
@@ -291,7 +311,10 @@ impl TryFrom<proto::Change> for Change {
 
     fn try_from(wire: proto::Change) -> Result<Self, DecodeError> {
         Ok(Self {
-            reason: wire.reason().try_into()?,
+            reason: match wire.is_switchover {
+                true => ChangeReason::Switchover,
+                false => wire.reason().try_into()?,
+            },
             add: wire.add.map(ReplicaId),
             remove: wire.remove.map(ReplicaId),
             abandoned: wire.abandoned,
@@ -364,6 +387,8 @@ impl From<&Command> for proto::Command {
             Command::MarkDomainsIndexed => Kind::MarkDomainsIndexed(true),
             Command::TakeOver(number) => Kind::TakeOver(number.0),
             Command::MarkRolledBack => Kind::MarkRolledBack(true),
+            Command::ChangeSites(change) => Kind::ChangeSites(change.into()),
+            Command::ChangeStandbys(group, change) => Kind::ChangeStandbys((*group, *change).into()),
             Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
             Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {
                 issuer: issuer.0.to_vec().into(),
@@ -419,6 +444,8 @@ impl TryFrom<proto::Command> for Command {
             Kind::MarkDomainsIndexed(_) => Self::MarkDomainsIndexed,
             Kind::TakeOver(number) => Self::TakeOver(Takeover(number)),
             Kind::MarkRolledBack(_) => Self::MarkRolledBack,
+            Kind::ChangeSites(change) => change.try_into()?,
+            Kind::ChangeStandbys(change) => change.try_into()?,
             Kind::MarkDomainsLinked(_) => Self::MarkDomainsLinked,
             Kind::IssueApiToken(issued) => Self::IssueApiToken(
                 ApiTokenHash(
@@ -451,6 +478,7 @@ impl From<&Announcement> for proto::Announcement {
             name: announcement.name.clone(),
             address: announcement.address.clone(),
             zone: announcement.zone.clone(),
+            site: announcement.site.clone(),
             disk: Bytes::copy_from_slice(&announcement.disk.0),
             feature_level_max: announcement.feature_level_max.0,
             version: announcement.version.clone(),
@@ -468,6 +496,7 @@ impl TryFrom<proto::Announcement> for Announcement {
             name: wire.name,
             address: wire.address,
             zone: wire.zone,
+            site: wire.site,
             feature_level_max: FeatureLevel(wire.feature_level_max),
             version: wire.version,
             returning: wire.returning.map(NodeId),
@@ -508,7 +537,8 @@ same_members!(
     Leave,
     Balance,
     Order,
-    Shrink
+    Shrink,
+    Switchover
 );
 same_members!(
     Rejection,
@@ -534,6 +564,10 @@ same_members!(
     NoSuchToken,
     TooManyTokens,
     BeyondIssuer,
-    TooManyIssued
+    TooManyIssued,
+    OtherSite,
+    NoSuchSite,
+    SiteExists,
+    RemoteNode
 );
 same_members!(AdminRole, "role", SiteAdmin, DomainAdmin, HelpDesk, ReadOnly);

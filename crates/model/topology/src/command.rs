@@ -8,6 +8,7 @@ use mailstore::slots::{MoveId, SlotSet};
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
+use crate::sites::{SiteChange, StandbyChange};
 
 /// A change to the topology. Commands are idempotent: a repeated one either succeeds or is rejected without effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,7 +25,7 @@ pub enum Command {
     BeginChange {
         /// The group.
         group: GroupId,
-        /// The node that gets a new replica.
+        /// The node that gets a new replica, or whose standby is promoted.
         add_on: Option<NodeId>,
         /// The replica to remove.
         remove: Option<ReplicaId>,
@@ -99,6 +100,10 @@ pub enum Command {
     TakeOver(Takeover),
     /// Sets [`Topology::is_rolled_back`].
     MarkRolledBack,
+    /// Adds or removes the standby site, or swaps the roles of the sites.
+    ChangeSites(SiteChange),
+    /// Adds or drops a standby of a group.
+    ChangeStandbys(GroupId, StandbyChange),
 }
 
 impl Command {
@@ -116,7 +121,9 @@ impl Command {
             | Self::RenewBucketClaim { .. }
             | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
-            Self::TakeOver(_) | Self::MarkRolledBack => FeatureLevel::IDENTITIES,
+            Self::TakeOver(_) | Self::MarkRolledBack | Self::ChangeSites(_) | Self::ChangeStandbys(..) => {
+                FeatureLevel::IDENTITIES
+            }
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)
@@ -149,6 +156,8 @@ pub struct Announcement {
     pub address: String,
     /// Its failure domain.
     pub zone: String,
+    /// Its data centre, if it names one. Ignored below [`FeatureLevel::IDENTITIES`].
+    pub site: Option<String>,
     /// The id of its data directory.
     pub disk: DiskId,
     /// The highest feature level that it supports.
@@ -234,6 +243,21 @@ pub enum Rejection {
     /// A customer's tokens have reached their limit, or the chain of issuers its maximum length.
     #[error("too many issued tokens: a customer can have 20 for each domain, and a chain of issuers 4")]
     TooManyIssued,
+    /// A node announces a site that it cannot have.
+    #[error(
+        "its `cluster.site` does not fit: a node with replicas keeps its site, and a cluster with two sites takes no third; \
+         `facteur site status` shows their names"
+    )]
+    OtherSite,
+    /// The name is not that of the standby site, or of nodes that could become it.
+    #[error("no such standby site; `facteur site status` shows the sites")]
+    NoSuchSite,
+    /// The site is the primary one, or there is another standby site.
+    #[error("a cluster has one primary site and at most one other; `facteur site status` shows them")]
+    SiteExists,
+    /// A voter was to be placed outside the primary site.
+    #[error("the node is not in the primary site, so it takes no voter")]
+    RemoteNode,
 }
 
 /// The reply to a successful command.

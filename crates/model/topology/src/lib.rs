@@ -17,9 +17,11 @@ mod model;
 mod moves;
 mod plan;
 mod redundancy;
+mod sites;
 mod slot_plan;
 mod slots;
 mod space;
+mod standby_plan;
 #[cfg(test)]
 mod testing;
 
@@ -33,6 +35,8 @@ pub use model::{
 };
 pub use moves::{MOVES_MAX, MoveOutcome, SlotMove};
 pub use plan::{NodeLiveness, PlanLimits, PlannedChange, plan};
+pub use sites::{DEFAULT_SITE, SiteChange, Sites, StandbyChange};
 pub use slot_plan::{SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
 pub use slots::{SlotMap, SlotRange};
 pub use space::{DiskSpace, SpaceBudget};
+pub use standby_plan::plan_standbys;

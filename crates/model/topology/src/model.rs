@@ -11,6 +11,7 @@ use mailstore::slots::MoveId;
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::bucket_claim::BucketClaim;
 use crate::moves::SlotMove;
+use crate::sites::Sites;
 use crate::slots::SlotMap;
 
 /// Maximum configurable number of voters per group.
@@ -60,7 +61,7 @@ impl FeatureLevel {
     pub const REST_API: Self = Self(10);
     /// Adds the borders between customers: marks on accounts, exclusive creations, and the end of all that names a removed domain.
     pub const BORDERS: Self = Self(11);
-    /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted and takeovers.
+    /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted, takeovers and a second site.
     pub const IDENTITIES: Self = Self(12);
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::IDENTITIES;
@@ -111,6 +112,8 @@ pub struct Topology {
     pub takeover: Takeover,
     /// Whether a node has found committed history in the backup that a quorum lacks. All nodes then stop, until a recovery.
     pub is_rolled_back: bool,
+    /// Which site has the voters, and which the standbys.
+    pub sites: Sites,
 }
 
 /// A storage node.
@@ -122,6 +125,8 @@ pub struct Node {
     pub address: String,
     /// Its failure domain, such as a rack or a building. A group's replicas are spread across zones.
     pub zone: String,
+    /// Its data centre.
+    pub site: String,
     /// Its administrative state.
     pub state: NodeState,
     /// The id of its data directory, once announced.
@@ -161,8 +166,10 @@ pub enum MembershipStatus {
 /// A group and its replicas.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Group {
-    /// Every replica, voting or not, and its node; at most one on each node.
+    /// Every voter and future voter, and its node. A node has at most one replica or standby of a group.
     pub replicas: BTreeMap<ReplicaId, NodeId>,
+    /// The permanent learner in the standby site, and its successors while they are being filled.
+    pub standbys: BTreeMap<ReplicaId, NodeId>,
     /// The replica that bootstraps the group, with all of `replicas` as voters; `None` once the group is initialized.
     pub founder: Option<ReplicaId>,
     /// The replica change in progress.
@@ -198,6 +205,8 @@ pub enum ChangeReason {
     Order,
     /// The group has too many voters.
     Shrink,
+    /// A voter moves to the new primary site.
+    Switchover,
 }
 
 impl Change {
@@ -209,7 +218,7 @@ impl Change {
 }
 
 impl Group {
-    /// Returns the replica on a node.
+    /// Returns the replica on a node, unless it is a standby.
     #[must_use]
     pub fn on(&self, node: NodeId) -> Option<ReplicaId> {
         let mut replicas = self.replicas.iter();
@@ -269,10 +278,10 @@ impl Topology {
         (self.groups.len() <= GROUPS_MAX).then_some(GroupId(last.0 + 1))
     }
 
-    /// Returns the groups with a replica on a node, and that replica.
+    /// Returns the groups with a replica or a standby on a node, and that replica.
     pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (GroupId, ReplicaId)> {
         let groups = self.groups.iter();
-        groups.filter_map(move |(id, group)| Some((*id, group.on(node)?)))
+        groups.filter_map(move |(id, group)| Some((*id, group.on(node).or(group.standby_on(node))?)))
     }
 
     /// Returns the target number of voters for a cluster of `nodes` nodes. It is odd, since an even count adds load
@@ -335,6 +344,7 @@ impl ChangeReason {
             Self::Balance => "balance",
             Self::Order => "order",
             Self::Shrink => "shrink",
+            Self::Switchover => "switchover",
         }
     }
 }

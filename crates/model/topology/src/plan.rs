@@ -18,6 +18,8 @@ pub struct NodeLiveness {
     pub unreachable: BTreeMap<NodeId, Duration>,
     /// The disks of the nodes that report them.
     pub disks: BTreeMap<NodeId, DiskSpace>,
+    /// The standbys that are filled and keep up with their groups.
+    pub current_standbys: BTreeSet<ReplicaId>,
 }
 
 impl NodeLiveness {
@@ -25,8 +27,8 @@ impl NodeLiveness {
     #[must_use]
     pub fn ignoring_space(&self) -> Self {
         Self {
-            unreachable: self.unreachable.clone(),
             disks: BTreeMap::new(),
+            ..self.clone()
         }
     }
 }
@@ -75,6 +77,7 @@ pub fn plan(topology: &Topology, observed: &NodeLiveness, limits: &PlanLimits) -
     let goals = [
         Planner::repair,
         Planner::grow,
+        Planner::switch,
         Planner::leave,
         Planner::shrink,
         Planner::spread,
@@ -103,6 +106,8 @@ struct Planner<'a> {
     load: BTreeMap<NodeId, usize>,
     /// Running and planned changes per node.
     changes: BTreeMap<NodeId, usize>,
+    /// Standbys per node.
+    standbys: BTreeMap<NodeId, usize>,
     planned: BTreeSet<GroupId>,
     space: SpaceBudget,
 }
@@ -115,12 +120,16 @@ impl<'a> Planner<'a> {
             limits,
             load: BTreeMap::new(),
             changes: BTreeMap::new(),
+            standbys: BTreeMap::new(),
             planned: BTreeSet::new(),
             space: SpaceBudget::new(topology, &observed.disks),
         };
         for group in topology.groups.values() {
             for node in group.voters().values() {
                 *planner.load.entry(*node).or_default() += 1;
+            }
+            for node in group.standbys.values() {
+                *planner.standbys.entry(*node).or_default() += 1;
             }
             let change = group.change.iter();
             let touched = change.flat_map(|change| [change.add, change.remove]).flatten();
@@ -176,28 +185,39 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the node for a new replica of a group, which replaces `leaving`: one in the zone with the fewest other
-    /// replicas of the group, and there the one with the lowest load. Only nodes with enough space count.
+    /// replicas of the group, and there the one with the lowest load. Only nodes of the primary site with enough
+    /// space count. One that has a standby of the group comes first.
     ///
     /// Returns `None` while all nodes of the best zones are unreachable but not yet considered gone, because a restart
     /// must not cost a group one of its zones permanently.
     fn target(&self, id: GroupId, group: &Group, leaving: Option<ReplicaId>) -> Option<NodeId> {
-        let nodes = self.topology.nodes.keys().copied();
+        let nodes = self.topology.primary_nodes();
         let active = nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_gone(*node));
-        let open = active.filter(|node| group.on(*node).is_none() && self.space.fits(id, *node));
+        let is_empty = |node: NodeId| group.standby_on(node).is_none();
+        let has_room = |node: NodeId| !is_empty(node) || self.space.fits(id, node);
+        let open = active.filter(|node| group.on(*node).is_none() && has_room(*node));
         let best = open.min_by_key(|node| {
             let shared = self.shared(*node, group, leaving);
-            (shared, self.is_unreachable(*node), self.load(*node), *node)
+            (
+                is_empty(*node),
+                shared,
+                self.is_unreachable(*node),
+                self.load(*node),
+                *node,
+            )
         });
         best.filter(|node| !self.is_unreachable(*node))
     }
 
     /// Returns the target number of voters, given the usable nodes.
     fn voters_wanted(&self) -> usize {
-        let nodes = self.topology.nodes.keys();
-        let usable = nodes.filter(|node| match self.state(**node) {
-            NodeState::Active | NodeState::Cordoned | NodeState::Drained => !self.is_gone(**node),
-            NodeState::Leaving | NodeState::Lost => false,
-        });
+        let usable = self
+            .topology
+            .primary_nodes()
+            .filter(|node| match self.state(*node) {
+                NodeState::Active | NodeState::Cordoned | NodeState::Drained => !self.is_gone(*node),
+                NodeState::Leaving | NodeState::Lost => false,
+            });
         self.topology.voters_among(usable.count())
     }
 
@@ -220,6 +240,19 @@ impl<'a> Planner<'a> {
         let mut replicas = group.replicas.iter();
         let (gone, _) = replicas.find(|(_, node)| self.is_gone(**node))?;
         self.replaced(id, group, *gone, ChangeReason::Repair)
+    }
+
+    /// Moves a voter to the primary site. The first to leave becomes the standby, so it is taken from the node with the fewest of those.
+    fn switch(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
+        let remote = group
+            .replicas
+            .iter()
+            .filter(|(_, node)| self.topology.is_remote(**node));
+        let (replica, _) = remote.min_by_key(|(_, node)| {
+            let standbys = self.standbys.get(node).copied().unwrap_or(0);
+            (!self.is_unreachable(**node), standbys)
+        })?;
+        self.replaced(id, group, *replica, ChangeReason::Switchover)
     }
 
     fn leave(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
@@ -293,10 +326,10 @@ impl<'a> Planner<'a> {
         group: &Group,
         is_better: impl Fn(ReplicaId, NodeId, NodeId) -> bool,
     ) -> Option<PlannedChange> {
-        if !self.topology.balancing && !self.limits.balances {
+        if !self.topology.balancing && !self.limits.balances || self.topology.is_switching(group) {
             return None;
         }
-        let nodes = self.topology.nodes.keys().copied();
+        let nodes = self.topology.primary_nodes();
         let active =
             nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_unreachable(*node));
         let open = active.filter(|node| group.on(*node).is_none() && self.space.fits(id, *node));
@@ -340,7 +373,9 @@ impl<'a> Planner<'a> {
             *self.changes.entry(node).or_default() += 1;
         }
         if let Some(node) = change.add_on {
-            self.space.reserve(change.group, node);
+            if group.standby_on(node).is_none() {
+                self.space.reserve(change.group, node);
+            }
             *self.load.entry(node).or_default() += 1;
         }
         let left = change.remove.and_then(|replica| group.replicas.get(&replica));

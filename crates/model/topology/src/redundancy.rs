@@ -39,7 +39,7 @@ impl Topology {
         missing.map(|(id, _)| *id).collect()
     }
 
-    /// Returns the zones of the nodes that are neither leaving nor lost.
+    /// Returns the zones of the primary site's nodes that are neither leaving nor lost.
     #[must_use]
     pub fn zones(&self) -> BTreeSet<&str> {
         self.staying_nodes().filter_map(|node| self.zone(node)).collect()
@@ -52,7 +52,7 @@ impl Topology {
     #[must_use]
     pub fn zone_violations(&self) -> Vec<GroupId> {
         let groups = self.groups.iter();
-        let violating = groups.filter(|(_, group)| self.violates_zones(group));
+        let violating = groups.filter(|(_, group)| !self.is_switching(group) && self.violates_zones(group));
         violating.map(|(id, _)| *id).collect()
     }
 
@@ -76,12 +76,13 @@ impl Topology {
     pub(crate) fn in_zone_of(&self, node: NodeId, others: &[NodeId]) -> usize {
         let Some(zone) = self.zone(node) else { return 0 };
         let others = others.iter();
-        others.filter(|other| self.zone(**other) == Some(zone)).count()
+        let near = others.filter(|other| self.site_of(**other) == self.site_of(node));
+        near.filter(|other| self.zone(**other) == Some(zone)).count()
     }
 
     fn staying_nodes(&self) -> impl Iterator<Item = NodeId> {
         let staying = self.nodes.iter().filter(|(_, node)| match node.state {
-            NodeState::Active | NodeState::Cordoned | NodeState::Drained => true,
+            NodeState::Active | NodeState::Cordoned | NodeState::Drained => node.site == self.sites.primary,
             NodeState::Leaving | NodeState::Lost => false,
         });
         staying.map(|(id, _)| *id)

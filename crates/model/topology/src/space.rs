@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 
-use crate::model::Topology;
+use crate::model::{Group, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
 
 /// A replica's tables, snapshots and log are estimated as the size of its bodies divided by this.
@@ -45,7 +45,7 @@ impl SpaceBudget {
             }
         }
         for (id, group) in &topology.groups {
-            for node in group.voters().into_values() {
+            for node in hosts(group) {
                 let stored = stored.get(&(*id, node)).unwrap_or(&0);
                 budget.subtract(node, budget.size(*id) - stored);
             }
@@ -102,6 +102,13 @@ impl SpaceBudget {
 }
 
 fn target_nodes(topology: &Topology, moved: &SlotMove) -> impl Iterator<Item = NodeId> {
-    let target = topology.groups.get(&moved.to).map(crate::Group::voters);
-    target.unwrap_or_default().into_values()
+    topology.groups.get(&moved.to).into_iter().flat_map(hosts)
+}
+
+/// Returns the nodes that hold a group once its change has finished.
+fn hosts(group: &Group) -> impl Iterator<Item = NodeId> {
+    group
+        .voters()
+        .into_values()
+        .chain(group.standbys.values().copied())
 }

@@ -16,6 +16,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         name: "node-1".into(),
         address: "node-1:7700".into(),
         zone: String::new(),
+        site: crate::DEFAULT_SITE.to_owned(),
         state: NodeState::Active,
         disk: None,
         feature_level_max: FeatureLevel::NEWEST,
@@ -25,6 +26,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         let replica = ReplicaId(u64::from(id) + 1);
         let group = Group {
             replicas: BTreeMap::from([(replica, NodeId(1))]),
+            standbys: Default::default(),
             founder: None,
             change: None,
         };
@@ -51,6 +53,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        sites: Default::default(),
     }
 }
 
@@ -60,6 +63,7 @@ pub(crate) fn announcement(number: u8, zone: &str) -> Announcement {
         name: format!("node-{number}"),
         address: format!("node-{number}:7700"),
         zone: zone.into(),
+        site: None,
         disk: DiskId([number; 16]),
         feature_level_max: FeatureLevel::NEWEST,
         version: "test".into(),

@@ -11,7 +11,7 @@ use topology::codec::{
 };
 use topology::{
     Announcement, Change, ChangeReason, ClusterId, Command, CommandApplied, DiskId, Epoch, FeatureLevel,
-    Group, MoveOutcome, Node, NodeState, Rejection, SlotMap, SlotMove, Topology,
+    Group, MoveOutcome, Node, NodeState, Rejection, SiteChange, SlotMap, SlotMove, StandbyChange, Topology,
 };
 
 fn moves() -> BTreeMap<MoveId, SlotMove> {
@@ -38,6 +38,7 @@ fn topology() -> Topology {
             name: format!("node-{number}"),
             address: "host:7700".into(),
             zone: "a".into(),
+            site: format!("site-{}", number % 2),
             state,
             disk: (number > 1).then_some(DiskId([3; 16])),
             feature_level_max: FeatureLevel(2),
@@ -47,6 +48,7 @@ fn topology() -> Topology {
     });
     let group = Group {
         replicas: BTreeMap::from([(ReplicaId(1), NodeId(1)), (ReplicaId(2), NodeId(2))]),
+        standbys: [(ReplicaId(3), NodeId(3))].into(),
         founder: Some(ReplicaId(1)),
         change: Some(Change {
             add: Some(ReplicaId(2)),
@@ -76,6 +78,10 @@ fn topology() -> Topology {
         has_domain_links: false,
         takeover: Default::default(),
         is_rolled_back: false,
+        sites: topology::Sites {
+            primary: "site-0".into(),
+            standby: Some("site-1".into()),
+        },
         api_tokens: Default::default(),
         bucket_claim: topology::BucketClaim {
             found: Some(topology::ClaimToken([1; 24])),
@@ -97,6 +103,7 @@ fn commands_round_trip() {
         name: "node-4".into(),
         address: "host:7700".into(),
         zone: "b".into(),
+        site: Some("site-1".into()),
         disk: DiskId([1; 16]),
         feature_level_max: FeatureLevel(3),
         version: "1".into(),
@@ -144,6 +151,17 @@ fn commands_round_trip() {
         },
     ];
     for command in commands {
+        assert_eq!(decode_command(encode_command(&command)), Ok(command));
+    }
+}
+
+#[test]
+fn changes_of_sites_round_trip() {
+    let sites = [SiteChange::Add, SiteChange::Remove, SiteChange::SwitchOver]
+        .map(|change| Command::ChangeSites(change("lyon".into())));
+    let standbys = [StandbyChange::Add(NodeId(4)), StandbyChange::Drop(ReplicaId(9))]
+        .map(|change| Command::ChangeStandbys(GroupId(0), change));
+    for command in sites.into_iter().chain(standbys) {
         assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
 }

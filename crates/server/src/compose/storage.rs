@@ -63,13 +63,16 @@ impl Storage {
         clients: &Clients,
         assigned: Placement,
     ) -> Result<Self, Failure> {
-        let has_peers = !assigned.has_only_replica();
         let persisted = or_exit_on_start_error(
             replicas::persisted_topology(&*context.data.disk()),
             "cannot start",
         )?;
         let topologies = persisted.map(Arc::new).into_iter().chain(context.known.get());
         let newest = topologies.max_by_key(|topology| topology.epoch);
+        // A standby cannot refill the only voter.
+        let mut groups = newest.iter().flat_map(|topology| topology.groups.values());
+        let is_only_voter = groups.any(|group| group.replicas.values().eq([&assigned.this]));
+        let has_peers = !assigned.has_only_replica() && !is_only_voter;
         offload::check_configured(&context.settings, newest.as_deref())?;
         Self::open_with(context, clients, assigned, has_peers).await
     }

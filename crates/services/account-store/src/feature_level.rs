@@ -233,6 +233,9 @@ fn needed_for_transfers(command: &TransferCommand) -> FeatureLevel {
     match command {
         TransferCommand::Receive { payload, .. } if payload.filing.is_some() => FeatureLevel::SAFEGUARDS,
         // A transfer has a sender if a user caused it, and none if an administrator did.
+        TransferCommand::Settle {
+            undelete: Some(_), ..
+        } => FeatureLevel::IDENTITIES,
         TransferCommand::Begin(new) if new.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::Receive { payload, .. } if payload.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::RecordSharing(_)

@@ -25,6 +25,7 @@ mod pack_map;
 mod propose;
 mod read;
 mod refusals;
+mod revocation;
 mod sessions;
 mod staging;
 mod store;

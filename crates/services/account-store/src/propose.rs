@@ -10,6 +10,7 @@ use mailstore::import::tracked::ImportStep;
 use mailstore::policy::{EntryPolicy, Origin};
 use mailstore::script::ScriptCommand;
 use mailstore::transfer::TransferCommand;
+use mailstore::undelete::SelfServicePolicy;
 use mailstore::urlauth::AccessKey;
 use mailstore::webhook::EventKinds;
 use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
@@ -18,6 +19,7 @@ use topology::FeatureLevel;
 
 use crate::budgets::AccountLimit;
 use crate::feature_level;
+use crate::revocation::revokes;
 use crate::store::AccountStore;
 
 impl AccountStore {
@@ -123,7 +125,12 @@ impl AccountStore {
             check_readable(&entry)?;
             self.encrypt_new_content(group, &mut entry).await?;
             Box::pin(self.return_uploaded(group, &entry)).await?;
+            let is_revocation = revokes(entry.command.without_context());
             let reply = self.replication().propose(group, entry).await;
+            if is_revocation && reply.is_ok() {
+                // It holds either way, unless this site is lost first.
+                self.replication().is_on_standby(group).await;
+            }
             match (account, &reply) {
                 (Some(account), Ok(_)) if grows => self.report_growth(account),
                 (Some(account), Err(StoreError::Rejected(Rejection::ImpliedMessageLimit))) => {
@@ -173,11 +180,18 @@ impl AccountStore {
 
     /// Makes a deleting command retain what it deletes, if undelete is enabled and every node supports it.
     fn keeping(&self, command: Command) -> Command {
-        let undelete = &self.options().undelete;
-        match undelete.retention.is_some() && self.feature_level() >= FeatureLevel::SCRIPTS {
-            true => command.with_undelete(&undelete.self_service),
-            false => command,
+        match self.undelete_policy() {
+            Some(self_service) => command.with_undelete(self_service),
+            None => command,
         }
+    }
+
+    /// Returns what owners may do with their deleted mail, if any is retained.
+    #[must_use]
+    pub fn undelete_policy(&self) -> Option<&SelfServicePolicy> {
+        let undelete = &self.options().undelete;
+        let retains = undelete.retention.is_some() && self.feature_level() >= FeatureLevel::SCRIPTS;
+        retains.then_some(&undelete.self_service)
     }
 }
 

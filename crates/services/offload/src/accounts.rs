@@ -49,6 +49,13 @@ impl Offloader {
                 Err(error) => note(Err(error), tally, &mut outcome)?,
             }
         }
+        if task == OffloadTask::Recall {
+            note(
+                self.wait_for_standby(group).await.map_err(Into::into),
+                tally,
+                &mut outcome,
+            )?;
+        }
         outcome.and(steps.offloads.unwrap_or(Ok(())))
     }
 

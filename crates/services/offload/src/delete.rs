@@ -19,6 +19,9 @@ use crate::tally::Tally;
 /// How often, and at which interval, the members' logs are checked. The account's last entry may be a moment old.
 const LOG_CHECKS: u32 = 20;
 const LOG_CHECK_PAUSE: Duration = Duration::from_millis(50);
+/// Likewise for the standby, which may still be fetching recalled bodies.
+const STANDBY_CHECKS: u32 = 5;
+const STANDBY_CHECK_PAUSE: Duration = Duration::from_secs(1);
 
 impl Offloader {
     /// Retires the packs that have stayed pending, and deletes those that have stayed retired. Returns the number deleted.
@@ -96,12 +99,25 @@ impl Offloader {
     async fn wait_for_members(&self, (group, _): Owner, index: u64) -> Result<(), StoreError> {
         for _ in 0..LOG_CHECKS {
             if self.store.replication().is_logged_everywhere(group, index) {
-                return Ok(());
+                return self.wait_for_standby(group).await;
             }
             tokio::time::sleep(LOG_CHECK_PAUSE).await;
         }
         Err(StoreError::unavailable(
             "a replica is behind, so no pack is deleted",
+        ))
+    }
+
+    /// Waits until the second site needs no retired pack: it has the entries, and the bodies that were recalled.
+    pub(crate) async fn wait_for_standby(&self, group: GroupId) -> Result<(), StoreError> {
+        for _ in 0..STANDBY_CHECKS {
+            if self.store.replication().is_on_standby(group).await {
+                return Ok(());
+            }
+            tokio::time::sleep(STANDBY_CHECK_PAUSE).await;
+        }
+        Err(StoreError::unavailable(
+            "the second site is behind and still needs the bucket, so no pack is deleted; see `facteur site status`",
         ))
     }
 }

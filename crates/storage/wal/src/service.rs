@@ -321,6 +321,12 @@ impl GroupLog {
         ends.map_or(0, |(first, last)| last.0.saturating_sub(first.0) + 1)
     }
 
+    /// Returns the first entry that was appended but is not durable yet.
+    #[must_use]
+    pub fn first_pending(&self) -> Option<LogIndex> {
+        self.shared.view(self.group).lock().first_pending()
+    }
+
     /// Returns the log's state, including operations that are not durable yet.
     ///
     /// # Errors

@@ -150,6 +150,16 @@ impl PendingView {
     pub(crate) fn cached_first(&self) -> Option<LogIndex> {
         self.cache.front().map(|cached| cached.entry.position.index)
     }
+
+    /// Returns the first entry that is not durable yet.
+    pub(crate) fn first_pending(&self) -> Option<LogIndex> {
+        let pending = self
+            .cache
+            .iter()
+            .rev()
+            .take_while(|cached| cached.ticket > self.durable_ticket);
+        pending.last().map(|cached| cached.entry.position.index)
+    }
 }
 
 /// Returns an entry's size in the cache, including overhead.

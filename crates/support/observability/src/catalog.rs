@@ -406,7 +406,18 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "facteur_blobs_missing",
         &[],
-        "Message bodies missing from replicas on this node, including voters. Updated every second.",
+        "Message bodies missing from replicas on this node, including voters but not standbys. Updated every second.",
+    ),
+    in_seconds(gauge(
+        "facteur_site_recovery_point_age",
+        &[],
+        "Age of the oldest recovery point among the groups with a replica on this node: a loss of the primary site would lose \
+         what was acknowledged since. Absent without a second site.",
+    )),
+    gauge(
+        "facteur_site_groups_unfilled",
+        &[],
+        "Groups with a replica on this node that have no filled standby. Absent without a second site.",
     ),
     seconds(
         "facteur_text_search_duration",

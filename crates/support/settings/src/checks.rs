@@ -162,6 +162,15 @@ fn check_cluster(settings: &Settings, found: &mut Vec<String>) {
         found,
     );
     require(cluster.voters % 2 == 1, "cluster.voters must be odd", found);
+    let is_name = |site: &String| {
+        let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        site.len() <= 63 && !site.starts_with('-') && site.bytes().all(is_allowed)
+    };
+    require(
+        cluster.site.as_ref().is_none_or(is_name),
+        "cluster.site must be at most 63 lower-case letters, digits and hyphens, and not begin with a hyphen",
+        found,
+    );
     let stores = settings.server.roles.is_empty() || settings.server.roles.contains(&Role::Storage);
     if cluster.nodes.is_empty() && cluster.seeds.is_empty() {
         require(

@@ -1,6 +1,7 @@
 //! Checks Raft, the nodes' replicas and the topology against each other, by looking into every running node.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
@@ -8,14 +9,19 @@ use rpc::{GroupControl, GroupView};
 use topology::{NodeState, Topology};
 
 use crate::machine::RunningNode;
+use crate::sites::Commits;
 use crate::topology::VOTERS;
 use crate::world::World;
+
+/// The age of a recovery point in a cluster at rest, as a voter knows it.
+const RECOVERY_POINT_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// Checks what must hold at every moment.
 #[derive(Default)]
 pub(crate) struct Agreement {
     /// The highest term seen in each group. The leader of an earlier one may have outdated members.
     terms: BTreeMap<GroupId, u64>,
+    commits: Commits,
 }
 
 impl Agreement {
@@ -23,6 +29,9 @@ impl Agreement {
     pub(crate) async fn violation(&mut self, world: &World, topology: &Topology) -> Option<String> {
         for (id, group) in &topology.groups {
             let views = views(world, *id).await;
+            if let Some(violation) = self.commits.check(topology, *id, &views) {
+                return Some(violation);
+            }
             let term = self.terms.entry(*id).or_default();
             *term = views.iter().map(|view| view.term).fold(*term, u64::max);
             let Some(view) = views.iter().find(|view| view.leads && view.term == *term) else {
@@ -30,7 +39,9 @@ impl Agreement {
             };
             let voters = voters(view);
             for (replica, node) in &voters {
-                if *replica < topology.next_replica && !group.replicas.contains_key(replica) {
+                // A standby may have been promoted since.
+                if *replica < topology.next_replica && !group.members().any(|(member, _)| member == *replica)
+                {
                     return Some(format!("the topology has dropped {replica}, a voter of {id:?}"));
                 }
                 let mut placements = nodes(world).map(|running| running.replicas.placement());
@@ -71,8 +82,18 @@ pub async fn unfinished(world: &World, topology: &Topology) -> Option<String> {
     for (id, group) in &topology.groups {
         let views = views(world, *id).await;
         let leader = views.iter().find(|view| view.leads && !view.changing);
-        let agrees = leader
-            .is_some_and(|view| voters(view) == group.replicas && view.members.len() == VOTERS as usize);
+        let standbys = usize::from(topology.sites.standby.is_some());
+        let is_placed = !topology.is_switching(group)
+            && group.standbys.len() == standbys
+            && group.standbys.values().all(|node| topology.is_remote(*node));
+        let agrees = leader.is_some_and(|view| {
+            let is_current = view
+                .recovery_point
+                .is_some_and(|point| point.age() < RECOVERY_POINT_AGE_MAX);
+            let has_members =
+                voters(view) == group.replicas && view.members.len() == VOTERS as usize + standbys;
+            is_placed && has_members && (is_current || standbys == 0)
+        });
         if group.change.is_some() || !agrees {
             return Some(format!(
                 "{id:?} is {group:?} in the topology, and {leader:?} in Raft"

@@ -30,6 +30,7 @@ use crate::queues::Queues;
 use crate::random::Random;
 use crate::run::{AbortReason, Outcome, with_simulated_time};
 use crate::script::Script;
+use crate::sites::{SECOND_SITE, SITE_MACHINES, with_sites};
 use crate::world::{World, WorldOptions};
 
 const CLIENTS_PER_ACCOUNT: u32 = 2;
@@ -77,6 +78,8 @@ pub struct ClusterOptions {
     pub has_bucket: bool,
     /// Whether events go to a faulty webhook receiver, and MTAs deliver to a team address.
     pub has_queues: bool,
+    /// Whether half of the machines form a second site, whose link fails and to which the operator switches over.
+    pub has_sites: bool,
     /// Whether one long fault replaces the short ones, and further users must be served throughout.
     pub checks_service: bool,
     /// A scripted fault scenario that replaces the random one.
@@ -100,6 +103,7 @@ impl ClusterOptions {
             moves: Moves::Nothing,
             has_bucket: false,
             has_queues: false,
+            has_sites: false,
             checks_service: false,
             script: None,
             mutation: None,
@@ -118,6 +122,17 @@ impl ClusterOptions {
             founders,
             moves,
             ..Self::of_seed(seed)
+        }
+    }
+
+    /// Returns the options of a run with two sites and an operator.
+    #[must_use]
+    pub fn of_sites(seed: u64) -> Self {
+        Self {
+            machines: 2 * SITE_MACHINES,
+            founders: 3,
+            has_sites: true,
+            ..Self::of_moves(Moves::Everything, seed)
         }
     }
 
@@ -193,7 +208,10 @@ impl ClusterRun {
                 2
             },
             has_topology: options.moves != Moves::Nothing || options.has_bucket || options.has_queues,
-            has_slot_blocks: options.has_bucket || options.has_queues || options.checks_service,
+            has_slot_blocks: options.has_sites
+                || options.has_bucket
+                || options.has_queues
+                || options.checks_service,
             ..WorldOptions::single(random.draw())
         });
         if options.checks_service {
@@ -203,8 +221,10 @@ impl ClusterRun {
         if let (Some(bucket), Some(Mutation::SkipReadBack)) = (&bucket, options.mutation) {
             bucket.echo_writes();
         }
-        for name in world.names().to_vec() {
+        for (index, name) in world.names().to_vec().into_iter().enumerate() {
             let machine = world.machine_mut(&name);
+            machine.options.site =
+                (options.has_sites && index >= SITE_MACHINES).then(|| SECOND_SITE.to_owned());
             machine.mutation = options.mutation;
             machine.options.groups.quiesce_after = QUIESCE_AFTER;
             if let Some(bucket) = &bucket {
@@ -215,7 +235,7 @@ impl ClusterRun {
                     options.mutation,
                 );
                 machine.options.gives_offload_commands = machine.name == "node-1";
-            } else if has_operator && !options.has_queues {
+            } else if has_operator && !options.has_queues && !options.has_sites {
                 machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
             }
             if has_operator && options.seed % 4 == 3 {
@@ -256,6 +276,9 @@ impl ClusterRun {
         if let Some(queues) = &mut self.queues {
             let begun = queues.begin(&mut self.fixture, &mut clients, &self.pace).await;
             begun.map_err(|error| format!("failed to create the team: {error}"))?;
+        }
+        if options.has_sites {
+            self.add_second_site().await?;
         }
         let plan = self.plan(&mut clients, options).await?;
         self.execute_plan(plan).await?;
@@ -304,6 +327,9 @@ impl ClusterRun {
         };
         if options.has_stall {
             plan = with_stall(&mut self.fixture.random, plan, &names);
+        }
+        if options.has_sites {
+            plan = with_sites(&mut self.fixture.random, plan);
         }
         Ok(with_moves(&mut self.fixture.random, plan, options.moves))
     }
@@ -521,6 +547,7 @@ impl ClusterRun {
 fn pause_factor(options: &ClusterOptions) -> u32 {
     match options.moves == Moves::Everything || options.has_queues {
         _ if options.checks_service => 8,
+        _ if options.has_sites => 3,
         true => 2,
         false => 1,
     }

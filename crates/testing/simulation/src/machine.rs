@@ -64,6 +64,8 @@ pub struct MachineOptions {
     pub node_gone_after: Duration,
     /// Whether an operator keeps giving `facteur offload` commands there.
     pub gives_offload_commands: bool,
+    /// Its `cluster.site`.
+    pub site: Option<String>,
 }
 
 impl MachineOptions {
@@ -94,6 +96,7 @@ impl MachineOptions {
             feature_level: FeatureLevel::NEWEST,
             node_gone_after: Duration::MAX,
             gives_offload_commands: false,
+            site: None,
         }
     }
 }
@@ -317,6 +320,7 @@ impl Machine {
             name: self.name.clone(),
             address: String::new(),
             zone: String::new(),
+            site: self.options.site.clone(),
             disk: DiskId(std::array::from_fn(|index| hash.as_bytes()[index])),
             feature_level_max: FeatureLevel::NEWEST,
             version: "simulation".to_owned(),

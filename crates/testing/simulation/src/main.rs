@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--service] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--service] [--sites] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -19,6 +19,7 @@ struct Arguments {
     has_bucket: bool,
     has_queues: bool,
     checks_service: bool,
+    has_sites: bool,
     script: Option<Script>,
     mutation: Option<Mutation>,
 }
@@ -34,6 +35,7 @@ fn arguments() -> Result<Arguments, String> {
         has_bucket: false,
         has_queues: false,
         checks_service: false,
+        has_sites: false,
         script: None,
         mutation: None,
     };
@@ -69,6 +71,7 @@ fn arguments() -> Result<Arguments, String> {
             "--offload" => parsed.has_bucket = true,
             "--queues" => parsed.has_queues = true,
             "--service" => parsed.checks_service = true,
+            "--sites" => parsed.has_sites = true,
             // This is the default.
             "--cluster" => {}
             other => return Err(format!("unknown argument {other}")),
@@ -102,6 +105,7 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
         (true, _) => " --single".to_owned(),
         (false, Some(script)) => format!(" --script {script:?}"),
         (false, None) if arguments.checks_service => " --service".to_owned(),
+        (false, None) if arguments.has_sites => " --sites".to_owned(),
         (false, None) => match arguments.moves {
             Moves::Nothing => String::new(),
             Moves::Replicas => " --replicas".to_owned(),
@@ -130,6 +134,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
                 None if arguments.checks_service => ClusterOptions::of_service(seed),
+                None if arguments.has_sites => ClusterOptions::of_sites(seed),
                 None if arguments.moves == Moves::Nothing => ClusterOptions::of_seed(seed),
                 None => ClusterOptions::of_moves(arguments.moves, seed),
             }

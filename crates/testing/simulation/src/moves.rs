@@ -80,8 +80,10 @@ impl ClusterRun {
 pub(crate) fn replica_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command> {
     let groups: Vec<_> = topology.groups.iter().collect();
     let (id, group) = random.pick(&groups).copied()?;
-    let free = topology.nodes.keys().filter(|node| group.on(**node).is_none());
-    let free: Vec<_> = free.copied().collect();
+    let free: Vec<_> = topology
+        .primary_nodes()
+        .filter(|node| group.on(*node).is_none())
+        .collect();
     let replicas: Vec<_> = group.replicas.keys().copied().collect();
     Some(Command::BeginChange {
         group: *id,

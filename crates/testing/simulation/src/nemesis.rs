@@ -51,6 +51,12 @@ pub(crate) enum Event {
     Transfer,
     /// An administrator requests a move.
     Order(MoveKind),
+    /// The link between the sites fails.
+    CutSites(Cut),
+    /// It works again.
+    JoinSites,
+    /// An administrator switches over to the standby site.
+    SwitchOver,
     /// Clients start no operations for this long.
     Rest(Duration),
     /// A proxy is killed.
@@ -304,6 +310,9 @@ mod tests {
                     Event::PowerLossOfAll => assert_eq!(faulty, None, "{plan:?}"),
                     Event::Transfer
                     | Event::Order(_)
+                    | Event::CutSites(_)
+                    | Event::JoinSites
+                    | Event::SwitchOver
                     | Event::Rest(_)
                     | Event::KillProxy(_)
                     | Event::StartProxy(_)

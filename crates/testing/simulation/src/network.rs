@@ -1,6 +1,6 @@
 //! The simulated network, with latency, partitions, slow links and paused machines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -62,6 +62,8 @@ struct State {
     held: BTreeMap<String, Instant>,
     /// Machines whose links to all others are cut silently, and since when.
     silenced: BTreeMap<String, Instant>,
+    /// Machines whose transfers of bodies fail.
+    without_content: BTreeSet<String>,
     random: Random,
 }
 
@@ -108,6 +110,7 @@ impl Network {
             slow: BTreeMap::new(),
             held: BTreeMap::new(),
             silenced: BTreeMap::new(),
+            without_content: BTreeSet::new(),
             random,
         };
         Self {
@@ -124,6 +127,15 @@ impl Network {
     pub fn cut_with(&self, from: &str, to: &str, cut: Cut) {
         let link = (from.to_owned(), to.to_owned());
         self.state.lock().cut.insert(link, cut);
+    }
+
+    /// Fails the transfers of bodies that a machine begins, but none of its other calls.
+    pub fn withhold_content(&self, name: &str) {
+        self.state.lock().without_content.insert(name.to_owned());
+    }
+
+    pub(crate) fn withholds_content(&self, name: &str) -> bool {
+        self.state.lock().without_content.contains(name)
     }
 
     /// Drops all messages to and from a machine.
@@ -146,6 +158,10 @@ impl Network {
         self.state.lock().held.remove(name);
     }
 
+    pub(crate) fn heal_link(&self, from: &str, to: &str) {
+        self.state.lock().cut.remove(&(from.to_owned(), to.to_owned()));
+    }
+
     /// Heals all links of a machine.
     pub fn heal_machine(&self, name: &str) {
         let mut state = self.state.lock();
@@ -153,6 +169,7 @@ impl Network {
         state.slow.remove(name);
         state.held.remove(name);
         state.silenced.remove(name);
+        state.without_content.remove(name);
     }
 
     /// Heals all links.
@@ -162,6 +179,7 @@ impl Network {
         state.slow.clear();
         state.held.clear();
         state.silenced.clear();
+        state.without_content.clear();
     }
 
     pub(crate) fn listen(&self, name: &str, services: Services) {

@@ -12,7 +12,7 @@ use mailstore::{NodeId, StoreError};
 use replicas::{Placement, StartError};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use topology::{Command, FeatureLevel, NodeState, Topology};
+use topology::{Command, DEFAULT_SITE, FeatureLevel, NodeState, Topology};
 
 use crate::cluster::ClusterRun;
 use crate::moves::{replica_elsewhere, slots_elsewhere};
@@ -54,7 +54,7 @@ impl ClusterRun {
         };
         let set = |state| Some(Command::SetNodeState(node, state));
         let command = match random.below(100) {
-            0..18 => return self.add_spare(random),
+            0..18 => return self.add_spare(random, None),
             18..24 => return self.lose_disk(topology, node).await,
             24..29 => set(NodeState::Drained),
             29..39 => set(NodeState::Active),
@@ -174,34 +174,54 @@ impl ClusterRun {
         Ok(())
     }
 
-    /// Gives the cluster the active nodes that it needs for all its voters.
+    /// Gives each site the active nodes that it needs for all voters.
     pub(crate) fn restore_redundancy(&mut self, topology: &Topology) {
-        let active = topology
-            .nodes
+        for site in [&topology.sites.primary]
+            .into_iter()
+            .chain(&topology.sites.standby)
+        {
+            self.restore_nodes_of(topology, site);
+        }
+    }
+
+    pub(crate) fn restore_nodes_of(&mut self, topology: &Topology, site: &str) {
+        let nodes = topology.nodes.iter();
+        let mut alive = nodes.filter(|(id, node)| node.site == site && !self.operator.dead.contains(id));
+        let active = alive.clone().filter(|(_, node)| node.state == NodeState::Active);
+        let joining = self
+            .operator
+            .joining
             .iter()
-            .filter(|(id, node)| node.state == NodeState::Active && !self.operator.dead.contains(id));
-        if active.count() + self.operator.joining.len() >= VOTERS as usize {
+            .filter(|name| self.site_of(name) == site);
+        if active.count() + joining.count() >= VOTERS as usize {
             return;
         }
-        let mut resting = topology
-            .nodes
-            .iter()
-            .filter(|(id, _)| !self.operator.dead.contains(id));
-        match resting.find(|(_, node)| matches!(node.state, NodeState::Drained | NodeState::Leaving)) {
+        match alive.find(|(_, node)| matches!(node.state, NodeState::Drained | NodeState::Leaving)) {
             Some((id, _)) => self.submit(Duration::ZERO, Command::SetNodeState(*id, NodeState::Active)),
             None => {
                 let mut random = self.fixture.random.fork();
-                self.add_spare(&mut random);
+                self.add_spare(&mut random, Some(site));
             }
         }
     }
 
-    fn add_spare(&mut self, random: &mut Random) {
+    fn site_of(&self, machine: &str) -> &str {
+        self.fixture
+            .world
+            .machine(machine)
+            .options
+            .site
+            .as_deref()
+            .unwrap_or(DEFAULT_SITE)
+    }
+
+    fn add_spare(&mut self, random: &mut Random, site: Option<&str>) {
         let world = &self.fixture.world;
         let spares = world
             .names()
             .iter()
-            .filter(|name| world.is_spare(name) && !self.operator.joining.contains(*name));
+            .filter(|name| world.is_spare(name) && !self.operator.joining.contains(*name))
+            .filter(|name| site.is_none_or(|site| self.site_of(name) == site));
         let Some(name) = random
             .pick(&spares.collect::<Vec<_>>())
             .map(|name| (*name).clone())
@@ -228,7 +248,7 @@ impl ClusterRun {
             group.voters().len().min(group.current_voters().len()) >= VOTERS as usize
         };
         let is_redundant = topology.groups.values().all(is_full)
-            && topology.nodes.len() - count(NodeState::Leaving) >= VOTERS as usize
+            && topology.primary_nodes().count() >= VOTERS as usize + count(NodeState::Leaving)
             && count(NodeState::Lost) == 0
             && self.operator.dead.is_empty()
             && self.operator.wiped_in <= Some(topology.epoch)

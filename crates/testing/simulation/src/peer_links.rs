@@ -75,6 +75,7 @@ impl SimPeerLink {
         let unreachable = StoreError::Unavailable(mailstore::Outage::Unreachable);
         let network = self.network().ok_or_else(|| unreachable.clone())?;
         let services = network.reach(&self.from, &self.to).await;
+        let services = services.filter(|_| !network.withholds_content(&self.from));
         services.map(|services| services.content).ok_or(unreachable)
     }
 
@@ -201,6 +202,16 @@ impl GroupControl for SimPeerLink {
                 .await,
         )
         .await
+    }
+
+    async fn poll_voters(&self, polls: Vec<rpc::VoterPoll>) -> Result<Vec<rpc::LogEnd>, StoreError> {
+        self.answered(self.control().await?.poll_voters(polls).await)
+            .await
+    }
+
+    async fn await_standby(&self, group: GroupId) -> Result<bool, StoreError> {
+        self.answered(self.control().await?.await_standby(group).await)
+            .await
     }
 
     async fn add_learner(

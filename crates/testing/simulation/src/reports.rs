@@ -12,6 +12,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         name: format!("node-{number}"),
         address: String::new(),
         zone: String::new(),
+        site: topology::DEFAULT_SITE.to_owned(),
         state: NodeState::Active,
         disk: Some(topology::DiskId([1; 16])),
         feature_level_max: level,
@@ -33,6 +34,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         node: NodeId(number),
         reachable: true,
         replicas: vec![ReplicaReport {
+            recovery_point: None,
             group: GroupId(1),
             replica: ReplicaId(number),
             leads: number == 1,
@@ -69,6 +71,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        sites: Default::default(),
     };
     (topology, (1..=3).map(report).collect())
 }

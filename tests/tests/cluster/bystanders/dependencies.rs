@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use cluster_tests::cluster::SECOND_SITE;
 use cluster_tests::s3::S3;
 use cluster_tests::webhook::SECRET;
 use cluster_tests::{Imap, Server, ServerOptions, binary, damage, lmtp, mail, wait};
 use rustix::fs::{CWD, Mode, OFlags, fcntl_setfl, mkfifoat};
+use rustix::process::Signal;
 
 use super::peer::{Client, HungServer};
 use super::site::{CROWD, Site, await_rest};
@@ -32,6 +34,17 @@ pub fn offload_directory() -> Site {
         reader.expect_bye("[UNAVAILABLE]");
     }
     site.holding(readers)
+}
+
+/// More mail is on its way than the connections to the second site hold.
+pub fn second_site() -> Site {
+    let mut site = Site::start(|options, _| options);
+    site.cluster.start_second_site(|options| options);
+    site.node().admin_ok(&["site", "add", SECOND_SITE]);
+    site.cluster.nodes[1].signal(Signal::STOP);
+    let messages = (0..CROWD).map(|number| mail::incompressible_message(&number.to_string(), 4000 * number));
+    Imap::login(site.access()).append_all("INBOX", &Vec::from_iter(messages));
+    site.holding(())
 }
 
 pub fn bucket() -> Site {

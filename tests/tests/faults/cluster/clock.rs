@@ -77,6 +77,7 @@ fn processes_starting_with_skewed_clocks_follow_their_peers() {
         nodes: 3,
         proxies: 2,
         namespaced: true,
+        ..Plan::default()
     };
     let mut cluster = Cluster::build(plan, |party, options| match party {
         Party::Node(0) => with_clock(options, &clocks[0]),
@@ -115,6 +116,7 @@ fn certificates_are_renewed_over_two_years() {
         nodes: 1,
         proxies: 1,
         namespaced: false,
+        ..Plan::default()
     };
     let mut cluster = Cluster::build(plan, |_, options| {
         with_clock(options, &clock).set("tls", "reload_interval", "\"1s\"")

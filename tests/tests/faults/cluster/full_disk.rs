@@ -16,6 +16,7 @@ fn cluster(disks: &[Disk; 3]) -> Cluster {
         nodes: 3,
         proxies: 1,
         namespaced: false,
+        ..Plan::default()
     };
     Cluster::build(plan, |party, options| {
         let options = options.set("storage", "groups", "1");

@@ -47,6 +47,7 @@ fn node(number: u64) -> (NodeId, Node) {
         name: format!("node-{number}"),
         address: format!("node-{number}:7700"),
         zone: "rack-a".into(),
+        site: topology::DEFAULT_SITE.to_owned(),
         state: NodeState::Active,
         disk: Some(topology::DiskId([1; 16])),
         feature_level_max: FeatureLevel(5),
@@ -87,6 +88,7 @@ impl Default for FakeCluster {
             bucket_claim: Default::default(),
             takeover: Default::default(),
             is_rolled_back: false,
+            sites: Default::default(),
         };
         let mut topology = None;
         apply(&mut topology, Command::Bootstrap(Box::new(founded))).expect("founded");
@@ -94,6 +96,7 @@ impl Default for FakeCluster {
             name: "node-4".into(),
             address: "node-4:7700".into(),
             zone: "rack-b".into(),
+            site: None,
             disk: DiskId([4; 16]),
             feature_level_max: FeatureLevel(5),
             version: "0.1.1".into(),
@@ -242,6 +245,7 @@ impl ClusterService for FakeCluster {
             let replicas = topology.replicas_on(*node).map(|(group, replica)| {
                 let added = topology.groups[&group].change.and_then(|change| change.add) == Some(replica);
                 ReplicaReport {
+                    recovery_point: None,
                     group,
                     replica,
                     leads: leaders.get(&group) == Some(node),

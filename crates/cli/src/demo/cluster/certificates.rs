@@ -34,7 +34,7 @@ pub fn issue(layout: &DemoLayout) -> Result<(), Failure> {
         copy("ca.pem", &directory, &own)?;
         issue_roles(&authority, member, &own)?;
         match member.part {
-            ProcessKind::Storage => {
+            ProcessKind::Storage | ProcessKind::SecondSite => {
                 let secret = ClusterKeys::path(Path::new(""));
                 copy(&secret.to_string_lossy(), &directory, &own)?;
             }
@@ -47,7 +47,7 @@ pub fn issue(layout: &DemoLayout) -> Result<(), Failure> {
 /// Issues a process's mTLS certificates.
 fn issue_roles(authority: &LocalCa, member: &Member, directory: &Path) -> Result<(), Failure> {
     let roles: &[Role] = match member.part {
-        ProcessKind::Storage => &[Role::Storage],
+        ProcessKind::Storage | ProcessKind::SecondSite => &[Role::Storage],
         ProcessKind::Proxy => &[Role::Proxy, Role::Lmtp],
     };
     for role in roles {

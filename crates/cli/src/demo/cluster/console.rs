@@ -10,7 +10,7 @@ use settings::Settings;
 
 use super::super::banner;
 use super::layout::DemoLayout;
-use super::member::Member;
+use super::member::{Member, SECOND_SITE};
 use super::processes::{ExitedProcess, Started};
 use crate::arguments::SettingsArguments;
 
@@ -23,6 +23,7 @@ pub struct ClusterBanner {
     pub first_proxy: Settings,
     proxies: Vec<(Member, Addresses)>,
     nodes: usize,
+    has_second_site: bool,
     pub admin_socket: Option<PathBuf>,
     status_page: Option<SocketAddr>,
     authority: PathBuf,
@@ -55,6 +56,7 @@ impl ClusterBanner {
             first_proxy: first_proxy.ok_or_else(|| Failure::new(Exit::Software, "the demo has no proxy"))?,
             proxies,
             nodes: layout.nodes.len(),
+            has_second_site: !layout.second_site.is_empty(),
             admin_socket,
             status_page,
             authority: layout.data.join("tls/ca.pem"),
@@ -92,6 +94,13 @@ impl ClusterBanner {
         if let (Ok(program), Some(socket)) = (std::env::current_exe(), &self.admin_socket) {
             let [program, socket] = [&program, socket].map(|path| banner::word(path.as_os_str()));
             let _ = writeln!(text, "status: {program} cluster status --socket {socket}");
+            if self.has_second_site {
+                let _ = writeln!(text, "sites: {program} site status --socket {socket}");
+                let _ = writeln!(
+                    text,
+                    "try: {program} site switchover {SECOND_SITE} --socket {socket}"
+                );
+            }
         }
         if self.nodes >= FAULT_TOLERANT_NODES_MIN {
             text.push_str("try: kill -9 one storage node; mutt keeps working\n");

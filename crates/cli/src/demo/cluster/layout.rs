@@ -5,7 +5,7 @@
 //! | `LOCK` | locked by the supervisor while it runs |
 //! | `demo-password` | the account's password |
 //! | `tls/` | the CA and the storage nodes' shared secret |
-//! | `storage-1/`, `proxy-1/`, ... | the data directory of one process |
+//! | `storage-1/`, `second-1/`, `proxy-1/`, ... | the data directory of one process |
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -25,6 +25,8 @@ pub struct DemoLayout {
     /// Holds the lock.
     pub data: DataDir,
     pub nodes: Vec<Member>,
+    /// The storage nodes of the second site, if there is one.
+    pub second_site: Vec<Member>,
     pub proxies: Vec<Member>,
     ports: ReservedPorts,
 }
@@ -53,8 +55,14 @@ impl DemoLayout {
             );
             return Err(Failure::new(Exit::Usage, taken).advise("choose another directory with --data-dir"));
         }
+        // Once there is a second site, it may have become the primary one.
+        let mut second_site = Member::list(ProcessKind::SecondSite, size.nodes, &directory);
+        if !size.has_second_site && !second_site.iter().any(|node| node.settings_file().exists()) {
+            second_site.clear();
+        }
         let mut layout = Self {
             data,
+            second_site,
             nodes: Member::list(ProcessKind::Storage, size.nodes, &directory),
             proxies: Member::list(ProcessKind::Proxy, size.proxies, &directory),
             ports: ReservedPorts::default(),
@@ -63,7 +71,12 @@ impl DemoLayout {
             Some(kept) => same_count(&directory, kept, size)?,
             None => layout.choose_addresses()?,
         };
-        for member in layout.nodes.iter().chain(&layout.proxies) {
+        for member in layout
+            .nodes
+            .iter()
+            .chain(&layout.second_site)
+            .chain(&layout.proxies)
+        {
             layout.data.private(&member.name())?;
             if !member.settings_file().exists() {
                 member.write_settings(&addresses, &mut layout.ports)?;
@@ -74,7 +87,7 @@ impl DemoLayout {
 
     /// Returns all processes in start order.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
-        self.nodes.iter().chain(&self.proxies)
+        self.nodes.iter().chain(&self.second_site).chain(&self.proxies)
     }
 
     /// Returns the file whose lock tells the processes that the supervisor is running.
@@ -138,7 +151,15 @@ mod tests {
         let mut settings = Settings::default();
         settings.server.data_dir = directory.to_owned();
         let data = DataDir::open(&settings)?;
-        DemoLayout::prepare(data, DemoSize { nodes, proxies }, &SettingsArguments::default())
+        DemoLayout::prepare(
+            data,
+            DemoSize {
+                nodes,
+                proxies,
+                has_second_site: false,
+            },
+            &SettingsArguments::default(),
+        )
     }
 
     /// Writes the files of an earlier start, with ports that no test listens on.

@@ -24,11 +24,16 @@ const LOG_FILE: &str = "facteur.log";
 /// Groups per storage node: enough for each to lead a few, and few enough to keep idle load low.
 const GROUPS_PER_NODE: usize = 2;
 
+/// The name of the second site. The first has the default name.
+pub const SECOND_SITE: &str = "second";
+
 /// The kind of a demo process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessKind {
     /// Stores mail.
     Storage,
+    /// Stores mail in the second site.
+    SecondSite,
     /// Serves IMAP, POP3, ManageSieve and LMTP.
     Proxy,
 }
@@ -65,6 +70,7 @@ impl Member {
         let tens: u8 = match self.part {
             ProcessKind::Storage => 10,
             ProcessKind::Proxy => 20,
+            ProcessKind::SecondSite => 30,
         };
         Ipv4Addr::new(127, 0, 0, tens.saturating_add(self.number))
     }
@@ -72,10 +78,19 @@ impl Member {
     /// Returns its name in certificates.
     pub fn node(&self) -> NodeName {
         let name = match self.part {
-            ProcessKind::Storage => node_name(u64::from(self.number)),
+            ProcessKind::Storage | ProcessKind::SecondSite => node_name(self.node_id()),
             ProcessKind::Proxy => self.name(),
         };
         name.parse().expect("invariant: letters, a hyphen and a digit")
+    }
+
+    fn node_id(&self) -> u64 {
+        u64::from(self.number)
+            + if self.part == ProcessKind::SecondSite {
+                10
+            } else {
+                0
+            }
     }
 
     /// Returns its settings file.
@@ -114,7 +129,7 @@ impl Member {
     pub fn write_settings(&self, nodes: &[SocketAddr], reserved: &mut ReservedPorts) -> Result<(), Failure> {
         let file = self.settings_file();
         let text = match self.part {
-            ProcessKind::Storage => self.storage_settings(nodes, reserved),
+            ProcessKind::Storage | ProcessKind::SecondSite => self.storage_settings(nodes, reserved),
             ProcessKind::Proxy => self.proxy_settings(nodes, reserved),
         };
         let text = text.or_exit(
@@ -125,16 +140,29 @@ impl Member {
     }
 
     fn storage_settings(&self, nodes: &[SocketAddr], reserved: &mut ReservedPorts) -> io::Result<String> {
-        let rpc = nodes.get(usize::from(self.number).saturating_sub(1));
+        let (rpc, site) = match self.part {
+            ProcessKind::SecondSite => {
+                let [port] = reserved.pick(self.address())?;
+                (
+                    Some(SocketAddr::from((self.address(), port))),
+                    format!("site = \"{SECOND_SITE}\"\n"),
+                )
+            }
+            _ => (
+                nodes.get(usize::from(self.number).saturating_sub(1)).copied(),
+                String::new(),
+            ),
+        };
         let rpc = rpc.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
         let [metrics] = reserved.pick(self.address())?;
-        let mut listen = listen("rpc", *rpc);
+        let mut listen = listen("rpc", rpc);
         listen.push_str(&listen_own(self, "metrics", metrics));
         let mut text = self.common_settings(&[Role::Storage], &listen, nodes);
         // Writing to a string cannot fail.
         let _ = write!(
             text,
             "node_id = {}\n\
+             {site}\
              \n\
              [storage]\n\
              engine = \"fjall\"\n\
@@ -142,7 +170,7 @@ impl Member {
              cache_bytes = \"32MiB\"\n\
              reserve_bytes = \"64MiB\"\n\
              reserve_percent = 0\n",
-            self.number,
+            self.node_id(),
             groups(nodes)
         );
         Ok(text)
@@ -197,6 +225,7 @@ impl Member {
 fn name(part: ProcessKind, number: u8) -> String {
     match part {
         ProcessKind::Storage => format!("storage-{number}"),
+        ProcessKind::SecondSite => format!("{SECOND_SITE}-{number}"),
         ProcessKind::Proxy => format!("proxy-{number}"),
     }
 }

@@ -72,7 +72,7 @@ impl Processes {
                 pid: child.id().unwrap_or_default(),
             });
             let stage = match member.part {
-                ProcessKind::Storage => &mut processes.nodes,
+                ProcessKind::Storage | ProcessKind::SecondSite => &mut processes.nodes,
                 ProcessKind::Proxy => &mut processes.proxies,
             };
             stage.supervise(child, member, launch.line(member));

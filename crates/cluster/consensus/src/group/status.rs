@@ -153,6 +153,11 @@ impl<M: Machine> Group<M> {
         self.observe().voters.contains(&self.replica)
     }
 
+    /// Returns the first entry that the local log has not synced yet. It may already be applied.
+    pub fn first_unsynced(&self) -> Option<u64> {
+        self.log.first_pending().map(|index| index.0)
+    }
+
     /// Returns a member's match position, or `None` if this replica is not the leader or the member has not responded
     /// yet.
     pub fn replicated_to(&self, replica: ReplicaId) -> Option<LogPosition> {

@@ -54,7 +54,9 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
 /// Reports the groups that need a new replica which fits on none of the nodes that could take it.
 fn unplaced_groups(cluster: &Diagnosis) -> Option<Problem> {
     let (state, space) = (&cluster.state, cluster.state.space());
-    let wanted = state.topology.voters_among(state.topology.nodes.len());
+    let wanted = state
+        .topology
+        .voters_among(state.topology.primary_nodes().count());
     let blocked = state.topology.groups.iter().filter(|(id, group)| {
         let is_healthy = |node: &&NodeId| state.is_usable(**node) && state.is_reachable(**node);
         let mut nodes = state.destinations(**id).peekable();

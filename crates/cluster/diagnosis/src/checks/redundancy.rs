@@ -36,13 +36,12 @@ pub(super) fn missing_voters(cluster: &Diagnosis) -> Vec<Problem> {
         .filter(|(_, group)| group.current_voters().len() < wanted);
     let fewer: Vec<GroupId> = fewer.map(|(id, _)| *id).collect();
     // A single-node server is not expected to have more voters.
-    let Some(which) = format_groups(&fewer).filter(|_| topology.nodes.len() > 1) else {
+    let Some(which) = format_groups(&fewer).filter(|_| topology.primary_nodes().count() > 1) else {
         return Vec::new();
     };
     let usable = topology
-        .nodes
-        .keys()
-        .filter(|node| state.is_usable(**node))
+        .primary_nodes()
+        .filter(|node| state.is_usable(*node))
         .count();
     let mut text = format!("{which}: fewer than {wanted} voters");
     let fix = if usable < wanted {
@@ -105,7 +104,7 @@ pub fn zone_summary(topology: &Topology) -> String {
     let zones: Vec<String> = topology.zones().into_iter().map(printable).collect();
     match zones.len() {
         0 => "none set".to_owned(),
-        count if count < topology.voters_among(topology.nodes.len()) => {
+        count if count < topology.voters_among(topology.primary_nodes().count()) => {
             format!(
                 "{}; fewer than the voters of a group, so some share one",
                 zones.join(", ")

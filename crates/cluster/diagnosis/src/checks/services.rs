@@ -70,6 +70,7 @@ fn subject(check: Check) -> &'static str {
         | Check::Proxies
         | Check::Load
         | Check::Zones
+        | Check::Site
         | Check::Certificates
         | Check::Disks
         | Check::Restart => "a service",
@@ -111,8 +112,12 @@ pub(super) fn advice(check: Check) -> &'static str {
         Check::Collector => {
             "Repair the collector, or correct `[telemetry]` and restart the process. Then test it."
         }
-        Check::Nodes | Check::Proxies | Check::Load | Check::Zones | Check::Certificates | Check::Disks => {
-            "Repair the service, then test it."
-        }
+        Check::Nodes
+        | Check::Proxies
+        | Check::Load
+        | Check::Zones
+        | Check::Site
+        | Check::Certificates
+        | Check::Disks => "Repair the service, then test it.",
     }
 }

@@ -29,11 +29,17 @@ impl Controller {
             .groups
             .iter()
             .filter(|(_, group)| group.founder.is_none() && group.change.is_none());
-        let settled: Vec<_> = settled.map(|(id, group)| (*id, group.replicas.clone())).collect();
+        let settled: Vec<_> = settled.map(|(id, group)| (*id, group.clone())).collect();
         let replicas = &self.replicas;
         let compared = stream::iter(settled).map(|(id, placed)| async move {
-            let view = replicas.find_leader(id, &placed).await.ok()?.view;
-            let agrees = !view.changing && view.members.len() == placed.len() && voters_of(&view) == placed;
+            let view = replicas.find_leader(id, &placed.replicas).await.ok()?.view;
+            let learners = view
+                .members
+                .iter()
+                .filter(|member| !member.votes)
+                .map(|member| member.replica);
+            let has_standbys = learners.eq(placed.standbys.keys().map(|standby| standby.0));
+            let agrees = !view.changing && has_standbys && voters_of(&view) == placed.replicas;
             (!agrees).then_some(id)
         });
         let compared: Vec<_> = compared.buffer_unordered(CONCURRENT_GROUPS_MAX).collect().await;

@@ -35,7 +35,7 @@ enum Step {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Prospect {
     Stays,
-    /// It is being decommissioned.
+    /// It is being decommissioned, or is not in the primary site.
     Leaves,
     /// It is lost, or has been unreachable for too long.
     Gone,
@@ -82,7 +82,7 @@ impl Controller {
                 Step::Abandon => {
                     tracing::info!(
                         group = id.0,
-                        "abandoning a replica change, because a node that it needs is gone or leaving"
+                        "abandoning a replica change, because a node that it needs is gone, leaving or in the standby site"
                     );
                     let is_current = |now: &Topology| unchanged(now.groups.get(&id) == Some(group));
                     self.submit_if(&Command::AbandonChange(id), &is_current).await?;
@@ -100,6 +100,7 @@ impl Controller {
             _ if silent.is_some_and(|silent| *silent >= self.options.node_gone_after) => Prospect::Gone,
             None | Some(NodeState::Lost) => Prospect::Gone,
             Some(NodeState::Leaving) => Prospect::Leaves,
+            Some(_) if topology.is_remote(node) => Prospect::Leaves,
             Some(NodeState::Active | NodeState::Cordoned | NodeState::Drained) => Prospect::Stays,
         }
     }
@@ -143,6 +144,10 @@ fn next_step(
 ) -> Step {
     let (voters, mut wanted) = (voters_of(view), group.voters());
     let is_member = |replica: &ReplicaId| view.members.iter().any(|member| member.replica == replica.0);
+    let absent_standby = group.standbys.iter().find(|(replica, _)| !is_member(replica));
+    if let Some((replica, node)) = absent_standby.filter(|_| !view.changing) {
+        return Step::AddLearner(*replica, *node);
+    }
     if let Some(change) = group.change.filter(|change| !change.abandoned) {
         let added_on = change.add.and_then(|replica| group.replicas.get(&replica));
         let gone = wanted.values().filter(|node| prospect(**node) == Prospect::Gone);
@@ -186,7 +191,8 @@ fn next_step(
         // and with the old replica dead, their quorum would depend on the new one.
         return Step::ChangeVoters(wanted);
     }
-    let learner = view.members.iter().find(|member| !member.votes);
+    let mut learners = view.members.iter().filter(|member| !member.votes);
+    let learner = learners.find(|member| !group.standbys.contains_key(&ReplicaId(member.replica)));
     learner.map_or(Step::Finish, |learner| {
         Step::RemoveLearner(ReplicaId(learner.replica))
     })

@@ -48,7 +48,16 @@ impl LivenessTracker {
         for (node, response) in join_all(asked).await {
             let last_seen = self.last_seen.entry(node).or_insert(now);
             if let Ok(Ok(disk)) = response {
-                observed.disks.extend(disk.map(|disk| (node, disk)));
+                if let Some(DiskView {
+                    spare_bytes,
+                    groups,
+                    current_standbys,
+                    ..
+                }) = disk
+                {
+                    observed.disks.insert(node, DiskSpace { spare_bytes, groups });
+                    observed.current_standbys.extend(current_standbys);
+                }
                 *last_seen = now;
             } else {
                 observed.unreachable.insert(node, now - *last_seen);
@@ -61,15 +70,13 @@ impl LivenessTracker {
 }
 
 /// Returns the disk space of a node that is up, or `None` if its version does not report it.
-async fn probe(replicas: &Replicas, node: NodeId) -> Result<Option<DiskSpace>, StoreError> {
+async fn probe(replicas: &Replicas, node: NodeId) -> Result<Option<DiskView>, StoreError> {
     let control = replicas.control_of(node);
     let control = control.ok_or(StoreError::unavailable("the node has no address"))?;
     match control.disk_space().await {
         Err(StoreError::Internal(_)) => {}
         Err(error) => return Err(error),
-        Ok(DiskView {
-            spare_bytes, groups, ..
-        }) => return Ok(Some(DiskSpace { spare_bytes, groups })),
+        Ok(disk) => return Ok(Some(disk)),
     }
     match control.group_status(TOPOLOGY).await {
         // `NotLeader` from a node without a replica of this group also proves that it is up.

@@ -148,6 +148,7 @@ async fn wiped_node_reports_why_it_cannot_join() {
         name: "node-1".into(),
         address: String::new(),
         zone: String::new(),
+        site: None,
         disk: topology::DiskId([2; 16]),
         feature_level_max: topology::FeatureLevel::NEWEST,
         version: String::new(),

@@ -43,6 +43,20 @@ impl AnyGroup {
         of_either!(self, status())
     }
 
+    pub(super) fn leads(&self) -> bool {
+        of_either!(self, leads())
+    }
+
+    pub(super) async fn read_barrier(&self) -> Result<(), Error> {
+        of_either!(self, async read_barrier())
+    }
+
+    /// Lowers an applied index to what would survive a power failure of this node.
+    pub(super) fn synced_up_to(&self, applied: Option<u64>) -> Option<u64> {
+        let unsynced = of_either!(self, first_unsynced());
+        unsynced.map_or(applied, |first| applied.min(first.checked_sub(1)))
+    }
+
     pub(super) fn has_quorum_contact(&self) -> bool {
         of_either!(self, has_quorum_contact())
     }

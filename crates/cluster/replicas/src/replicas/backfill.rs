@@ -257,17 +257,19 @@ impl Replicas {
         Ok(())
     }
 
-    /// Backfills learners until `stop` is cancelled.
+    /// Backfills learners and standbys until `stop` is cancelled.
     pub fn fill_learners(&self, stop: CancellationToken) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let fill = self.for_each_replica(|group| async move {
-                if !group.votes() {
+                if !group.votes() && !self.is_standby(group.id()) {
                     self.fill(group.id()).await?;
                 }
                 Ok(())
             });
             // Interrupted work is redone after the next start.
-            let _ = stop.run_until_cancelled(fill).await;
+            let _ = stop
+                .run_until_cancelled(async { tokio::join!(fill, self.keep_standbys()) })
+                .await;
         })
     }
 

@@ -8,7 +8,7 @@ use mailstore::body_key::BodyKey;
 use mailstore::command::Subject;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
-use topology::NodeState;
+use topology::{NodeState, Topology};
 
 use super::{Inner, Peers, Replicas};
 use crate::replication::Replication;
@@ -53,7 +53,13 @@ impl ContentPlacement for ReplicaPlacement {
             let hint = leader.and_then(|node| replicas.placement().name(node).map(str::to_owned));
             return Err(StoreError::NotLeader { hint });
         }
-        Ok(followers(&self.peers, replicas.inner.groups.node(), &status))
+        let known = replicas.inner.known.get();
+        Ok(followers(
+            &self.peers,
+            replicas.inner.groups.node(),
+            &status,
+            known.as_deref(),
+        ))
     }
 
     fn holders(&self, group: GroupId) -> Vec<Arc<dyn ContentPeer>> {
@@ -85,7 +91,13 @@ impl ContentPlacement for ReplicaPlacement {
                     .get(node)
                     .is_some_and(|node| node.state == NodeState::Lost)
             };
-            nodes.retain(|node| !(dead.contains(node) && is_lost(node)));
+            // Nor does anything wait for the link to a standby.
+            let placed = topology.groups.get(&group);
+            let is_standby = |node: NodeId| placed.is_some_and(|placed| placed.standby_on(node).is_some());
+            nodes.retain(|node| !(dead.contains(node) && (is_lost(node) || is_standby(*node))));
+            // A body crosses the link only if this site lacks it.
+            let site = topology.site_of(placement.this);
+            nodes.sort_by_key(|node| (dead.contains(node), topology.site_of(*node) != site));
         }
         let links = nodes.into_iter().filter_map(|node| self.peers.link(node));
         links.map(|link| link.content).collect()
@@ -102,11 +114,13 @@ impl ContentPlacement for ReplicaPlacement {
 }
 
 /// Returns the members that content is replicated to, and how many other voters of each quorum must acknowledge it.
-/// Learners receive it too, so that they have little to fetch before promotion.
-fn followers(peers: &Peers, this: NodeId, status: &GroupStatus) -> Followers {
+/// Learners receive it too, so that they have little to fetch before promotion, but no upload waits for the link to a standby.
+fn followers(peers: &Peers, this: NodeId, status: &GroupStatus, known: Option<&Topology>) -> Followers {
     let mut followers = Followers::default();
     for (replica, node) in status.members.iter().filter(|(_, node)| **node != this) {
-        if let Some(link) = peers.link(*node) {
+        let is_standby =
+            !status.voters.contains(replica) && known.is_some_and(|known| known.is_remote(*node));
+        if !is_standby && let Some(link) = peers.link(*node) {
             followers.add(*replica, link.content);
         }
     }

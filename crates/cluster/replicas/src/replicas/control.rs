@@ -4,9 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use consensus::{Group, GroupStatus, LogPosition, NodeId, ReplicaId, Role, TopologyMachine};
+use consensus::{GroupStatus, LogPosition, NodeId, ReplicaId, Role};
 use mailstore::{GroupId, StoreError};
-use rpc::{DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId, ReplicaProgress};
+use rpc::{
+    DiskView, Generation, GroupControl, GroupView, LogEnd, MemberView, MembershipId, ReplicaProgress,
+    VoterPoll,
+};
 
 use super::Replicas;
 use super::any_group::AnyGroup;
@@ -107,6 +110,7 @@ impl GroupControl for Replicas {
             disk_stall: self.disk_stall(),
             certificate: self.inner.certificates.get().and_then(|first| first()),
             backup: self.inner.backup_health.lock().clone(),
+            recovery_point: self.recovery_point(id),
         })
     }
 
@@ -116,20 +120,38 @@ impl GroupControl for Replicas {
         let applied = watch.wait_for(|status| status.applied.is_some_and(|applied| applied.index >= upto));
         // On timeout, report the progress so far.
         drop(tokio::time::timeout(APPLY_TIMEOUT, applied).await);
-        if let AnyGroup::Topology(group) = &group {
-            return Ok(without_content(group));
-        }
-        let filled = match tokio::time::timeout(FETCH_TIME_MAX, self.fill(id)).await {
-            Ok(Ok(filled)) => filled,
-            Ok(Err(StoreError::Unavailable(_))) | Err(_) => self.filled(id)?,
-            Ok(Err(error)) => return Err(error),
+        let applied_index = group.status().applied.map(|applied| applied.index);
+        let (checked, missing) = match &group {
+            // Its rows reference no blobs.
+            AnyGroup::Topology(_) => (applied_index, 0),
+            AnyGroup::Mail(_) => {
+                let filled = match tokio::time::timeout(FETCH_TIME_MAX, self.fill(id)).await {
+                    Ok(Ok(filled)) => filled,
+                    Ok(Err(StoreError::Unavailable(_))) | Err(_) => self.filled(id)?,
+                    Ok(Err(error)) => return Err(error),
+                };
+                (filled.checked, filled.missing)
+            }
         };
         Ok(ReplicaProgress {
             replica: group.replica().0,
             applied_index: group.status().applied.map(|applied| applied.index),
-            checked_index: filled.checked,
-            missing_blobs: u64::try_from(filled.missing).unwrap_or(u64::MAX),
+            // No other replica of its site has what a standby has not synced.
+            checked_index: if self.is_standby(id) {
+                group.synced_up_to(checked)
+            } else {
+                checked
+            },
+            missing_blobs: u64::try_from(missing).unwrap_or(u64::MAX),
         })
+    }
+
+    async fn poll_voters(&self, polls: Vec<VoterPoll>) -> Result<Vec<LogEnd>, StoreError> {
+        Ok(self.answer_polls(polls))
+    }
+
+    async fn await_standby(&self, id: GroupId) -> Result<bool, StoreError> {
+        self.await_own_standby(id).await
     }
 
     async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {
@@ -142,6 +164,7 @@ impl GroupControl for Replicas {
         Ok(DiskView {
             groups: groups.map(|id| (id, content.size_of_group(id))).collect(),
             diverged: self.diverged_groups(),
+            current_standbys: self.current_standbys(),
             spare_bytes: if self.disk_at_reserve() {
                 0
             } else {
@@ -231,15 +254,4 @@ impl GroupControl for Replicas {
 
 fn position(MembershipId { term, index }: MembershipId) -> LogPosition {
     LogPosition { term, index }
-}
-
-/// Topology rows reference no blobs.
-fn without_content(group: &Group<TopologyMachine>) -> ReplicaProgress {
-    let applied = group.status().applied.map(|applied| applied.index);
-    ReplicaProgress {
-        replica: group.replica().0,
-        applied_index: applied,
-        checked_index: applied,
-        missing_blobs: 0,
-    }
 }

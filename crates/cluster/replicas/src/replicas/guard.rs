@@ -8,7 +8,7 @@ use rpc::{ClusterAdmin, NodeReport};
 use tokio::time::Instant;
 use topology::{Command, CommandApplied, NodeState, Rejection, Topology};
 
-use super::{Replicas, Reporter};
+use super::{Replicas, Reporter, TOPOLOGY};
 
 /// How long a check is repeated for voters that are catching up. Under load, one often lacks a body for a moment.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(1500);
@@ -34,6 +34,7 @@ impl Replicas {
             | Command::CreateGroup { .. }
             | Command::BeginChange { .. }
             | Command::SetBalancing(true)
+            | Command::ChangeSites(_)
             | Command::BeginSlotMove { .. } => {}
             Command::FinishChange(_)
             | Command::AbandonChange(_)
@@ -42,6 +43,7 @@ impl Replicas {
             | Command::CloseSlotMove(_)
             | Command::RenewBucketClaim { .. }
             | Command::TakeOver(_)
+            | Command::ChangeStandbys(..)
             | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
             Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
             | Command::SetBalancing(false)
@@ -58,9 +60,13 @@ impl Replicas {
             | Command::MarkRolledBack
             | Command::IssueApiToken(..)
             | Command::Recall(_)
-            | Command::AddApiToken(_)
-            | Command::RevokeDomain(_)
-            | Command::RevokeApiToken(_) => return self.change_topology(command).await,
+            | Command::AddApiToken(_) => return self.change_topology(command).await,
+            Command::RevokeDomain(_) | Command::RevokeApiToken(_) => {
+                let reply = self.change_topology(command).await?;
+                // It holds either way, unless this site is lost first.
+                self.standby_barrier(TOPOLOGY).await;
+                return Ok(reply);
+            }
         }
         let deadline = Instant::now() + CATCH_UP_TIME_MAX;
         loop {

@@ -114,7 +114,7 @@ impl Placement {
         });
         let groups = topology.groups.iter().map(|(id, group)| {
             let replicas = GroupReplicas {
-                replicas: group.replicas.clone(),
+                replicas: group.members().collect(),
                 founder: group.founder,
             };
             (*id, replicas)
@@ -135,6 +135,7 @@ impl Placement {
                 name: node.name.clone(),
                 address: node.address.clone(),
                 zone: String::new(),
+                site: topology::DEFAULT_SITE.to_owned(),
                 state: NodeState::Active,
                 disk: None,
                 feature_level_max: FeatureLevel::NEWEST,
@@ -146,6 +147,7 @@ impl Placement {
             let begun = *id == TOPOLOGY;
             let group = Group {
                 replicas: group.replicas.clone(),
+                standbys: Default::default(),
                 founder: group.founder.filter(|_| !begun),
                 change: None,
             };
@@ -175,6 +177,7 @@ impl Placement {
             bucket_claim: Default::default(),
             takeover: Default::default(),
             is_rolled_back: false,
+            sites: Default::default(),
         }
     }
 }

@@ -167,7 +167,7 @@ impl Replicas {
 /// a new node.
 fn awaited(topology: &Topology, this: NodeId, is_new: bool) -> Readiness {
     let node = topology.nodes.get(&this);
-    let Some(node) = node.filter(|node| node.state == NodeState::Active) else {
+    let Some(node) = node.filter(|node| node.state == NodeState::Active && !topology.is_remote(this)) else {
         return Readiness::default();
     };
     let votes_in = |group: &topology::Group| group.current_voters().values().any(|host| *host == this);

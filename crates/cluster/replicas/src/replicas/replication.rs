@@ -258,6 +258,10 @@ impl Replication for Replicas {
         })
     }
 
+    async fn is_on_standby(&self, group: GroupId) -> bool {
+        self.standby_barrier(group).await
+    }
+
     async fn remove_stray_content(&self) -> Result<(), StoreError> {
         // A group placed here concurrently would lose the blobs arriving for its new replica.
         let _no_adoption = self.inner.adopting.lock().await;
@@ -302,6 +306,7 @@ impl Replication for Replicas {
             .groups
             .all()
             .iter()
+            .filter(|group| !self.is_standby(group.id()))
             .map(|group| self.describe(group))
             .collect()
     }

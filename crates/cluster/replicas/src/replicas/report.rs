@@ -162,10 +162,8 @@ impl Reporter {
 impl Replicas {
     /// Finds a group's leader by asking its replicas.
     async fn leader_at(&self, group: GroupId) -> Option<Arc<dyn GroupControl>> {
-        let placement = self.placement();
-        let nodes = placement.groups.get(&group)?.replicas.values();
-        let asked = nodes.map(|node| async move {
-            let control = self.control_of(*node)?;
+        let asked = self.voter_nodes(group).into_iter().map(|node| async move {
+            let control = self.control_of(node)?;
             let view = within(control.group_status(group)).await.ok()?;
             view.leads.then_some((view.term, control))
         });
@@ -199,6 +197,7 @@ fn replica_report(group: GroupId, view: &GroupView) -> ReplicaReport {
         missing_blobs: view.missing_blobs,
         content_bytes: view.content_bytes,
         members: view.members.clone(),
+        recovery_point: view.recovery_point,
     }
 }
 

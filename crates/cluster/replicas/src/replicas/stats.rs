@@ -39,11 +39,14 @@ impl Replicas {
         let led = mail.filter_map(|group| group.leader_view());
         let led = led.chain(topology.filter_map(|group| group.leader_view()));
         let silent = self.inner.groups.dead_nodes();
-        let wanted = VoterTarget::of(self.inner.known.get().as_deref());
+        let known = self.inner.known.get();
+        let wanted = VoterTarget::of(known.as_deref());
         let mut lags: BTreeMap<NodeId, u64> = BTreeMap::new();
         let mut stats = LeaderStats::default();
         for group in led {
-            for (node, lag) in group.lags() {
+            // The recovery point is the lag of a standby.
+            let is_remote = |node| known.as_ref().is_some_and(|known| known.is_remote(node));
+            for (node, lag) in group.lags().filter(|(node, _)| !is_remote(*node)) {
                 let most = lags.entry(node).or_default();
                 *most = lag.max(*most);
             }
@@ -56,11 +59,12 @@ impl Replicas {
         stats
     }
 
-    /// Returns the last known number of message bodies missing from local replicas.
+    /// Returns the last known number of message bodies missing from local replicas, other than standbys.
     #[must_use]
     pub fn missing_blobs_here(&self) -> u64 {
         let placement = self.placement();
-        let lacking = placement.here().filter_map(|(group, replica)| {
+        let here = placement.here().filter(|(group, _)| !self.is_standby(*group));
+        let lacking = here.filter_map(|(group, replica)| {
             let lacking = self.inner.fills.lacking(group, replica)?;
             u64::try_from(lacking).ok()
         });
@@ -113,7 +117,10 @@ impl VoterTarget {
         let Some(topology) = known else {
             return Self::default();
         };
-        let nodes = topology.nodes.values();
+        let nodes = topology
+            .nodes
+            .values()
+            .filter(|node| node.site == topology.sites.primary);
         let nodes = nodes.filter(|node| node.state != NodeState::Leaving).count();
         let lost = topology.nodes.iter();
         let lost = lost.filter(|(_, node)| node.state == NodeState::Lost);

@@ -142,10 +142,10 @@ impl Replicas {
     /// Returns another node with a topology replica, as a redirect hint.
     fn topology_host(&self) -> Option<String> {
         let placement = self.placement();
-        let hosts = placement.groups.get(&TOPOLOGY)?.replicas.values();
+        let hosts = self.voter_nodes(TOPOLOGY).into_iter();
         hosts
-            .filter(|node| **node != placement.this)
-            .find_map(|node| placement.name(*node).map(str::to_owned))
+            .filter(|node| *node != placement.this)
+            .find_map(|node| placement.name(node).map(str::to_owned))
     }
 
     /// Updates the topology cache from the local replica until `stop` is cancelled.

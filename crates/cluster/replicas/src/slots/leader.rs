@@ -102,11 +102,7 @@ impl Replicas {
 
     /// Returns the group's nodes, the last known leader first.
     pub(super) fn likely_leaders(&self, group: GroupId) -> Vec<NodeId> {
-        let placement = self.placement();
-        let placed = placement.groups.get(&group).into_iter();
-        let mut nodes: Vec<NodeId> = placed
-            .flat_map(|group| group.replicas.values().copied())
-            .collect();
+        let mut nodes = self.voter_nodes(group);
         let led_last = self.slot_work().leaders.lock().get(&group).copied();
         nodes.sort_by_key(|node| Some(*node) != led_last);
         nodes

@@ -16,7 +16,8 @@ use mailstore_engine::rows::{MemoryRows, Rows};
 use rpc::{GroupView, SlotMove};
 use tokio::time::Instant;
 
-use crate::replicas::{Replicas, voters_of};
+use super::second_site::COPY_TIMEOUT;
+use crate::replicas::{BARRIER_TIMEOUT, Replicas, voters_of};
 
 /// The source is frozen after a pass that copied at most this many subjects.
 const LAST_PASS_SUBJECTS: u64 = 32;
@@ -188,11 +189,19 @@ impl<L: SlotLedger> SlotMover<L> {
 
     /// Copies while the source keeps serving, and returns whether little is left.
     async fn copy_ahead(&self, slots: &SlotMove) -> Result<bool, StoreError> {
+        if !self.replicas.may_step(slots).await {
+            return Ok(false);
+        }
         self.propose_step(slots, slots.to, SlotStep::Accept { from: slots.from })
             .await?;
         let copied = self.copy_once(slots, false).await?;
         let complete = self.quorum_with_blobs(slots, copied.upto).await?.is_some();
-        Ok(copied.remaining == 0 && copied.copied <= LAST_PASS_SUBJECTS && complete)
+        let is_little_left = copied.remaining == 0 && copied.copied <= LAST_PASS_SUBJECTS && complete;
+        Ok(is_little_left
+            && self
+                .replicas
+                .standbys_have_copy(slots, copied.upto, COPY_TIMEOUT)
+                .await)
     }
 
     /// Freezes the source, copies the final changes and commits. From here on the source may only be thawed by aborting
@@ -206,11 +215,21 @@ impl<L: SlotLedger> SlotMover<L> {
                 break copied.upto;
             }
         };
-        loop {
+        let holders = loop {
             match self.quorum_with_blobs(slots, upto).await? {
-                Some(holders) => return self.ledger.decide(slots.moving, &holders).await,
+                Some(holders) => break holders,
                 None => tokio::time::sleep(FROZEN_PAUSE).await,
             }
+        };
+        match self
+            .replicas
+            .standbys_have_copy(slots, upto, BARRIER_TIMEOUT)
+            .await
+        {
+            true => self.ledger.decide(slots.moving, &holders).await,
+            false => Err(StoreError::unavailable(
+                "the second site has not confirmed the final changes",
+            )),
         }
     }
 
@@ -228,10 +247,13 @@ impl<L: SlotLedger> SlotMover<L> {
 
     /// Deletes the leftover rows in the group that does not own the slots, then closes the move.
     async fn close(&self, slots: &SlotMove, left: GroupId) -> Result<(), StoreError> {
+        if !self.replicas.may_step(slots).await {
+            return Ok(());
+        }
         let cleared = self.replicas.at_slot_leader(left, |leader| async move {
             leader.clear_slots(left, slots.slots.clone()).await
         });
-        if cleared.await? {
+        if cleared.await? && self.replicas.may_step(slots).await {
             self.ledger.close(slots.moving).await?;
         }
         Ok(())

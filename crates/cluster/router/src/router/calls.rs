@@ -29,6 +29,17 @@ impl Router {
         self.at_nodes(names, call).await
     }
 
+    /// Like [`at_every_node`](Self::at_every_node), but does not wait for nodes that have only standbys.
+    pub(crate) async fn at_serving_nodes<T, C, F>(&self, call: C) -> Vec<(String, Result<T, StoreError>)>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let routes = self.routes();
+        let names = routes.nodes.keys().filter(|name| routes.layout.is_serving(name));
+        self.at_nodes(names.cloned().collect(), call).await
+    }
+
     /// Like [`at_every_node`](Self::at_every_node), for the named nodes.
     pub(crate) async fn at_nodes<T, C, F>(
         &self,

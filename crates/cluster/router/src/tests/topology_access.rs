@@ -23,6 +23,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
             name: format!("node-{number}"),
             address: String::new(),
             zone: String::new(),
+            site: topology::DEFAULT_SITE.to_owned(),
             state: NodeState::Active,
             disk: None,
             feature_level_max: FeatureLevel::NEWEST,
@@ -58,6 +59,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        sites: Default::default(),
     }
 }
 

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::expunge::remove_messages;
 use super::messages::Incoming;
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, copy_move, keywords, mailbox, rights, virtual_mailbox};
+use super::{Abort, copy_move, keywords, mailbox, rights, undelete, virtual_mailbox};
 use crate::layout::row::Counters;
 use crate::layout::{key, transfer as rows_of_transfers};
 use mailstore::codec::Outcome;
@@ -25,6 +25,7 @@ use mailstore::transfer::{
     TransferNumber, TransferOutcome, TransferPayload,
 };
 use mailstore::uid_set::UidSet;
+use mailstore::undelete::SelfServicePolicy;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &TransferCommand) -> Result<Reply, Abort> {
     match command {
@@ -38,7 +39,11 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &TransferCommand) -> Result
         }
         TransferCommand::Refuse { reason, .. } => Err(reason.clone().into()),
         // Allowed in every account state.
-        TransferCommand::Settle { number, outcome } => settle(work, *number, outcome),
+        TransferCommand::Settle {
+            number,
+            outcome,
+            undelete,
+        } => settle(work, *number, outcome, undelete.as_ref()),
         TransferCommand::RecordSharing(notice) => rights::record_notice(work, notice),
         TransferCommand::SharingAcknowledged { account, number } => {
             rights::acknowledged(work, *account, *number)
@@ -331,6 +336,7 @@ fn settle(
     work: &mut Workspace<'_>,
     number: TransferNumber,
     outcome: &TransferOutcome,
+    self_service: Option<&SelfServicePolicy>,
 ) -> Result<Reply, Abort> {
     let Some(row) = work.stored().get(&key::transfer(number))? else {
         return Ok(Reply::Done);
@@ -340,8 +346,12 @@ fn settle(
         let states = work.select(transfer.mailbox, &transfer.uids())?;
         // Some of the messages, or the whole mailbox, may have been removed since.
         let gone: UidSet = states.iter().map(|state| state.uid).collect();
-        if !gone.is_empty() {
-            remove_messages(work, transfer.mailbox, &gone)?;
+        match self_service {
+            _ if gone.is_empty() => {}
+            Some(policy) => undelete::retain_after(work, (transfer.mailbox, &gone), policy, |work| {
+                remove_messages(work, transfer.mailbox, &gone).map(drop)
+            })?,
+            None => drop(remove_messages(work, transfer.mailbox, &gone)?),
         }
     }
     work.delete(key::transfer(number));

@@ -86,10 +86,22 @@ pub(super) fn remove_and_retain(
     let Some(self_service) = self_service else {
         return expunge::expunge_uids(work, id, gone);
     };
-    let pending_deletions = pending_deletions(work, id, &gone)?;
-    let reply = expunge::expunge_uids(work, id, gone)?;
+    retain_after(work, (id, &gone), self_service, |work| {
+        expunge::expunge_uids(work, id, gone.clone())
+    })
+}
+
+/// Retains the existing messages that `remove` takes out of their mailbox.
+pub(super) fn retain_after<T>(
+    work: &mut Workspace<'_>,
+    (id, gone): (MailboxId, &UidSet),
+    self_service: &SelfServicePolicy,
+    remove: impl FnOnce(&mut Workspace<'_>) -> Result<T, Abort>,
+) -> Result<T, Abort> {
+    let pending_deletions = pending_deletions(work, id, gone)?;
+    let removed = remove(work)?;
     retain_messages(work, pending_deletions, self_service)?;
-    Ok(reply)
+    Ok(removed)
 }
 
 /// Deletes a mailbox and retains its messages and properties. A virtual mailbox has no messages and is easy to

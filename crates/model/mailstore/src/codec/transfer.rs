@@ -50,9 +50,17 @@ pub(super) fn transfer_kind(command: &TransferCommand) -> Kind {
             number: transfer.number.0,
             reason: rejection_number(reason),
         }),
-        TransferCommand::Settle { number, outcome } => Kind::SettleTransfer(proto::SettleTransfer {
+        TransferCommand::Settle {
+            number,
+            outcome,
+            undelete,
+        } => Kind::SettleTransfer(proto::SettleTransfer {
             number: number.0,
             outcome: Some(outcome.into()),
+            undelete: undelete.as_ref().map(|policy| proto::KeepOriginals {
+                shown_in: policy.mailbox.as_ref().map(|mailbox| mailbox.as_str().to_owned()),
+                purge: policy.purge,
+            }),
         }),
         TransferCommand::RecordSharing(notice) => Kind::NoteSharing(notice.into()),
         TransferCommand::SharingAcknowledged { account, number } => Kind::SharingNoted(proto::SharingNoted {
@@ -127,7 +135,15 @@ impl TryFrom<proto::SettleTransfer> for TransferCommand {
     type Error = DecodeError;
 
     fn try_from(settle: proto::SettleTransfer) -> Result<Self, DecodeError> {
+        let undelete = settle.undelete.map(|kept| {
+            let mailbox = kept.shown_in.as_deref().map(super::field::name).transpose();
+            mailbox.map(|mailbox| crate::undelete::SelfServicePolicy {
+                mailbox,
+                purge: kept.purge,
+            })
+        });
         Ok(Self::Settle {
+            undelete: undelete.transpose()?,
             number: TransferNumber(settle.number),
             outcome: required(settle.outcome, "outcome")?,
         })

@@ -8,6 +8,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use replicas::{Replicas, Reporter};
 use router::TopologyCache;
+use rpc::RecoveryPoint;
 
 use super::super::ProcessContext;
 use crate::options::memory::MemoryBudget;
@@ -82,12 +83,40 @@ pub fn observe_replicas(meter: &Meter, replicas: &Replicas) {
     gauge("facteur_disk_stall", |replicas| replicas.disk_stall().as_secs());
     gauge("facteur_blobs_missing", Replicas::missing_blobs_here);
     gauge("facteur_layout_changes", Replicas::layout_changes);
+    observe_second_site(meter, replicas);
     let replicas = replicas.clone();
     meter
         .u64_observable_gauge("facteur_replication_lag")
         .with_callback(move |observer| {
             for (peer, lag) in replicas.leader_stats().lags {
                 observer.observe(lag, &[KeyValue::new("peer", peer)]);
+            }
+        })
+        .build();
+}
+
+fn observe_second_site(meter: &Meter, replicas: &Replicas) {
+    let (aged, counted) = (replicas.clone(), replicas.clone());
+    meter
+        .f64_observable_gauge("facteur_site_recovery_point_age")
+        .with_callback(move |observer| {
+            if let Some(age) = aged
+                .recovery_points()
+                .into_iter()
+                .flatten()
+                .map(RecoveryPoint::age)
+                .max()
+            {
+                observer.observe(age.as_secs_f64(), &[]);
+            }
+        })
+        .build();
+    meter
+        .u64_observable_gauge("facteur_site_groups_unfilled")
+        .with_callback(move |observer| {
+            let points = counted.recovery_points();
+            if !points.is_empty() {
+                observer.observe(points.iter().filter(|point| point.is_none()).count() as u64, &[]);
             }
         })
         .build();

@@ -11,6 +11,7 @@ use mailstore::rights::SharingNotice;
 use mailstore::transfer::{
     Transfer, TransferCommand, TransferId, TransferNumber, TransferOutcome, TransferPayload,
 };
+use mailstore::undelete::SelfServicePolicy;
 use mailstore::{BlobId, Rejection, StoreError};
 use mailstore_engine::read;
 
@@ -139,7 +140,12 @@ impl Transfers {
                 tracing::warn!(account = %queue.account, owner = %to, %rejection, "fileinto a shared mailbox failed");
             }
         }
-        self.settle(queue, number, outcome).await
+        // A disaster must not keep the removal from the queue, but lose the arrival.
+        let group = self.store.group_of(to);
+        let is_safe =
+            outcome.is_err() || group == queue.group || self.store.replication().is_on_standby(group).await;
+        let undelete = self.store.undelete_policy().filter(|_| !is_safe).cloned();
+        self.settle(queue, number, outcome, undelete).await
     }
 
     /// Copies the content to the target account's group, decrypted from the source account's key. Returns the payload
@@ -174,12 +180,20 @@ impl Transfers {
         queue: AccountQueue,
         number: TransferNumber,
         outcome: TransferOutcome,
+        undelete: Option<SelfServicePolicy>,
     ) -> Result<(), StoreError> {
         let reason = outcome
             .as_ref()
             .map_or_else(ToString::to_string, |_| "it has arrived".to_owned());
-        self.commit_transfer_command(queue, TransferCommand::Settle { number, outcome })
-            .await?;
+        self.commit_transfer_command(
+            queue,
+            TransferCommand::Settle {
+                number,
+                outcome,
+                undelete,
+            },
+        )
+        .await?;
         tracing::info!(account = %queue.account, number = number.0, reason, "removed a transfer from its queue");
         Ok(())
     }

@@ -55,6 +55,7 @@ mod sharing;
 mod sharing_borders;
 mod sharing_commands;
 mod sharing_fixture;
+mod sites;
 mod slot_bodies;
 mod slots;
 mod slots_fixture;

@@ -6,6 +6,7 @@ mod failures;
 mod pop3_sessions;
 mod reading;
 mod room;
+mod second_site;
 mod transcripts;
 
 use std::sync::Arc;
@@ -117,13 +118,21 @@ impl Site {
         messages: Vec<Vec<u8>>,
         adjust: impl Fn(&mut MachineOptions),
     ) -> Self {
-        let (bucket, options) = (SimBucket::new(1), WorldOptions::single(1));
-        let mut world = World::new(&WorldOptions {
+        let options = WorldOptions {
             machines,
             groups,
             has_topology: true,
-            ..options
-        });
+            ..WorldOptions::single(1)
+        };
+        Self::in_world(World::new(&options), messages, adjust).await
+    }
+
+    async fn in_world(
+        mut world: World,
+        messages: Vec<Vec<u8>>,
+        adjust: impl Fn(&mut MachineOptions),
+    ) -> Self {
+        let bucket = SimBucket::new(1);
         for name in world.names().to_vec() {
             enable(&mut world.machine_mut(&name).options, &bucket.seen_by(&name));
             adjust(&mut world.machine_mut(&name).options);

@@ -98,6 +98,9 @@ section! {
         /// Failure domain of this storage node, such as a rack or an availability zone. A group's replicas are spread
         /// across zones.
         zone: Option<String> = "";
+        /// Data centre of this storage node, for a cluster with a second site. A node without it keeps its site, or joins the
+        /// first one, which is called `main` until its nodes name it.
+        site: Option<String> = "";
         /// Number of voters per group in a new cluster, given enough nodes: 1, 3 or 5.
         voters: u32 = "3" in "1" to "5";
         /// Whether replicas are rebalanced automatically onto storage nodes that join. Otherwise run

@@ -292,6 +292,10 @@ impl Replication for MutatedReplication {
         self.inner.is_logged_everywhere(group, index)
     }
 
+    async fn is_on_standby(&self, group: GroupId) -> bool {
+        self.inner.is_on_standby(group).await
+    }
+
     async fn remove_stray_content(&self) -> Result<(), StoreError> {
         self.inner.remove_stray_content().await
     }

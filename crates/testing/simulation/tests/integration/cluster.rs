@@ -206,6 +206,32 @@ fn operators_90_replace_a_founder_that_never_announced_itself() {
     check_operators([90]);
 }
 
+/// Checks a seed with two sites, outages of their link and switchovers.
+fn check_sites(seed: u64, has_bucket: bool, has_queues: bool) {
+    let options = ClusterOptions {
+        has_bucket,
+        has_queues,
+        ..ClusterOptions::of_sites(seed)
+    };
+    let [offload, queues] = [(has_bucket, " --offload"), (has_queues, " --queues")]
+        .map(|(has, option)| if has { option } else { "" });
+    check_run(
+        &options,
+        &format!("--sites{offload}{queues} --seeds 1 --from {seed}"),
+    );
+}
+
+#[test]
+fn sites_0_to_3() {
+    (0..4).for_each(|seed| check_sites(seed, false, false));
+}
+
+#[test]
+fn sites_meet_offloading_and_queues() {
+    check_sites(0, true, false);
+    check_sites(1, false, true);
+}
+
 #[test]
 fn lost_answers() {
     check_script(Script::LostAnswers);

@@ -58,6 +58,7 @@ fn group(text: &str) -> Group {
     };
     Group {
         replicas: members(text),
+        standbys: Default::default(),
         founder: None,
         change: text.contains(' ').then_some(change),
     }

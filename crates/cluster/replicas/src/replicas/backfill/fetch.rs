@@ -56,7 +56,8 @@ impl Replicas {
             }
             self.inner.fills.publish(group, fill);
         }
-        if bodies > 0 {
+        // A standby gets all larger bodies this way.
+        if bodies > 0 && !self.is_standby(group) {
             tracing::info!(
                 group = group.0,
                 bodies,

@@ -21,10 +21,19 @@ const LOG_BYTES_MAX: usize = 1024 * 1024;
 /// The accounts that may lack bodies.
 enum Suspects {
     /// These, among the accounts changed by entries up to this position.
-    InLog(BTreeSet<AccountId>, LogPosition),
+    InLog(Logged, LogPosition),
     /// Those that have changed after this position, from which the log does not continue.
     ChangedAfter(LogPosition),
     All,
+}
+
+/// What entries have added.
+#[derive(Default)]
+struct Logged {
+    /// The accounts whose rows have arrived from another group.
+    installed: BTreeSet<AccountId>,
+    /// The bodies that are not here.
+    absent: Vec<(AccountId, BlobId)>,
 }
 
 impl Replicas {
@@ -40,8 +49,24 @@ impl Replicas {
         let mut stable = self.stable_rows(group).await?;
         let applied = stable.applied;
         let (mut is_full_scan, mut is_recheck) = (false, fill.is_recheck_due);
+        let (is_standby, mut missing, mut owners) =
+            (self.is_standby(group.id()), BTreeSet::new(), Vec::new());
         let (mut accounts, checked) = match self.suspects(group, fill.checked, applied).await? {
-            Suspects::InLog(accounts, checked) => (accounts, checked),
+            // It lacks every new body, and reading the whole account for each would cost more than the rare one that is not needed.
+            Suspects::InLog(logged, checked) if is_standby => {
+                (owners, missing) = logged.absent.into_iter().unzip();
+                (logged.installed, checked)
+            }
+            Suspects::InLog(
+                Logged {
+                    mut installed,
+                    absent,
+                },
+                checked,
+            ) => {
+                installed.extend(absent.into_iter().map(|(account, _)| account));
+                (installed, checked)
+            }
             // Taking over a slot does not change its accounts, so only a full scan finds those that were skipped.
             Suspects::ChangedAfter(checked) if Some(checked) <= stable.snapshot && !fill.has_skipped => {
                 is_recheck |= fill.unowned.is_empty();
@@ -62,11 +87,11 @@ impl Replicas {
             true => BTreeSet::new(),
             false => self.foreign_slots(group).await?,
         };
-        if group.votes() {
+        if group.votes() || is_standby {
             accounts.retain(|account| !foreign.contains(&account.slot()));
         }
         let has_skipped = accounts.len() < suspected;
-        let (mut missing, mut owners, mut needed) = (BTreeSet::new(), Vec::new(), BTreeSet::new());
+        let mut needed = BTreeSet::new();
         for account in accounts {
             let referenced = self.stable_blobs(group, account, &mut stable).await?;
             let absent = self.missing_among(group.id(), referenced).await?;
@@ -100,7 +125,7 @@ impl Replicas {
         let Some(start) = checked else {
             return Ok(Suspects::All);
         };
-        let (mut accounts, mut checked) = (BTreeSet::new(), start);
+        let (mut logged, mut checked) = (Logged::default(), start);
         while checked < end {
             let entries = group.applied_after(checked, LOG_BYTES_MAX).await;
             let Some(entries) = entries.map_err(|error| self.store_error(&error))? else {
@@ -113,7 +138,7 @@ impl Replicas {
                 match (&entry.subject, &entry.command) {
                     (_, Command::Slots(slots)) if slots.step == SlotStep::Own => return Ok(Suspects::All),
                     (Subject::Account(account), Command::Rows(RowsCommand::Install(_))) => {
-                        accounts.insert(*account);
+                        logged.installed.insert(*account);
                     }
                     (Subject::Account(account), command) => {
                         added.extend(command.stored_blobs().into_iter().map(|blob| (*account, blob)));
@@ -124,9 +149,9 @@ impl Replicas {
             let blobs = added.iter().map(|(_, blob)| *blob).collect();
             let missing = self.missing_among(group.id(), blobs).await?;
             added.retain(|(_, blob)| missing.contains(blob));
-            accounts.extend(added.into_iter().map(|(account, _)| account));
+            logged.absent.extend(added);
         }
-        Ok(Suspects::InLog(accounts, checked))
+        Ok(Suspects::InLog(logged, checked))
     }
 
     /// Returns those of the blobs that are not stored here.

@@ -64,7 +64,11 @@ impl Fixture {
 
     fn settle(&mut self, number: TransferNumber, outcome: &TransferOutcome) {
         let outcome = outcome.clone();
-        let settle = TransferCommand::Settle { number, outcome };
+        let settle = TransferCommand::Settle {
+            undelete: None,
+            number,
+            outcome,
+        };
         assert_eq!(self.run(Command::Transfer(settle)), Ok(Reply::Done));
     }
 

@@ -272,6 +272,7 @@ impl Accounts {
         };
         self.arrived += outcome.as_ref().map_or(0, |copied| copied.uids.len());
         let settle = TransferCommand::Settle {
+            undelete: None,
             number: transfer.number,
             outcome,
         };

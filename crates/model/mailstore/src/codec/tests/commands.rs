@@ -551,8 +551,11 @@ fn transfer_command() -> impl Strategy<Value = TransferCommand> {
         (transfer(), rejection()).prop_map(|(transfer, reason)| TransferCommand::Refuse { transfer, reason }),
         (transfer(), payload())
             .prop_map(|(transfer, payload)| TransferCommand::Receive { transfer, payload }),
-        (number(), transfer_outcome())
-            .prop_map(|(number, outcome)| TransferCommand::Settle { number, outcome }),
+        (number(), transfer_outcome()).prop_map(|(number, outcome)| TransferCommand::Settle {
+            undelete: None,
+            number,
+            outcome
+        }),
         (account_id(), number(), any::<bool>()).prop_map(|(account, number, shares)| {
             TransferCommand::RecordSharing(SharingNotice {
                 account,

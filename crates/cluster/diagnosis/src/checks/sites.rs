@@ -1,0 +1,78 @@
+//! A second site that would not have everything after a disaster, and nodes that are in neither site.
+
+use cluster_state::Standby;
+
+use crate::fix::{Fix, word};
+use crate::format_groups;
+use crate::problem::{Check, Problem};
+use crate::verdict::Diagnosis;
+use crate::wording::span;
+
+const STATUS: &str = "facteur site status";
+
+pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
+    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let (primary, Some(site)) = (&topology.sites.primary, &topology.sites.standby) else {
+        return Vec::new();
+    };
+    let switching = topology.switching_groups();
+    let groups = |is_wanted: fn(Standby) -> bool| {
+        let mut groups = state.groups_with_standby(is_wanted);
+        groups.retain(|group| !switching.contains(group));
+        format_groups(&groups)
+    };
+    let unfilled = groups(|standby| standby.recovery_point().is_none());
+    let behind = groups(|standby| standby.recovery_point().is_some() && !standby.is_current());
+    let obstacle = (unfilled.is_some() || !switching.is_empty())
+        .then(|| state.obstacle_to_sites())
+        .flatten();
+    let stalled = format_groups(&switching).zip(obstacle.as_ref()).map(|(groups, cause)| {
+        let advice = format!(
+            "Remove the cause; it then continues by itself. To turn back, run `facteur site switchover {}`.",
+            word(site)
+        );
+        (format!("the switchover to {primary} may have to wait in {groups}, because {cause}"), advice)
+    });
+    let unfilled = unfilled.map(|groups| {
+        let text =
+            format!("site {site} has no filled standby of {groups}, which a loss of {primary} would lose");
+        match obstacle {
+            Some(cause) => (
+                format!("{text}: {cause}"),
+                "Remove the cause; the standbys then fill by themselves.".to_owned(),
+            ),
+            None => (
+                text,
+                "They fill by themselves; the command shows how far they are.".to_owned(),
+            ),
+        }
+    });
+    let behind = behind.zip(state.recovery_point()).map(|(groups, point)| {
+        let advice = "Check the link between the sites, and the nodes and disks of the standby site. It then catches up by itself. \
+                      Until then, slots do not move, and no offloaded mail is deleted.";
+        (format!("site {site} is {} behind in {groups}", span(point.age())), advice.to_owned())
+    });
+    let found = [stalled, behind, unfilled].into_iter().flatten();
+    found
+        .map(|(text, advice)| Problem::new(Check::Site, &text, Fix::new(advice, STATUS)))
+        .collect()
+}
+
+pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
+    let (state, topology) = (&cluster.state, &cluster.state.topology);
+    let unused = topology
+        .site_names()
+        .into_iter()
+        .filter(|site| !topology.sites.contains(site));
+    let problems = unused.map(|site| {
+        let nodes = topology.nodes_in(site).map(|node| state.name(node));
+        let text = format!("site {site} is not added, so it gets no mail: {}", Vec::from_iter(nodes).join(", "));
+        let advice = "If the name is misspelt, correct `cluster.site` and restart those nodes. If they are not needed, decommission them.";
+        let fix = match topology.sites.standby {
+            Some(_) => Fix::new(advice, STATUS),
+            None => Fix::new(format!("Add it. {advice}"), format!("facteur site add {}", word(site))),
+        };
+        Problem::new(Check::Site, &text, fix)
+    });
+    problems.collect()
+}

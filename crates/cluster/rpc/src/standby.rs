@@ -1,0 +1,71 @@
+//! What standbys and voters tell each other.
+
+use std::time::Duration;
+
+use mailstore::GroupId;
+use mailstore::ids::ReplicaId;
+use mailstore::time::Timestamp;
+
+use crate::generated::node as proto;
+use crate::wire::{messages, wrappers};
+
+/// A standby has everything that its group acknowledged before this time, including the bodies.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RecoveryPoint {
+    /// The time.
+    pub time: Timestamp,
+    /// The time of the report, by the same clock.
+    pub now: Timestamp,
+}
+
+impl RecoveryPoint {
+    /// A standby with an older recovery point counts as behind.
+    pub const AGE_MAX: Duration = Duration::from_secs(60);
+
+    /// Returns how old it was when it was reported.
+    #[must_use]
+    pub fn age(self) -> Duration {
+        Duration::from_millis(self.now.0.saturating_sub(self.time.0))
+    }
+
+    /// Returns whether the standby keeps up with its group.
+    #[must_use]
+    pub fn is_current(self) -> bool {
+        self.age() < Self::AGE_MAX
+    }
+}
+
+/// A standby's question to one voter.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct VoterPoll {
+    /// Their group.
+    pub group: GroupId,
+    /// The replica that is asked.
+    pub voter: ReplicaId,
+    /// The replica that asks.
+    pub standby: ReplicaId,
+    /// Its recovery point; `None` until it is filled.
+    pub recovery_point: Option<Timestamp>,
+}
+
+/// A voter's answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LogEnd {
+    /// Its group.
+    pub group: GroupId,
+    /// The voter.
+    pub voter: ReplicaId,
+    /// The index of its last entry.
+    pub last_index: u64,
+}
+
+messages! {
+    RecoveryPoint => RecoveryPoint { time, now };
+    VoterPoll => VoterPoll { group, voter, standby, recovery_point };
+    LogEnd => LogEnd { group, voter, last_index };
+    bool [has_caught_up] => AwaitStandbyResponse { has_caught_up };
+}
+
+wrappers! {
+    PollVotersResponse { ends: Vec<proto::LogEnd> };
+}

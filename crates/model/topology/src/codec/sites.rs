@@ -1,0 +1,83 @@
+//! The encoding of sites. A cluster that names none is encoded as by earlier versions.
+
+use mailstore::GroupId;
+use mailstore::ids::{NodeId, ReplicaId};
+
+use super::{DecodeError, proto};
+use crate::command::Command;
+use crate::sites::{DEFAULT_SITE, SiteChange, Sites, StandbyChange};
+
+pub(super) fn write_name(site: &str) -> Option<String> {
+    (site != DEFAULT_SITE).then(|| site.to_owned())
+}
+
+pub(super) fn read_name(site: Option<String>) -> String {
+    site.unwrap_or_else(|| DEFAULT_SITE.to_owned())
+}
+
+pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
+    (*sites != Sites::default()).then(|| proto::Sites {
+        primary: sites.primary.clone(),
+        standby: sites.standby.clone(),
+    })
+}
+
+impl From<proto::Sites> for Sites {
+    fn from(proto::Sites { primary, standby }: proto::Sites) -> Self {
+        Self { primary, standby }
+    }
+}
+
+impl From<&SiteChange> for proto::SiteChange {
+    fn from(change: &SiteChange) -> Self {
+        use proto::site_change::Kind;
+        let kind = match change.clone() {
+            SiteChange::Add(site) => Kind::Add(site),
+            SiteChange::Remove(site) => Kind::Remove(site),
+            SiteChange::SwitchOver(site) => Kind::SwitchOver(site),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::SiteChange> for Command {
+    type Error = DecodeError;
+
+    fn try_from(wire: proto::SiteChange) -> Result<Self, DecodeError> {
+        use proto::site_change::Kind;
+        Ok(Self::ChangeSites(
+            match wire.kind.ok_or(DecodeError::Field("site change"))? {
+                Kind::Add(site) => SiteChange::Add(site),
+                Kind::Remove(site) => SiteChange::Remove(site),
+                Kind::SwitchOver(site) => SiteChange::SwitchOver(site),
+            },
+        ))
+    }
+}
+
+impl From<(GroupId, StandbyChange)> for proto::StandbyChange {
+    fn from((group, change): (GroupId, StandbyChange)) -> Self {
+        use proto::standby_change::Kind;
+        let kind = match change {
+            StandbyChange::Add(node) => Kind::AddOn(node.0),
+            StandbyChange::Drop(replica) => Kind::Drop(replica.0),
+        };
+        Self {
+            group: group.0,
+            kind: Some(kind),
+        }
+    }
+}
+
+impl TryFrom<proto::StandbyChange> for Command {
+    type Error = DecodeError;
+
+    fn try_from(wire: proto::StandbyChange) -> Result<Self, DecodeError> {
+        use proto::standby_change::Kind;
+        let change = match wire.kind.ok_or(DecodeError::Field("standby change"))? {
+            Kind::AddOn(node) => StandbyChange::Add(NodeId(node)),
+            Kind::Drop(replica) => StandbyChange::Drop(ReplicaId(replica)),
+        };
+        Ok(Self::ChangeStandbys(GroupId(wire.group), change))
+    }
+}

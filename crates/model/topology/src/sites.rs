@@ -1,0 +1,242 @@
+//! The primary site, which has all voters, and an optional second site, which has a standby of each group.
+//!
+//! A standby is a learner that is not promoted. A switchover swaps the roles of the sites, and the planner then moves each voter by an
+//! ordinary change: a group's first change promotes its standby, and demotes a voter in its place.
+
+use std::collections::BTreeSet;
+
+use mailstore::GroupId;
+use mailstore::ids::{NodeId, ReplicaId};
+
+use crate::command::Rejection;
+use crate::model::{ChangeReason, FeatureLevel, Group, NodeState, Topology};
+
+/// The name of a site whose nodes have no `cluster.site`.
+pub const DEFAULT_SITE: &str = "main";
+
+/// The roles of the sites. A node in any other site gets no replicas.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Sites {
+    /// The site of the voters.
+    pub primary: String,
+    /// The site of the standbys.
+    pub standby: Option<String>,
+}
+
+/// An operator's change of the sites, with the name of the one that it concerns.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SiteChange {
+    /// Makes it the standby site.
+    Add(String),
+    /// Drops all its standbys.
+    Remove(String),
+    /// Makes it the primary site, and the other the standby site.
+    SwitchOver(String),
+}
+
+/// A change of a group's standbys. It needs no [`Change`](crate::Change), so a stalled link delays no repair of a voter.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StandbyChange {
+    /// Places a new standby on this node.
+    Add(NodeId),
+    /// Drops this standby.
+    Drop(ReplicaId),
+}
+
+impl Default for Sites {
+    fn default() -> Self {
+        Self {
+            primary: DEFAULT_SITE.to_owned(),
+            standby: None,
+        }
+    }
+}
+
+impl Sites {
+    /// Returns whether a site has a role.
+    #[must_use]
+    pub fn contains(&self, site: &str) -> bool {
+        self.primary == site || self.is_standby(site)
+    }
+
+    /// Returns the role of a site, as it is printed.
+    #[must_use]
+    pub fn role(&self, site: &str) -> &'static str {
+        match self.contains(site) {
+            true if self.is_standby(site) => "standby",
+            true => "primary",
+            false => "not added",
+        }
+    }
+
+    /// Returns whether a site is the standby site.
+    #[must_use]
+    pub fn is_standby(&self, site: &str) -> bool {
+        self.standby.as_deref() == Some(site)
+    }
+}
+
+impl Group {
+    /// Returns the standby on a node.
+    #[must_use]
+    pub fn standby_on(&self, node: NodeId) -> Option<ReplicaId> {
+        let mut standbys = self.standbys.iter();
+        standbys.find_map(|(replica, host)| (*host == node).then_some(*replica))
+    }
+
+    /// Returns the replicas and the standbys, with their nodes.
+    pub fn members(&self) -> impl Iterator<Item = (ReplicaId, NodeId)> {
+        let members = self.replicas.iter().chain(&self.standbys);
+        members.map(|(replica, node)| (*replica, *node))
+    }
+}
+
+impl Topology {
+    /// Returns the site of a node.
+    #[must_use]
+    pub fn site_of(&self, node: NodeId) -> Option<&str> {
+        self.nodes.get(&node).map(|node| node.site.as_str())
+    }
+
+    /// Returns the sites that have a role or a node that is not lost.
+    #[must_use]
+    pub fn site_names(&self) -> BTreeSet<&str> {
+        let present = self.nodes.values().filter(|node| node.state != NodeState::Lost);
+        let names = present
+            .map(|node| &node.site)
+            .chain([&self.sites.primary])
+            .chain(&self.sites.standby);
+        names.map(String::as_str).collect()
+    }
+
+    /// Returns the nodes of a site, in any state.
+    pub fn nodes_in<'a>(&'a self, site: &'a str) -> impl Iterator<Item = NodeId> {
+        let nodes = self.nodes.iter();
+        nodes.filter_map(move |(id, node)| (node.site == site).then_some(*id))
+    }
+
+    /// Returns the nodes that may be given voters, in any state.
+    pub fn primary_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes_in(&self.sites.primary)
+    }
+
+    /// Returns whether a node is known, and not in the primary site.
+    #[must_use]
+    pub fn is_remote(&self, node: NodeId) -> bool {
+        self.site_of(node).is_some_and(|site| site != self.sites.primary)
+    }
+
+    /// Returns whether a switchover has yet to move a voter of the group.
+    #[must_use]
+    pub fn is_switching(&self, group: &Group) -> bool {
+        group.replicas.values().any(|node| self.is_remote(*node))
+    }
+
+    /// Returns the groups that a switchover has yet to finish.
+    #[must_use]
+    pub fn switching_groups(&self) -> Vec<GroupId> {
+        let switching = self.groups.iter().filter(|(_, group)| self.is_switching(group));
+        switching.map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the site to record for a node that announces itself. An announcement without a site changes none.
+    pub(crate) fn settle_site(
+        &mut self,
+        node: NodeId,
+        announced: Option<String>,
+    ) -> Result<String, Rejection> {
+        let recorded = self.site_of(node).map(str::to_owned);
+        // Earlier versions ignore it, and all replicas must compute the same result.
+        let announced = announced.filter(|_| self.feature_level >= FeatureLevel::IDENTITIES);
+        let site = announced
+            .or(recorded.clone())
+            .unwrap_or_else(|| match self.sites.standby {
+                Some(_) => DEFAULT_SITE.to_owned(),
+                None => self.sites.primary.clone(),
+            });
+        let is_founder = self.nodes.get(&node).is_some_and(|node| node.disk.is_none());
+        let is_bound = is_founder || self.replicas_on(node).next().is_some();
+        match (is_bound, &self.sites.standby) {
+            _ if recorded.as_ref() == Some(&site) => {}
+            (true, None) => self.name_primary(&site)?,
+            (false, None) => {}
+            (false, Some(_)) if self.sites.contains(&site) => {}
+            (_, Some(_)) => return Err(Rejection::OtherSite),
+        }
+        Ok(site)
+    }
+
+    /// Gives the only site its name, once. A second name would hide that its nodes are in two places.
+    fn name_primary(&mut self, site: &str) -> Result<(), Rejection> {
+        if self.sites.primary != DEFAULT_SITE || self.nodes_in(site).next().is_some() {
+            return Err(Rejection::OtherSite);
+        }
+        for node in self.nodes.values_mut().filter(|node| node.site == DEFAULT_SITE) {
+            site.clone_into(&mut node.site);
+        }
+        site.clone_into(&mut self.sites.primary);
+        Ok(())
+    }
+
+    pub(crate) fn change_sites(&mut self, change: SiteChange) -> Result<(), Rejection> {
+        match change {
+            SiteChange::Add(site) if self.sites.is_standby(&site) => {}
+            SiteChange::Add(site) if self.sites.standby.is_some() || self.sites.primary == site => {
+                return Err(Rejection::SiteExists);
+            }
+            SiteChange::Add(site) if self.nodes_in(&site).next().is_some() => self.sites.standby = Some(site),
+            SiteChange::SwitchOver(site) if self.sites.primary == site => {}
+            SiteChange::SwitchOver(site) if self.sites.is_standby(&site) => {
+                self.sites.standby = Some(std::mem::replace(&mut self.sites.primary, site));
+            }
+            SiteChange::Remove(site) if self.sites.is_standby(&site) => {
+                if !self.switching_groups().is_empty() {
+                    return Err(Rejection::Busy);
+                }
+                self.sites.standby = None;
+                self.groups.values_mut().for_each(|group| group.standbys.clear());
+            }
+            SiteChange::Add(_) | SiteChange::SwitchOver(_) | SiteChange::Remove(_) => {
+                return Err(Rejection::NoSuchSite);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn change_standbys(&mut self, id: GroupId, change: StandbyChange) -> Result<(), Rejection> {
+        let group = self.groups.get_mut(&id).ok_or(Rejection::NoSuchGroup)?;
+        match change {
+            StandbyChange::Add(node) => {
+                let host = self.nodes.get(&node).ok_or(Rejection::NoSuchNode)?;
+                // The founder would make it a voter.
+                if group.founder.is_some() {
+                    return Err(Rejection::Busy);
+                }
+                let is_open = host.state == NodeState::Active && self.sites.is_standby(&host.site);
+                if !is_open || group.members().any(|(_, member)| member == node) {
+                    return Err(Rejection::Occupied);
+                }
+                group.standbys.insert(self.next_replica, node);
+                self.next_replica = ReplicaId(self.next_replica.0 + 1);
+            }
+            StandbyChange::Drop(replica) => {
+                group.standbys.remove(&replica).ok_or(Rejection::NoSuchReplica)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a replica that leaves a group without a standby becomes one, so that its mail need not cross the link.
+    pub(crate) fn may_demote(&self, node: NodeId, reason: ChangeReason) -> bool {
+        let is_there = self
+            .nodes
+            .get(&node)
+            .is_some_and(|node| node.state != NodeState::Lost);
+        is_there
+            && self.sites.standby.is_some()
+            && (self.is_remote(node) || reason == ChangeReason::Switchover)
+    }
+}
+
+#[cfg(test)]
+mod tests;
