@@ -194,16 +194,19 @@ impl Cluster {
             let mut options = self
                 .joining_node_options()
                 .set("cluster", "site", &format!("{SECOND_SITE:?}"));
+            let mut address = free_address();
             if let Some(host) = self
                 .network
                 .as_ref()
                 .map(|network| network.host(Party::Node(index)))
             {
-                let address = SocketAddr::new(host.address(), plan::RPC_PORT);
-                options = options
-                    .host(host)
-                    .set("listen", "rpc", &format!("[\"{address}\"]"));
+                (address, options) = (
+                    SocketAddr::new(host.address(), plan::RPC_PORT),
+                    options.host(host),
+                );
             }
+            self.addresses.push(address);
+            let options = options.set("listen", "rpc", &format!("[\"{address}\"]"));
             self.nodes.push(Server::start_process(adjust(options)));
             self.nodes[0].admin_ok(&["node", "add", "--wait", &format!("node-{}", index + 1)]);
         }

@@ -67,6 +67,13 @@ pub trait ClusterService: Send + Sync {
     ///
     /// Fails if the group has no reachable leader, or no voter on that node.
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError>;
+
+    /// Has a site continue without the other. Returns once its nodes have begun to restart.
+    ///
+    /// # Errors
+    ///
+    /// Fails if that is refused, or no node confirms it.
+    async fn take_over(&self, site: &str) -> Result<(), StoreError>;
 }
 
 /// The services that commands run against.
@@ -129,5 +136,9 @@ impl ClusterService for RemoteCluster {
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {
         self.admin.transfer_leader(group, node).await
+    }
+
+    async fn take_over(&self, site: &str) -> Result<(), StoreError> {
+        self.admin.take_over(site.to_owned()).await
     }
 }

@@ -54,6 +54,7 @@ mod run;
 mod snapshot;
 
 pub use arguments::consent::{Answer, ConsentArguments};
+pub use arguments::point_in_time::start_of_period;
 pub use arguments::size::human;
 pub use arguments::{AdminCommand, CommonArguments};
 pub use audit::escape_controls;

@@ -319,6 +319,9 @@ pub struct SalvageArguments {
     /// Destination: a new or empty directory, or that of an earlier salvage to continue
     #[arg(long, value_name = "DIR")]
     pub to: PathBuf,
+    /// Write only the messages saved since this time, which `site status` shows after a takeover
+    #[arg(long, value_name = "TIME", value_parser = admin_cli::start_of_period)]
+    pub since: Option<mailstore::time::Timestamp>,
     /// Read every message and print the summary, but write no mail
     #[arg(long)]
     pub dry_run: bool,

@@ -1,7 +1,9 @@
 //! The life of a server process: startup, signal handling and shutdown.
 
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use bulkhead::Bulkhead;
@@ -81,7 +83,22 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
         false => std::mem::forget(runtime),
     }
     observability::flush_log();
-    outcome
+    outcome.map_err(|failure| {
+        if failure.restarts() {
+            restart(failure)
+        } else {
+            failure
+        }
+    })
+}
+
+/// Replaces this process with a new one, which keeps its ID, so that no supervisor is needed. Returns only if that fails.
+fn restart(reason: Failure) -> Failure {
+    let error = match std::env::current_exe() {
+        Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+        Err(error) => error,
+    };
+    reason.advise(format!("failed to restart: {error}; start the server again"))
 }
 
 /// Builds the server's runtime.
@@ -224,6 +241,11 @@ async fn run_until_stopped(
                 continue;
             }
             failure = server.failed() => {
+                if failure.restarts() {
+                    tracing::warn!("{}", failure.lines().join("; "));
+                    Box::pin(server.close()).await;
+                    return Err(failure);
+                }
                 tracing::error!(reason = failure.lines().join("; "), "a component failed; exiting");
                 notify(State::Stopping);
                 server.abort();

@@ -94,6 +94,9 @@ $(POD_NAME).{{ include "facteur.nodesService" . }}{{ if (.Values.site).name }}.{
 {{- if and (eq .name "FACTEUR_CLUSTER__SITE") (not ($root.Values.site).name) -}}
 {{- fail (printf "site.name: required, because the release is already the site %s: add its `site` values, or --reuse-values" .value) -}}
 {{- end -}}
+{{- if and (eq .name "FACTEUR_CLUSTER__SITE") (ne .value "main") (ne .value ($root.Values.site).name) -}}
+{{- fail (printf "site.name: the release is the site %s, which cannot be renamed" .value) -}}
+{{- end -}}
 {{- end -}}
 {{- $first := dig "ordinals" "start" 1 $spec | int -}}
 {{- if ne $first (include "facteur.firstNodeId" $root | int) -}}

@@ -30,6 +30,9 @@ pub struct Options {
     /// Duration of each round in seconds.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(2..))]
     pub seconds: u64,
+    /// Measure only the takeover, with this many accounts.
+    #[arg(long, value_name = "ACCOUNTS")]
+    pub takeover: Option<usize>,
 }
 
 /// The sorted results of a round.
@@ -53,7 +56,11 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
             aim,
         })
     };
-    let adjust = |options: ServerOptions| options.set("storage", "groups", "4");
+    if let Some(accounts) = options.takeover {
+        let took = format!("{:.1} s", take_over(accounts).as_secs_f64());
+        report(&format!("takeover with {accounts} accounts"), took, "under 60 s");
+        return Ok(());
+    }
     let plan = Plan {
         namespaced: true,
         spare_hosts: 3,
@@ -111,6 +118,33 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         "",
     );
     Ok(())
+}
+
+fn adjust(options: ServerOptions) -> ServerOptions {
+    options.set("storage", "groups", "6")
+}
+
+/// Kills the primary site, and returns how long the other takes to serve a proxy that has kept running.
+fn take_over(accounts: usize) -> Duration {
+    let mut cluster = Cluster::start_with(3, adjust);
+    add_accounts(&cluster.nodes[0], accounts);
+    cluster.start_second_site(adjust);
+    cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE]);
+    cluster.nodes[..3].iter_mut().for_each(Server::kill);
+    let node = &cluster.nodes[3];
+    wait::until("a plan", || {
+        node.administer(&["site", "takeover", SECOND_SITE, "--dry-run"], "")
+            .status
+            .success()
+            .then_some(())
+    });
+    let began = Instant::now();
+    node.admin_ok(&["site", "takeover", SECOND_SITE, "--yes"]);
+    let mut client = wait::until("a login", || {
+        Imap::try_login(cluster.access(), &account(accounts - 1)).ok()
+    });
+    client.append_to_inbox(&mail::message("After", "the takeover"));
+    began.elapsed()
 }
 
 fn show_round(cluster: &Cluster, state: &str, round: &Round, report: &dyn Fn(&str, String, &'static str)) {

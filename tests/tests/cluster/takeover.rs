@@ -26,7 +26,7 @@ fn back_up(node: &Server) {
 }
 
 /// Starts nodes together, and waits until each has exited with 78 for this reason.
-fn assert_refused(nodes: &mut [Server], reason: &str) {
+pub(super) fn assert_refused(nodes: &mut [Server], reason: &str) {
     nodes.iter_mut().for_each(Server::restart_without_waiting);
     assert_stopped(nodes, reason);
 }

@@ -102,4 +102,5 @@ pub(crate) const SITE: &str = "\
 Examples:
   facteur site add south
   facteur site status
-  facteur site switchover south";
+  facteur site switchover south
+  facteur site takeover south --dry-run";

@@ -19,7 +19,10 @@ pub(crate) fn until(text: &str) -> Result<PointInTime, &'static str> {
 }
 
 /// Parses the start of a period, which may be in the future.
-pub(crate) fn start_of_period(text: &str) -> Result<Timestamp, &'static str> {
+///
+/// # Errors
+/// Describes what is expected.
+pub fn start_of_period(text: &str) -> Result<Timestamp, &'static str> {
     absolute(parse_point_in_time(text))
 }
 

@@ -39,6 +39,7 @@ A storage node joins the cluster when it starts with an empty data directory and
      seeds = [SEEDS]
      advertise = \"HOST:7700\"    # address that the other nodes connect to
      zone = \"RACK\"              # failure domain (optional)
+     # site = \"SITE\"            # required outside the primary site, which is PRIMARY
      [listen]
      rpc = [\"0.0.0.0:7700\"]
 4. Start the new node:
@@ -171,6 +172,7 @@ async fn print_join_instructions(
         "{}",
         JOIN_INSTRUCTIONS
             .replace("NUMBER", &unused_number(&topology).to_string())
+            .replace("PRIMARY", &topology.sites.primary)
             .replace("SEEDS", &seeds.join(", "))
     )?;
     Ok(())

@@ -1,6 +1,7 @@
 //! `facteur site`.
 
 mod status;
+mod takeover;
 
 use clap::{Args, Subcommand};
 use cluster_state::Standby;
@@ -21,7 +22,7 @@ use crate::snapshot::ClusterSnapshot;
 /// Subcommands of `site`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum SiteCommand {
-    /// Show the sites and what a loss of the primary site would lose; exit with 75 if the second site is not filled or is behind
+    /// Show the sites and what a loss of the primary site would lose; exit with 75 if the second site is not filled, is behind, or is being switched over
     Status,
     /// Give every group a standby on the nodes with this `cluster.site`, and wait until they are filled
     Add {
@@ -38,6 +39,23 @@ pub enum SiteCommand {
         consent: ConsentArguments,
         #[command(flatten)]
         wait: WaitArguments,
+    },
+    /// Serve from this site after the other is lost; the changes since the recovery point are lost until they are salvaged
+    Takeover {
+        #[command(flatten)]
+        site: SiteArgument,
+        /// Show what would be lost, and change nothing
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        consent: ConsentArguments,
+    },
+    /// After a takeover, declare that the last mail of this lost site has been salvaged, or is given up
+    Finish {
+        #[command(flatten)]
+        site: SiteArgument,
+        #[command(flatten)]
+        consent: ConsentArguments,
     },
     /// Stop copying mail to the standby site, and erase its standbys
     Remove {
@@ -65,6 +83,21 @@ pub(crate) async fn run(
     let snapshot = ClusterSnapshot::take(service).await?;
     let (change, wait) = match command {
         SiteCommand::Status => return status::show(&snapshot, format, console),
+        SiteCommand::Takeover {
+            site,
+            dry_run,
+            consent,
+        } => {
+            return takeover::run(
+                (&site.name, (!dry_run).then_some(consent)),
+                &snapshot,
+                format,
+                service,
+                console,
+            )
+            .await;
+        }
+        SiteCommand::Finish { site, .. } => (SiteChange::Finish(site.name.clone()), false),
         SiteCommand::Add { site, wait } => (SiteChange::Add(site.name.clone()), !wait.no_wait),
         SiteCommand::Switchover { site, wait, .. } => {
             (SiteChange::SwitchOver(site.name.clone()), !wait.no_wait)
@@ -93,6 +126,9 @@ pub(crate) async fn run(
         }
         (SiteChange::SwitchOver(site), false) => {
             format!("Switching over to site {site}; `facteur site status` shows how far it is.")
+        }
+        (SiteChange::Finish(site), _) => {
+            format!("The takeover is finished; the old data of site {site} is no longer needed.")
         }
         (SiteChange::Remove(site), _) => {
             format!("Site {site} no longer receives mail. Decommission its nodes, or add it again.")
@@ -124,7 +160,24 @@ fn obtain_consent(
             let what = format!("The copy of all mail in site {name} will be erased.");
             consent.obtain(console.prompt, &what, Answer::Open(name))
         }
-        SiteCommand::Status | SiteCommand::Add { .. } | SiteCommand::Switchover { .. } => Ok(()),
+        SiteCommand::Finish {
+            site: SiteArgument { name },
+            consent,
+        } => {
+            if snapshot.topology.sites.former.as_ref() != Some(name) {
+                return Err(CliError::InvalidState(
+                    "no takeover has replaced a site of this name; see `facteur site status`",
+                ));
+            }
+            let what = format!(
+                "Mail that only site {name} has may no longer be salvageable, because its offloaded part may be deleted."
+            );
+            consent.obtain(console.prompt, &what, Answer::Given(name))
+        }
+        SiteCommand::Status
+        | SiteCommand::Add { .. }
+        | SiteCommand::Switchover { .. }
+        | SiteCommand::Takeover { .. } => Ok(()),
     }
 }
 
@@ -144,7 +197,7 @@ async fn await_completion(
         let now = ClusterSnapshot::take(service).await?;
         let holds = match change {
             SiteChange::SwitchOver(site) => now.topology.sites.primary == *site,
-            SiteChange::Add(site) | SiteChange::Remove(site) => now.topology.sites.contains(site),
+            other => now.topology.sites.contains(other.site()),
         };
         if now.topology.epoch >= epoch {
             if !holds {

@@ -93,6 +93,21 @@ pub(super) async fn move_slots(
         return planned.show(format, console);
     }
     if planned.parts.is_empty() {
+        if snapshot
+            .topology
+            .moves
+            .values()
+            .any(|moved| moved.to == arguments.to)
+        {
+            let message = format!(
+                "slots are still moving to group {}; see `facteur cluster status`",
+                arguments.to.0
+            );
+            return Err(CliError::Explained {
+                message,
+                exit: crate::Exit::TemporaryFailure,
+            });
+        }
         return confirm(format, console, "Nothing to move.");
     }
     planned.check_space()?;

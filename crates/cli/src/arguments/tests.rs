@@ -45,7 +45,8 @@ token: add list revoke
 cluster: init status members finalize-upgrade
 node: add cordon uncordon drain decommission* replace*
 group: list show transfer-leader add move-slots* cancel-moves show-text-index rebuild-text-index move
-layout: plan apply* watch";
+layout: plan apply* watch
+site: status add switchover* takeover* finish* remove*";
 
 fn parse(line: &str) -> Result<Arguments, clap::Error> {
     Arguments::try_parse_from(std::iter::once("facteur").chain(line.split_whitespace()))

@@ -166,7 +166,11 @@ async fn write_group(
     };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
-        let (directory, mut report) = Box::pin(account::salvage(node, &info, to, mode)).await;
+        let Some((directory, mut report)) =
+            Box::pin(account::salvage(node, &info, to, (mode, salvage.since))).await
+        else {
+            continue;
+        };
         report.record(gap.map(|gap| import::Finding::failed("some changes may be missing", gap)));
         summary.add_account(&info.account.address, &directory, &report);
     }

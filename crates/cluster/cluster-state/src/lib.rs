@@ -12,6 +12,7 @@ mod quorum;
 mod refusal;
 mod sites;
 mod state;
+mod takeover;
 mod voters;
 
 pub use obstacles::Obstacle;

@@ -125,6 +125,44 @@ pub enum Refusal {
         /// The groups.
         groups: String,
     },
+    /// A takeover would leave two sites that serve.
+    #[error(
+        "the other site is not lost: {sign}; nothing was changed. Use `facteur site switchover`, which loses nothing, or stop all its \
+         storage nodes first"
+    )]
+    SiteAnswers {
+        /// The evidence, as a clause.
+        sign: String,
+    },
+    /// A takeover would lose whole groups.
+    #[error(
+        "site {site} has no filled standby of {groups} on a node that responds; nothing was changed. See `facteur site status`"
+    )]
+    NoSurvivor {
+        /// The site that was to take over.
+        site: String,
+        /// The groups.
+        groups: String,
+    },
+    /// The removal of a site could erase the only copy of a body.
+    #[error(
+        "the voters of {groups} lack message bodies that the standbys may have; nothing was changed. Start the standby site and wait until \
+         they are repaired. If it is lost, `facteur node replace` its nodes first"
+    )]
+    StandbyNeeded {
+        /// The groups.
+        groups: String,
+    },
+    /// A switchover needs both sites.
+    #[error(
+        "site {primary} does not respond; nothing was changed. If it is lost, see `facteur site takeover {site} --dry-run`"
+    )]
+    PrimarySilent {
+        /// The primary site.
+        primary: String,
+        /// The standby site.
+        site: String,
+    },
     /// The standby site still has voters.
     #[error("the switchover of {groups} has not finished; nothing was changed. See `facteur site status`")]
     Switching {

@@ -113,13 +113,19 @@ impl ClusterState {
     #[must_use]
     pub fn describe_loss(&self) -> Option<String> {
         self.topology.sites.standby.as_ref()?;
-        let unfilled =
-            self.groups_with_standby(|standby| matches!(standby, Standby::Absent | Standby::Filling));
+        // Such a group still has voters in the standby site.
+        let switching = self.topology.switching_groups();
+        let settled = |is_wanted: fn(Standby) -> bool| {
+            let mut groups = self.groups_with_standby(is_wanted);
+            groups.retain(|id| !switching.contains(id));
+            groups
+        };
+        let unfilled = settled(|standby| matches!(standby, Standby::Absent | Standby::Filling));
         if unfilled.contains(&GroupId(0)) {
             return Some("everything, because the standby of group 0 is not filled".to_owned());
         }
-        let unknown = self.groups_with_standby(|standby| standby == Standby::Unknown);
-        let others = if unfilled.is_empty() && unknown.is_empty() {
+        let unknown = settled(|standby| standby == Standby::Unknown);
+        let others = if unfilled.is_empty() && unknown.is_empty() && switching.is_empty() {
             ""
         } else {
             " in the other groups"
@@ -131,7 +137,12 @@ impl ClusterState {
         let parts = [
             format_groups(&unfilled).map(|groups| format!("all mail of {groups}")),
             format_groups(&unknown).map(|groups| format!("an unknown part of {groups}")),
-            self.recovery_point().map(recent),
+            format_groups(&switching).map(|groups| {
+                format!("possibly the last changes of {groups}, whose switchover is under way")
+            }),
+            self.recovery_point()
+                .filter(|_| switching.len() < self.topology.groups.len())
+                .map(recent),
         ];
         Some(Vec::from_iter(parts.into_iter().flatten()).join(", and "))
     }
@@ -139,6 +150,9 @@ impl ClusterState {
     /// Returns why the filling of the standbys, or a switchover, cannot end until something changes.
     #[must_use]
     pub fn obstacle_to_sites(&self) -> Option<String> {
+        if self.is_primary_silent() {
+            return Some(format!("site {} does not respond", self.topology.sites.primary));
+        }
         let hosts = self.topology.groups.values().flat_map(topology::Group::members);
         let mut silent = hosts
             .map(|(_, node)| node)
@@ -176,7 +190,14 @@ impl ClusterState {
 
     /// Fails if a change of the sites could not be completed. One that the topology rejects anyway passes.
     pub(crate) fn check_sites(&self, change: &SiteChange) -> Result<(), Refusal> {
-        let (SiteChange::Add(site) | SiteChange::Remove(site) | SiteChange::SwitchOver(site)) = change;
+        let site = change.site();
+        if self.is_primary_silent()
+            && self.topology.sites.is_standby(site)
+            && self.topology.switching_groups().is_empty()
+        {
+            let (primary, site) = (self.topology.sites.primary.clone(), site.to_owned());
+            return Err(Refusal::PrimarySilent { primary, site });
+        }
         let (sites, mut changed) = (&self.topology.sites, Some(self.topology.clone()));
         let switching = format_groups(&self.topology.switching_groups());
         match (
@@ -184,10 +205,12 @@ impl ClusterState {
             apply(&mut changed, Command::ChangeSites(change.clone())),
             switching,
         ) {
+            (SiteChange::Finish(_), ..) => return Ok(()),
             (_, Err(topology::Rejection::NoSuchSite), _) => return Err(self.no_such_site(site)),
             (SiteChange::Remove(_), Err(_), Some(groups)) => return Err(Refusal::Switching { groups }),
+            (SiteChange::Remove(_), Ok(_), _) => return self.check_standbys_dispensable(),
             // Turning back must remain possible, whatever has failed.
-            (SiteChange::Remove(_), ..) | (_, Err(_), _) | (_, _, Some(_)) => return Ok(()),
+            (_, Err(_), _) | (_, _, Some(_)) => return Ok(()),
             (SiteChange::Add(_) | SiteChange::SwitchOver(_), Ok(_), None) => {}
         }
         let Some(changed) = changed.filter(|changed| changed.sites != *sites) else {
@@ -216,6 +239,42 @@ impl ClusterState {
         }
     }
 
+    /// Fails if a standby may have a body that all voters of its group lack.
+    fn check_standbys_dispensable(&self) -> Result<(), Refusal> {
+        let is_needed = |id: &GroupId, group: &topology::Group| {
+            let voters = group
+                .replicas
+                .iter()
+                .filter_map(|(replica, node)| self.replica(*node, *replica)?.missing_blobs);
+            let lacking = voters.min().unwrap_or(0);
+            !group.standbys.is_empty() && self.bodies_in_transit(*id).unwrap_or(0) < lacking
+        };
+        let needed = self
+            .topology
+            .groups
+            .iter()
+            .filter(|(id, group)| is_needed(id, group));
+        format_groups(&Vec::from_iter(needed.map(|(id, _)| *id)))
+            .map_or(Ok(()), |groups| Err(Refusal::StandbyNeeded { groups }))
+    }
+
+    /// Returns the number of the standby site's active nodes, and of those that a switchover needs, if it has too few.
+    #[must_use]
+    pub fn standby_nodes_lacking(&self) -> Option<(usize, usize)> {
+        let site = self.topology.sites.standby.as_ref()?;
+        let stays = |node: &&topology::Node| {
+            node.site == *site && !matches!(node.state, NodeState::Leaving | NodeState::Lost)
+        };
+        let count = self.topology.nodes.values().filter(stays).count();
+        let wanted = self
+            .topology
+            .groups
+            .values()
+            .map(|group| group.voters().len())
+            .max()?;
+        (count < wanted).then_some((count, wanted))
+    }
+
     /// Fails unless a site could take all voters of a group.
     fn check_nodes_of(&self, site: &str) -> Result<(), Refusal> {
         let is_active = |node| {
@@ -239,7 +298,7 @@ impl ClusterState {
         mismatch.map_or(Ok(()), |mismatch| Err(Refusal::Misconfigured { mismatch }))
     }
 
-    fn no_such_site(&self, site: &str) -> Refusal {
+    pub(crate) fn no_such_site(&self, site: &str) -> Refusal {
         let described = self
             .topology
             .site_names()

@@ -12,7 +12,7 @@ mod offload;
 pub(crate) mod processes;
 pub(crate) mod redundancy;
 mod services;
-mod sites;
+pub(crate) mod sites;
 
 use crate::kubernetes::Workstation;
 use crate::problem::Problem;
@@ -20,7 +20,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 22] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 23] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -34,6 +34,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         redundancy::problems,
         sites::standbys,
         sites::idle_nodes,
+        sites::takeover,
         nodes::stalled_decommissions,
         nodes::differing_settings,
         certificates::problems,

@@ -20,7 +20,14 @@ impl Workstation {
     pub(crate) fn of(cluster: &Diagnosis) -> Option<Self> {
         let pods = || cluster.processes.iter().filter(|process| process.pod.is_some());
         pods().next()?;
-        let storage = pods().find(|process| process.has_role("storage"));
+        let topology = &cluster.state.topology;
+        let is_remote = |name: &str| {
+            topology
+                .node_named(name)
+                .is_some_and(|(node, _)| topology.is_remote(node))
+        };
+        let storage = pods().filter(|process| process.has_role("storage"));
+        let storage = storage.min_by_key(|process| is_remote(&process.name));
         let namespace = storage
             .into_iter()
             .chain(pods())

@@ -387,7 +387,7 @@ fn commands_work_on_a_workstation_and_delete_no_storage_pod() {
     );
 }
 
-/// Adds a fourth node in another site, with a standby of group 1 whose recovery point has this age in seconds.
+/// Adds three nodes in another site. The first has a standby of group 1 whose recovery point has this age in seconds.
 fn add_standby(state: &mut ClusterState, processes: &mut Vec<ProcessReport>, age: Option<u64>) {
     let (node, replica) = (NodeId(4), mailstore::ids::ReplicaId(4));
     let mut added = state.topology.nodes[&NodeId(3)].clone();
@@ -410,6 +410,21 @@ fn add_standby(state: &mut ClusterState, processes: &mut Vec<ProcessReport>, age
     });
     state.reports.insert(node, report);
     processes.push(process("node-4", "storage"));
+    for node in [NodeId(5), NodeId(6)] {
+        let name = format!("node-{node}");
+        processes.push(process(&name, "storage"));
+        let added = topology::Node {
+            name,
+            ..state.topology.nodes[&NodeId(4)].clone()
+        };
+        state.topology.nodes.insert(node, added);
+        let report = NodeReport {
+            node,
+            replicas: Vec::new(),
+            ..third(state).clone()
+        };
+        state.reports.insert(node, report);
+    }
 }
 
 #[test]
@@ -476,4 +491,46 @@ fn commands_name_the_namespace_of_each_site_and_guess_no_pod() {
             &[("node-3 has been unreachable for at least 7s", command)],
         );
     }
+}
+
+#[test]
+fn second_site_that_could_not_take_the_voters_is_named() {
+    let diagnosis = after(|state, processes| {
+        add_standby(state, processes, Some(1));
+        state.topology.nodes.remove(&NodeId(6));
+        state.reports.remove(&NodeId(6));
+        processes.pop();
+    });
+    check(
+        &diagnosis,
+        &[(
+            "site lyon has 2 of the 3 storage nodes that a switchover needs",
+            "facteur site status",
+        )],
+    );
+}
+
+#[test]
+fn site_that_may_have_the_only_copy_of_a_body_is_not_removed() {
+    for (on_standby, is_refused) in [(0, true), (1, false)] {
+        let diagnosis = after(|state, processes| {
+            add_standby(state, processes, Some(1));
+            let replicas = state.reports.values_mut().flat_map(|report| &mut report.replicas);
+            replicas
+                .for_each(|replica| replica.missing_blobs = Some(if replica.votes { 1 } else { on_standby }));
+        });
+        let remove = topology::Command::ChangeSites(topology::SiteChange::Remove("lyon".to_owned()));
+        assert_eq!(diagnosis.state.check_command(&remove, None).is_err(), is_refused);
+    }
+}
+
+#[test]
+fn switchover_is_not_reported_as_the_loss_of_a_group() {
+    let diagnosis = after(|state, processes| {
+        add_standby(state, processes, None);
+        (state.topology.sites.primary, state.topology.sites.standby) =
+            ("lyon".to_owned(), Some("main".to_owned()));
+    });
+    let loss = "possibly the last changes of group 1, whose switchover is under way";
+    assert_eq!(diagnosis.state.describe_loss().as_deref(), Some(loss));
 }

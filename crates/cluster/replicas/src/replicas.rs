@@ -31,6 +31,7 @@ mod shared_settings;
 mod stable_reads;
 mod standby;
 mod stats;
+mod takeover;
 mod topology_group;
 
 use std::collections::BTreeMap;
@@ -108,6 +109,7 @@ struct Inner {
     content: StoredContent,
     fills: Backfills,
     recovery_points: standby::RecoveryPoints,
+    takeover: takeover::Order,
     fetch_limiter: Pacer,
     disk: Arc<dyn Disk>,
     blocking: Blocking,
@@ -142,6 +144,32 @@ struct Inner {
     backup_health: Mutex<Option<rpc::BackupHealth>>,
 }
 
+/// The small files of a node.
+struct Persisted {
+    placement: Option<PersistedPlacement>,
+    topology: Option<topology::Topology>,
+    quarantine: Quarantine,
+    generations: generations::Saved,
+    recovery_points: standby::RecoveryPoints,
+    takeover: takeover::Order,
+}
+
+impl Persisted {
+    /// Blocks.
+    fn read(disk: &dyn Disk) -> Result<Self, StartError> {
+        let topology = topology_group::read_persisted(disk)?;
+        let takeover = takeover::Order::read(disk, topology.as_ref())?;
+        Ok(Self {
+            placement: PersistedPlacement::read(disk)?,
+            topology: takeover.committed().or(topology),
+            quarantine: Quarantine::read(disk)?,
+            generations: generations::Saved::read(disk)?,
+            recovery_points: standby::RecoveryPoints::read(disk),
+            takeover,
+        })
+    }
+}
+
 /// Returns the process's certificate that expires first.
 type CertificateSource = Box<dyn Fn() -> Option<CertificateView> + Send + Sync>;
 
@@ -168,33 +196,24 @@ impl Replicas {
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let (disk, blocking) = (Arc::clone(&parts.groups.disk), parts.groups.blocking.clone());
-            let read = {
+            let read = blocking.run({
                 let disk = Arc::clone(&disk);
-                blocking.run(move || {
-                    Ok::<_, StartError>((
-                        PersistedPlacement::read(&*disk)?,
-                        topology_group::read_persisted(&*disk)?,
-                        Quarantine::read(&*disk)?,
-                        generations::Saved::read(&*disk)?,
-                        standby::RecoveryPoints::read(&*disk),
-                    ))
-                })
-            };
-            let (persisted, persisted_topology, quarantine, generations, recovery_points) =
-                read.await.map_err(StartError::PersistInterrupted)??;
-            if persisted.is_none() {
-                placement_file::check_unneeded(&placement, &parts.groups.log, persisted_topology.as_ref())?;
+                move || Persisted::read(&*disk)
+            });
+            let saved = read.await.map_err(StartError::PersistInterrupted)??;
+            if saved.placement.is_none() {
+                placement_file::check_unneeded(&placement, &parts.groups.log, saved.topology.as_ref())?;
             }
-            let target = initial_placement(persisted, placement)?;
+            let target = initial_placement(saved.placement, placement)?;
             let formats = parts.groups.formats.clone();
-            if let Some(topology) = persisted_topology {
+            if let Some(topology) = saved.topology {
                 if topology.feature_level > formats.level_max() {
                     return Err(StartError::UnsupportedFeatureLevel);
                 }
                 formats.raise(topology.feature_level);
                 parts.known.learn(topology);
             }
-            let generations = Generations::new(generations, &parts.groups, parts.peers.clone());
+            let generations = Generations::new(saved.generations, &parts.groups, parts.peers.clone());
             let (groups, topology) = Groups::new_pair(parts.groups);
             let machine = MailMachine::new(parts.events, Arc::new(parts.content.clone()), formats.clone());
             let inner = Inner {
@@ -206,14 +225,15 @@ impl Replicas {
                 peers: parts.peers,
                 content: parts.content,
                 fills: Backfills::default(),
-                recovery_points,
+                recovery_points: saved.recovery_points,
+                takeover: saved.takeover,
                 fetch_limiter: Pacer::new(parts.fetch_bytes_per_second_max),
                 disk,
                 blocking,
                 placement: RwLock::new(Arc::new(target.placement.clone())),
                 assigned: Mutex::default(),
                 departures: Notify::new(),
-                quarantine,
+                quarantine: saved.quarantine,
                 fence: fence::Fence::default(),
                 generations: Arc::new(generations),
                 reporting: Mutex::default(),

@@ -1488,6 +1488,28 @@ pub struct AwaitStandbyResponse {
     #[prost(bool, tag = "1")]
     pub has_caught_up: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PrepareTakeoverRequest {
+    /// An encoded `facteur.directory.v1.Directory`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub directory: ::prost::bytes::Bytes,
+    /// The epoch of the topology that it was derived from.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PrepareTakeoverResponse {
+    /// A topology with a later epoch, if the node knows one. It has then stored nothing.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub newer: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CommitTakeoverRequest {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CommitTakeoverResponse {}
 /// Replica control, called by the cluster's controller and by group leaders.
 ///
 /// A replica is moved in these idempotent steps: the placement adds the new replica, so that its node starts it; the
@@ -1553,6 +1575,16 @@ pub mod control {
         super::AwaitStandbyRequest,
         super::AwaitStandbyResponse,
     > = Method::new("/facteur.node.v1.Control/AwaitStandby");
+    /// Stores the topology with which this node's site is to continue without the other.
+    pub const PREPARE_TAKEOVER: Method<
+        super::PrepareTakeoverRequest,
+        super::PrepareTakeoverResponse,
+    > = Method::new("/facteur.node.v1.Control/PrepareTakeover");
+    /// Has the node restart, and execute that takeover.
+    pub const COMMIT_TAKEOVER: Method<
+        super::CommitTakeoverRequest,
+        super::CommitTakeoverResponse,
+    > = Method::new("/facteur.node.v1.Control/CommitTakeover");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckAllRequest {
@@ -1834,6 +1866,14 @@ pub struct TransferGroupLeaderRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferGroupLeaderResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverRequest {
+    /// The site that continues.
+    #[prost(string, tag = "1")]
+    pub site: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverResponse {}
 /// Cluster administration other than topology changes. Served by every storage node.
 pub mod cluster_admin {
     use crate::call::Method;
@@ -1847,6 +1887,10 @@ pub mod cluster_admin {
         super::TransferGroupLeaderRequest,
         super::TransferGroupLeaderResponse,
     > = Method::new("/facteur.node.v1.ClusterAdmin/TransferLeader");
+    /// Has a site continue without the other. Returns once its nodes have begun to restart.
+    pub const TAKE_OVER: Method<super::TakeOverRequest, super::TakeOverResponse> = Method::new(
+        "/facteur.node.v1.ClusterAdmin/TakeOver",
+    );
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckDeliveryRequest {

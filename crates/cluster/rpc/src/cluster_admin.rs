@@ -94,6 +94,13 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     ///
     /// [`StoreError::Unavailable`] if the group has no leader, or no voter on that node.
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError>;
+
+    /// Has a site continue without the other. Returns once its nodes have begun to restart.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`] with the reason for a refusal, and [`StoreError::OutcomeUnknown`] if no node has confirmed it.
+    async fn take_over(&self, site: String) -> Result<(), StoreError>;
 }
 
 impl Services {
@@ -127,6 +134,8 @@ calls! {
         = cluster_admin::REPORT(ReportClusterRequest {}) for Admin via channel;
     fn transfer_leader(group: GroupId, node: NodeId) -> ()
         = cluster_admin::TRANSFER_LEADER(TransferGroupLeaderRequest { group, node }) for AuditedAdmin via channel;
+    fn take_over(site: String) -> ()
+        = cluster_admin::TAKE_OVER(TakeOverRequest { site }) for AuditedAdmin via channel;
 }
 
 messages! {
@@ -140,6 +149,7 @@ messages! {
         content_bytes, members, recovery_point,
     };
     () [()] => TransferGroupLeaderResponse {};
+    () [()] => TakeOverResponse {};
 }
 
 wrappers! {
@@ -222,6 +232,10 @@ mod tests {
 
     #[async_trait]
     impl ClusterAdmin for FakeAdmin {
+        async fn take_over(&self, site: String) -> Result<(), StoreError> {
+            (site == "south").then_some(()).ok_or(StoreError::OutcomeUnknown)
+        }
+
         async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
             Ok(reports())
         }
@@ -245,6 +259,7 @@ mod tests {
         let calls = async {
             assert_eq!(client.report().await, Ok(reports()));
             assert_eq!(client.transfer_leader(GroupId(3), NodeId(4)).await, Ok(()));
+            assert_eq!(client.take_over("south".to_owned()).await, Ok(()));
             let refused = client.transfer_leader(GroupId(3), NodeId(5)).await;
             assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
         };

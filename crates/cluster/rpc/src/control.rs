@@ -246,6 +246,21 @@ pub trait GroupControl: Send + Sync + 'static {
     ///
     /// [`StoreError::NotLeader`], or [`StoreError::Unavailable`] without a quorum.
     async fn await_standby(&self, group: GroupId) -> Result<bool, StoreError>;
+
+    /// Stores the encoded topology of a takeover, which was derived from that of an epoch. If this node knows a newer one, it returns
+    /// that instead; otherwise nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`] if another takeover has just begun.
+    async fn prepare_takeover(&self, directory: Bytes, epoch: u64) -> Result<Bytes, StoreError>;
+
+    /// Has the node restart, and execute the prepared takeover with this number.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`] if it has not been prepared.
+    async fn commit_takeover(&self, number: u64) -> Result<(), StoreError>;
 }
 
 impl Services {
@@ -291,6 +306,10 @@ calls! {
         = control::POLL_VOTERS(PollVotersRequest { polls }) for Replication via channel;
     fn await_standby(group: GroupId) -> bool
         = control::AWAIT_STANDBY(AwaitStandbyRequest { group }) for Replication via channel;
+    fn prepare_takeover(directory: Bytes, epoch: u64) -> Bytes
+        = control::PREPARE_TAKEOVER(PrepareTakeoverRequest { directory, epoch }) for Replication via channel;
+    fn commit_takeover(number: u64) -> ()
+        = control::COMMIT_TAKEOVER(CommitTakeoverRequest { number }) for Replication via channel;
     fn add_learner(group: GroupId, replica: u64, node: u64, expected: Option<MembershipId>) -> ()
         = control::ADD_LEARNER(AddLearnerRequest { group, replica, node, expected }) for Replication via channel;
     fn change_voters(group: GroupId, voters: Vec<u64>, expected: Option<MembershipId>) -> ()

@@ -64,6 +64,8 @@ messages! {
     VoterPoll => VoterPoll { group, voter, standby, recovery_point };
     LogEnd => LogEnd { group, voter, last_index };
     bool [has_caught_up] => AwaitStandbyResponse { has_caught_up };
+    bytes::Bytes [newer] => PrepareTakeoverResponse { newer };
+    () [()] => CommitTakeoverResponse {};
 }
 
 wrappers! {

@@ -29,7 +29,7 @@ mod webhook;
 
 pub(crate) use account::aliases;
 pub use account::{
-    account, account_info, address_record, applied_index, body_keys, check_append, is_active,
+    account, account_info, address_record, applied_index, body_keys, changed_at, check_append, is_active,
     next_mailbox_id, quota, quota_warning,
 };
 pub use annotation::{annotations, annotations_of_others};
@@ -46,6 +46,7 @@ pub(crate) use import::{is_in_use, is_mailbox_in_use, origins_of};
 pub(crate) use login::app_passwords_row;
 pub use login::{app_passwords, last_login, login_rules};
 pub use messages::{messages, states, with_records};
+pub(crate) use offload::messages_where;
 pub use offload::{
     accepts_packs, has_stale_expunged, local_blobs, messages_with, offload_candidates, offloaded_since, pack,
     pack_counters, packs,

@@ -2860,7 +2860,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3016,6 +3016,8 @@ pub mod command {
         AccountChangeLimits(super::QuotaChange),
         #[prost(message, tag = "288")]
         AccountFinishRestoration(super::FinishRestoration),
+        #[prost(message, tag = "289")]
+        AccountDiscard(super::Discard),
     }
 }
 /// Sets the limits that are not kept.
@@ -3918,6 +3920,15 @@ pub struct SavedMailboxId {
     pub id: u32,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
+}
+/// Removes the messages that a takeover has left without their bodies.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Discard {
+    /// Milliseconds since 1970. Older messages stay.
+    #[prost(uint64, tag = "1")]
+    pub saved_since: u64,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub blobs: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

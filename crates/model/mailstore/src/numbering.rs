@@ -1,5 +1,6 @@
 //! Keeps an account's identifiers unique after changes that clients have seen were lost.
 
+use crate::BlobId;
 use crate::ids::{MailboxId, ModSeq};
 use crate::import::ImportedMailbox;
 use crate::name::MailboxName;
@@ -68,8 +69,16 @@ fn skipped(number: u32, more: u32) -> u32 {
 /// A change of an account's counters.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NumberingCommand {
-    /// Advances UIDNEXT, MODSEQ and the counters of UIDVALIDITY and mailbox IDs past the values of lost changes.
+    /// Advances UIDNEXT, MODSEQ and the counters of UIDVALIDITY and mailbox IDs past the values of lost changes, and ends all
+    /// sessions.
     SkipAhead,
+    /// Removes the messages that a takeover has left without their bodies. Undelete does not keep them.
+    Discard {
+        /// Older messages stay: their bodies were lost otherwise, and a backup may have them.
+        saved_since: Timestamp,
+        /// The bodies that have not arrived.
+        blobs: Vec<BlobId>,
+    },
     /// Prepares an account that is being restored.
     RestoreIds {
         /// The lowest ID of a new mailbox.

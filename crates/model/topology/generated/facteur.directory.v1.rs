@@ -65,6 +65,12 @@ pub struct Sites {
     /// The site of the standbys.
     #[prost(string, optional, tag = "2")]
     pub standby: ::core::option::Option<::prost::alloc::string::String>,
+    /// The last site that was removed or lost.
+    #[prost(string, optional, tag = "3")]
+    pub former: ::core::option::Option<::prost::alloc::string::String>,
+    /// The time from which an unfinished takeover may have lost mail, in milliseconds since 1970.
+    #[prost(uint64, optional, tag = "4")]
+    pub salvage_since: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Node {
@@ -229,7 +235,7 @@ pub mod command {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SiteChange {
     /// The name of the site.
-    #[prost(oneof = "site_change::Kind", tags = "1, 2, 3")]
+    #[prost(oneof = "site_change::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<site_change::Kind>,
 }
 /// Nested message and enum types in `SiteChange`.
@@ -243,6 +249,8 @@ pub mod site_change {
         Remove(::prost::alloc::string::String),
         #[prost(string, tag = "3")]
         SwitchOver(::prost::alloc::string::String),
+        #[prost(string, tag = "4")]
+        Finish(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

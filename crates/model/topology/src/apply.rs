@@ -307,6 +307,7 @@ impl Topology {
         self.sites = Sites {
             primary: self.site_of(last).ok_or(Rejection::NoSuchNode)?.to_owned(),
             standby: None,
+            ..self.sites.clone()
         };
         for group in self.groups.values_mut() {
             group.replicas.append(&mut group.standbys);

@@ -22,6 +22,7 @@ mod slot_plan;
 mod slots;
 mod space;
 mod standby_plan;
+mod takeover;
 #[cfg(test)]
 mod testing;
 
@@ -40,3 +41,4 @@ pub use slot_plan::{SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
 pub use slots::{SlotMap, SlotRange};
 pub use space::{DiskSpace, SpaceBudget};
 pub use standby_plan::plan_standbys;
+pub use takeover::TakeoverPlan;

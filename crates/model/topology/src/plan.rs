@@ -128,7 +128,15 @@ impl<'a> Planner<'a> {
             for node in group.voters().values() {
                 *planner.load.entry(*node).or_default() += 1;
             }
-            for node in group.standbys.values() {
+            // The voter that leaves a group without a standby will become one.
+            let leaving = group
+                .change
+                .and_then(|change| group.replicas.get(&change.remove?));
+            for node in group
+                .standbys
+                .values()
+                .chain(leaving.filter(|_| group.standbys.is_empty()))
+            {
                 *planner.standbys.entry(*node).or_default() += 1;
             }
             let change = group.change.iter();
@@ -379,6 +387,11 @@ impl<'a> Planner<'a> {
             *self.load.entry(node).or_default() += 1;
         }
         let left = change.remove.and_then(|replica| group.replicas.get(&replica));
+        if let Some(node) =
+            left.filter(|_| change.add_on.is_some_and(|node| group.standby_on(node).is_some()))
+        {
+            *self.standbys.entry(*node).or_default() += 1;
+        }
         if let Some(load) = left.and_then(|node| self.load.get_mut(node)) {
             *load = load.saturating_sub(1);
         }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::time::Timestamp;
 
 use crate::command::Rejection;
 use crate::model::{ChangeReason, FeatureLevel, Group, NodeState, Topology};
@@ -21,6 +22,10 @@ pub struct Sites {
     pub primary: String,
     /// The site of the standbys.
     pub standby: Option<String>,
+    /// The last site that was removed or lost.
+    pub former: Option<String>,
+    /// After a takeover, only mail that was saved since this time can be missing. `None` once an operator has brought it back.
+    pub salvage_since: Option<Timestamp>,
 }
 
 /// An operator's change of the sites, with the name of the one that it concerns.
@@ -32,6 +37,8 @@ pub enum SiteChange {
     Remove(String),
     /// Makes it the primary site, and the other the standby site.
     SwitchOver(String),
+    /// Declares that nothing more is needed of it, after a takeover.
+    Finish(String),
 }
 
 /// A change of a group's standbys. It needs no [`Change`](crate::Change), so a stalled link delays no repair of a voter.
@@ -43,11 +50,22 @@ pub enum StandbyChange {
     Drop(ReplicaId),
 }
 
+impl SiteChange {
+    /// Returns the name of the site.
+    #[must_use]
+    pub fn site(&self) -> &str {
+        let (Self::Add(site) | Self::Remove(site) | Self::SwitchOver(site) | Self::Finish(site)) = self;
+        site
+    }
+}
+
 impl Default for Sites {
     fn default() -> Self {
         Self {
             primary: DEFAULT_SITE.to_owned(),
             standby: None,
+            former: None,
+            salvage_since: None,
         }
     }
 }
@@ -148,12 +166,16 @@ impl Topology {
         let recorded = self.site_of(node).map(str::to_owned);
         // Earlier versions ignore it, and all replicas must compute the same result.
         let announced = announced.filter(|_| self.feature_level >= FeatureLevel::IDENTITIES);
+        // Once there have been two sites, a node without a name may be in either.
+        let has_had_two = self.sites.standby.is_some() || self.sites.former.is_some();
+        let unnamed = if has_had_two {
+            DEFAULT_SITE
+        } else {
+            &self.sites.primary
+        };
         let site = announced
             .or(recorded.clone())
-            .unwrap_or_else(|| match self.sites.standby {
-                Some(_) => DEFAULT_SITE.to_owned(),
-                None => self.sites.primary.clone(),
-            });
+            .unwrap_or_else(|| unnamed.to_owned());
         let is_founder = self.nodes.get(&node).is_some_and(|node| node.disk.is_none());
         let is_bound = is_founder || self.replicas_on(node).next().is_some();
         match (is_bound, &self.sites.standby) {
@@ -193,10 +215,22 @@ impl Topology {
                 if !self.switching_groups().is_empty() {
                     return Err(Rejection::Busy);
                 }
-                self.sites.standby = None;
+                // The site of an unfinished takeover keeps its place.
+                let removed = self
+                    .sites
+                    .standby
+                    .take()
+                    .filter(|_| self.sites.salvage_since.is_none());
+                self.sites.former = removed.or(self.sites.former.take());
                 self.groups.values_mut().for_each(|group| group.standbys.clear());
             }
-            SiteChange::Add(_) | SiteChange::SwitchOver(_) | SiteChange::Remove(_) => {
+            SiteChange::Finish(site) if self.sites.former.as_ref() == Some(&site) => {
+                self.sites.salvage_since = None
+            }
+            SiteChange::Add(_)
+            | SiteChange::SwitchOver(_)
+            | SiteChange::Remove(_)
+            | SiteChange::Finish(_) => {
                 return Err(Rejection::NoSuchSite);
             }
         }

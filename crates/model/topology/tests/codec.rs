@@ -81,6 +81,8 @@ fn topology() -> Topology {
         sites: topology::Sites {
             primary: "site-0".into(),
             standby: Some("site-1".into()),
+            former: Some("site-2".into()),
+            salvage_since: Some(mailstore::time::Timestamp(7)),
         },
         api_tokens: Default::default(),
         bucket_claim: topology::BucketClaim {
@@ -157,8 +159,13 @@ fn commands_round_trip() {
 
 #[test]
 fn changes_of_sites_round_trip() {
-    let sites = [SiteChange::Add, SiteChange::Remove, SiteChange::SwitchOver]
-        .map(|change| Command::ChangeSites(change("lyon".into())));
+    let sites = [
+        SiteChange::Add,
+        SiteChange::Remove,
+        SiteChange::SwitchOver,
+        SiteChange::Finish,
+    ]
+    .map(|change| Command::ChangeSites(change("lyon".into())));
     let standbys = [StandbyChange::Add(NodeId(4)), StandbyChange::Drop(ReplicaId(9))]
         .map(|change| Command::ChangeStandbys(GroupId(0), change));
     for command in sites.into_iter().chain(standbys) {

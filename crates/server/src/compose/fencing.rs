@@ -27,13 +27,17 @@ pub(super) fn check_unrecorded(context: &ProcessContext) -> Result<(), Failure> 
         .map_or(Ok(()), |contradiction| Err(failure(contradiction)))
 }
 
-/// Asks the witnesses before any replica starts.
+/// Executes a committed takeover, and asks the witnesses before any replica serves.
 pub(super) async fn consult(
     context: &ProcessContext,
     storage: &Storage,
     access: &TopologyAccess,
 ) -> Result<(), Failure> {
     let (replicas, backups): (_, &NodeBackups) = (&storage.replicas, storage.node.as_ref());
+    or_exit_on_start_error(
+        Box::pin(storage.node.take_over(replicas)).await,
+        "cannot take over",
+    )?;
     let _ = tokio::join!(
         timeout(PEERS_WAIT_MAX, access.poll_all(context.name.as_str())),
         timeout(BACKUP_WAIT_MAX, backups.consult_destination())
@@ -86,5 +90,8 @@ fn fence(replicas: &Replicas, testimony: Testimony) {
 }
 
 fn failure(contradiction: Contradiction) -> Failure {
-    Failure::new(Exit::Config, format!("cluster: {contradiction}"))
+    match contradiction {
+        Contradiction::TakingOver => Failure::restart(contradiction.to_string()),
+        _ => Failure::new(Exit::Config, format!("cluster: {contradiction}")),
+    }
 }

@@ -32,6 +32,9 @@ use crate::options;
 /// Minimum time for the last backup flush, however long the rest of the shutdown took.
 const BACKUP_FLUSH_TIME_MIN: Duration = Duration::from_secs(5);
 
+/// How long the sessions, and then the tasks, may delay a restart for a takeover.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A running process.
 pub struct Server {
     context: ProcessContext,
@@ -180,6 +183,17 @@ impl Server {
     /// Ends all tasks at once, after a failure.
     pub fn abort(&mut self) {
         self.tasks.abort();
+    }
+
+    /// Closes the storage in order, so that the next start is quick, but waits for no client, peer or backup destination.
+    pub async fn close(mut self) {
+        self.progress.set(Phase::Stopping);
+        self.administration.cancel();
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.frontends.shut_down()).await;
+        self.tasks.shut_down(CLOSE_TIMEOUT).await;
+        if let Some(storage) = self.storage {
+            storage.close().await;
+        }
     }
 
     /// Shuts down gracefully: reports not ready, drains the frontends within the timeout, then stops storage.

@@ -15,7 +15,6 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
 use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
-use mailstore::numbering::NumberingCommand;
 use mailstore::offload::PackCommand;
 use mailstore::outgoing::{Expansion, OutgoingCommand, OutgoingMail};
 use mailstore::rights::Grantee;
@@ -134,9 +133,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         | AccountCommand::FinishRestoration(..)
         | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_))
         | AccountCommand::Webhook(WebhookCommand::ReportRefusal)
-        | AccountCommand::Numbering(NumberingCommand::SkipAhead | NumberingCommand::RestoreIds { .. }) => {
-            FeatureLevel::IDENTITIES
-        }
+        | AccountCommand::Numbering(_) => FeatureLevel::IDENTITIES,
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)
             | BorderCommand::Remove { .. }

@@ -22,6 +22,8 @@ pub struct AccountIdentity {
     /// A restore may give an account a new ID.
     pub(crate) restored_from: Option<AccountId>,
     pub(crate) created: SystemTime,
+    /// Whether the export only supplements this very account, whatever its address is by then.
+    pub(crate) is_supplement: bool,
 }
 
 impl AccountIdentity {
@@ -34,6 +36,16 @@ impl AccountIdentity {
             cluster,
             restored_from: account.restoration.and_then(|restoration| restoration.of),
             created: SystemTime::UNIX_EPOCH + Duration::from_millis(account.created.0),
+            is_supplement: false,
+        }
+    }
+
+    /// Marks the export as one that no other account may import.
+    #[must_use]
+    pub fn with_supplement(self, is_supplement: bool) -> Self {
+        Self {
+            is_supplement,
+            ..self
         }
     }
 
@@ -66,6 +78,7 @@ impl AccountIdentity {
             cluster: Some(ClusterId([1; 16])),
             restored_from: None,
             created: SystemTime::UNIX_EPOCH,
+            is_supplement: false,
         }
     }
 }

@@ -48,6 +48,8 @@ pub struct AccountInventory {
     pub findings: Vec<Finding>,
     /// Whether the source's subscriptions are authoritative. Otherwise, if no mailbox is subscribed, all are.
     pub has_exact_subscriptions: bool,
+    /// The directory, and the ID of the only account that may import it, if there is such a restriction.
+    pub supplement: Option<(std::path::PathBuf, String)>,
 }
 
 /// A mailbox of a source.

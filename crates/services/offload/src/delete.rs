@@ -63,6 +63,11 @@ impl Offloader {
         tally: &Tally,
     ) -> Result<(), OffloadError> {
         self.check_claim().await?;
+        let known = self.store.replication().known_topology();
+        if deletes && known.is_some_and(|known| known.sites.salvage_since.is_some()) {
+            let cause = "a salvage of the lost site may need these objects, so none is deleted before `facteur site finish`";
+            return Err(StoreError::unavailable(cause).into());
+        }
         let settled = self.store.steady_now().before(self.options.times.settle_time);
         let mut objects = self.options.tier.bucket.packs();
         // A row is committed before its object is written, so it is read after the object is listed.

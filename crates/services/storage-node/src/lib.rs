@@ -33,6 +33,7 @@ mod script_admin;
 mod scripts;
 mod steady_clock;
 mod sweep;
+mod takeover;
 mod targets;
 mod unfinished_restores;
 

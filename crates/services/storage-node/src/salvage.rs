@@ -2,21 +2,16 @@
 //! have cached of lost changes.
 
 use account_store::{read_extras, tables};
-use futures::{StreamExt, TryStreamExt};
-use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::ids::ModSeq;
 use mailstore::mailbox::Mailbox;
 use mailstore::message::{MessageRecord, MessageState};
-use mailstore::numbering::NumberingCommand;
-use mailstore::ports::{AccountExtras, NodeAdmin};
+use mailstore::ports::AccountExtras;
 use mailstore::query::{MailboxRef, MailboxTree};
 use mailstore::{AccountId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
 
 use crate::node::Node;
 
-/// Number of accounts changed concurrently, so that many share one log flush.
-const CONCURRENT_ACCOUNTS: usize = 64;
 /// Size of one read.
 const CHUNK_BYTES: u32 = 1024 * 1024;
 
@@ -111,21 +106,7 @@ impl Node {
     pub async fn renew_uid_validity(&self) -> Result<u64, StoreError> {
         let mut renewed = 0;
         for group in self.groups() {
-            let accounts = self.accounts(group).await?;
-            let renewals = accounts.map_ok(|info| async move {
-                let propose = |command| {
-                    self.store
-                        .propose_for(Subject::Account(info.account.id), None, Command::Account(command))
-                };
-                if self.store.feature_level() >= topology::FeatureLevel::IDENTITIES {
-                    propose(AccountCommand::Numbering(NumberingCommand::SkipAhead)).await?;
-                }
-                propose(AccountCommand::RenewUidValidity).await
-            });
-            let mut renewals = renewals.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed();
-            while renewals.try_next().await?.is_some() {
-                renewed += 1;
-            }
+            renewed += self.renew_group(group, None).await?;
         }
         Ok(renewed)
     }

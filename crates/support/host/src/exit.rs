@@ -43,6 +43,7 @@ impl From<Exit> for ExitCode {
 pub struct Failure {
     exit: Exit,
     lines: Vec<String>,
+    restarts: bool,
 }
 
 impl Failure {
@@ -53,7 +54,24 @@ impl Failure {
 
     /// Creates a failure with one message per problem.
     pub fn of_lines(exit: Exit, lines: Vec<String>) -> Self {
-        Self { exit, lines }
+        Self {
+            exit,
+            lines,
+            restarts: false,
+        }
+    }
+
+    /// Creates the reason for which a server replaces its process with a new one.
+    pub fn restart(line: impl Into<String>) -> Self {
+        Self {
+            restarts: true,
+            ..Self::new(Exit::TemporaryFailure, line)
+        }
+    }
+
+    /// Returns whether it was created by [`restart`](Self::restart).
+    pub fn restarts(&self) -> bool {
+        self.restarts
     }
 
     /// Appends a hint.

@@ -283,13 +283,14 @@ impl Machine {
             fetch_bytes_per_second_max: FETCH_BYTES_PER_SECOND_MAX,
             starts_max: STARTS_MAX,
         };
-        let replicas = Replicas::start(parts, initial_placement).await?;
+        let replicas = start_replicas(parts, initial_placement).await?;
         placement.set(&replicas);
         replicas.resume_backfill(DiskPath::new("blobs")?, &opened);
         let node = self.node(layout, &replicas, &content, events);
         if let Some(options) = self.webhook.clone() {
             node.webhooks().enable(options);
         }
+        Box::pin(node.take_over(&replicas)).await?;
         let services = Services {
             raft: replicas.raft_service(),
             content: Arc::new(StoredContentHandler::new(content.clone())),
@@ -397,6 +398,15 @@ impl Machine {
         };
         Node::new(Mutation::of_node(self.mutation, self.options.node.clone()), parts)
     }
+}
+
+/// A takeover starts them itself.
+async fn start_replicas(parts: ReplicasContext, placement: Placement) -> Result<Replicas, StartError> {
+    let replicas = Replicas::open(parts, placement).await?;
+    if !replicas.is_taking_over() {
+        replicas.start_all().await?;
+    }
+    Ok(replicas)
 }
 
 fn open_log(disk: &Arc<dyn Disk>, options: WalOptions) -> Result<Wal, BootError> {

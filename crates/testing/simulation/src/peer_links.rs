@@ -214,6 +214,20 @@ impl GroupControl for SimPeerLink {
             .await
     }
 
+    async fn prepare_takeover(
+        &self,
+        directory: bytes::Bytes,
+        epoch: u64,
+    ) -> Result<bytes::Bytes, StoreError> {
+        self.answered(self.control().await?.prepare_takeover(directory, epoch).await)
+            .await
+    }
+
+    async fn commit_takeover(&self, number: u64) -> Result<(), StoreError> {
+        self.answered(self.control().await?.commit_takeover(number).await)
+            .await
+    }
+
     async fn add_learner(
         &self,
         group: GroupId,

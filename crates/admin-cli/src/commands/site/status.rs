@@ -41,14 +41,14 @@ pub(super) fn show(
         true => json::write_value(console.output, &value(snapshot))?,
         false => write_tables(snapshot, &at_risk, console)?,
     }
-    standby_site
-        .zip(format_groups(&at_risk))
-        .map_or(Ok(()), |(site, groups)| {
-            Err(CliError::Explained {
-                message: format!("site {site} is not filled, or is behind, in {groups}"),
-                exit: Exit::TemporaryFailure,
-            })
-        })
+    let switching = format_groups(&snapshot.topology.switching_groups());
+    let switching = switching.map(|groups| format!("the switchover of {groups} has not finished"));
+    let behind = standby_site.zip(format_groups(&at_risk));
+    let behind = behind.map(|(site, groups)| format!("site {site} is not filled, or is behind, in {groups}"));
+    let exit = Exit::TemporaryFailure;
+    switching
+        .or(behind)
+        .map_or(Ok(()), |message| Err(CliError::Explained { message, exit }))
 }
 
 fn write_tables(
@@ -61,6 +61,9 @@ fn write_tables(
         .describe_loss()
         .unwrap_or_else(|| "everything that is not in the backup: there is no second site".to_owned());
     writeln!(console.output, "A loss of site {primary} would lose {loss}.\n")?;
+    if let Some(salvage) = diagnosis::describe_salvage(topology) {
+        writeln!(console.output, "{salvage}\n")?;
+    }
     let mut table = TableWriter::begin(console.output, SITE_COLUMNS);
     for site in topology.site_names() {
         let [nodes, responding] = node_counts(snapshot, site).map(|count| count.to_string());
@@ -107,7 +110,7 @@ fn write_tables(
             standby_nodes(snapshot, *id).join(", "),
             standby.as_str().to_owned(),
             point_cell(standby.recovery_point()),
-            count_cell(snapshot.bodies_in_transit(*id)),
+            count_cell(snapshot.bodies_in_transit(*id).or((id.0 == 0).then_some(0))),
             human(snapshot.standby_bytes(*id)),
             snapshot.size_cell(*id),
         ])?;
@@ -138,6 +141,7 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
     json!({
         "primary": topology.sites.primary,
         "standby": topology.sites.standby,
+        "salvage_since": topology.sites.salvage_since.map(time),
         "sites": Vec::from_iter(topology.site_names().into_iter().map(site)),
         "recovery_point": snapshot.recovery_point().map(|point| time(point.time)),
         "recovery_point_age_seconds": snapshot.recovery_point().map(|point| point.age().as_secs_f64()),

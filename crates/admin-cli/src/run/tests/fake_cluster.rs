@@ -213,6 +213,10 @@ impl FakeCluster {
 
 #[async_trait]
 impl ClusterService for FakeCluster {
+    async fn take_over(&self, _: &str) -> Result<(), StoreError> {
+        Err(StoreError::unavailable("this cluster has one site"))
+    }
+
     async fn topology(&self) -> Result<Option<Topology>, StoreError> {
         let known = lock(&self.topology).clone();
         self.step();

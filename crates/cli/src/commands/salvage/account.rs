@@ -12,6 +12,7 @@ use mailstore::import::ImportedMailbox;
 use mailstore::name::MailboxName;
 use mailstore::ports::{AccountExtras, MessageWithContent};
 use mailstore::query::AccountInfo;
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, ModSeq};
 use storage_node::{Node, StoredMailbox};
 
@@ -19,16 +20,26 @@ use storage_node::{Node, StoredMailbox};
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
 
 /// Writes an account to its directory in `root`, and returns that directory. An import finds a directory by address, so
-/// an account that may have lost its address gets another name.
-pub(super) async fn salvage(node: &Node, info: &AccountInfo, root: &Path, mode: Mode) -> (PathBuf, Report) {
+/// an account that may have lost its address gets another name. With a time, it writes only the messages saved since then,
+/// and returns `None` if there are none.
+pub(super) async fn salvage(
+    node: &Node,
+    info: &AccountInfo,
+    root: &Path,
+    (mode, since): (Mode, Option<Timestamp>),
+) -> Option<(PathBuf, Report)> {
     let account = &info.account;
-    let target = |directory: &Path| {
-        FileTarget::new(
-            directory.to_owned(),
-            Layout::NestedMaildir,
-            AccountIdentity::new(account, None),
-        )
-    };
+    let mut stored = node.stored_mailboxes(account.id).await;
+    if let (Ok(stored), Some(since)) = (&mut stored, since) {
+        stored.retain_mut(|stored| {
+            stored.messages.retain(|(record, _)| record.saved >= since);
+            !stored.messages.is_empty()
+        });
+        stored.first()?;
+    }
+    let identity = AccountIdentity::new(account, None).with_supplement(since.is_some());
+    let target =
+        |directory: &Path| FileTarget::new(directory.to_owned(), Layout::NestedMaildir, identity.clone());
     let mut directory = root.join(import::file_name(account.address.as_str()));
     let finding = match account.state {
         AccountState::Removed { .. } => Some(Finding::notice(account.id, "a removed account")),
@@ -43,22 +54,34 @@ pub(super) async fn salvage(node: &Node, info: &AccountInfo, root: &Path, mode: 
     if finding.is_some() {
         directory = root.join(import::file_name(&format!("{}~{}", account.address, account.id)));
     }
-    let mut report = write(node, info, &target(&directory), mode).await;
+    let mut report = Report::default();
+    match stored {
+        Ok(stored) => {
+            report = write(
+                node,
+                (account.id, &stored),
+                &target(&directory),
+                (mode, since.is_none()),
+            )
+            .await
+        }
+        Err(error) => report.record([Finding::failed("mailboxes", &error)]),
+    }
     report.record(finding);
-    (directory, report)
+    Some((directory, report))
 }
 
 /// Writes what can be read of an account, and reports the rest.
-async fn write(node: &Node, info: &AccountInfo, target: &FileTarget, mode: Mode) -> Report {
-    let (account, mut report) = (info.account.id, Report::default());
-    let stored = match node.stored_mailboxes(account).await {
-        Ok(stored) => stored,
-        Err(error) => {
-            report.record([Finding::failed("mailboxes", &error)]);
-            return report;
-        }
+async fn write(
+    node: &Node,
+    (account, stored): (AccountId, &[StoredMailbox]),
+    target: &FileTarget,
+    (mode, has_extras): (Mode, bool),
+) -> Report {
+    let mut report = Report {
+        mailboxes: stored.len(),
+        ..Report::default()
     };
-    report.mailboxes = stored.len();
     let subject = "subscriptions, scripts, rights and annotations";
     let extras = node.stored_extras(account).await;
     let extras = extras
@@ -94,7 +117,7 @@ async fn write(node: &Node, info: &AccountInfo, target: &FileTarget, mode: Mode)
         }
         report += copy.report;
     }
-    if let Some(mut extras) = extras {
+    if let Some(mut extras) = extras.filter(|_| has_extras) {
         report.record(restrict_extras(&found, &mut extras));
         let written = target.extras(extras, mode).await;
         report.record(written.unwrap_or_else(|error| vec![Finding::failed(subject, &error)]));

@@ -102,6 +102,13 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
 
 /// Returns the fix for a node that was declared lost.
 fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
+    let topology = &cluster.state.topology;
+    if topology.sites.salvage_since.is_some() && topology.site_of(lost) == topology.sites.former.as_deref() {
+        return Fix::new(
+            "Keep its data until the last mail of its site has been salvaged.",
+            "facteur site status",
+        );
+    }
     let mut groups = cluster.state.topology.replicas_on(lost);
     // Once another node has the name, the volume is that node's.
     let is_name_free = cluster

@@ -1,6 +1,9 @@
 //! A second site that would not have everything after a disaster, and nodes that are in neither site.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use cluster_state::Standby;
+use topology::Topology;
 
 use crate::fix::{Fix, word};
 use crate::format_groups;
@@ -15,6 +18,15 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let (primary, Some(site)) = (&topology.sites.primary, &topology.sites.standby) else {
         return Vec::new();
     };
+    if state.is_primary_silent() {
+        let advice = "Start its nodes, or repair the link. If it is lost, the command shows what a takeover would lose.";
+        let fix = Fix::new(advice, format!("facteur site takeover {} --dry-run", word(site)));
+        return vec![Problem::new(
+            Check::Site,
+            &format!("site {primary} does not respond"),
+            fix,
+        )];
+    }
     let switching = topology.switching_groups();
     let groups = |is_wanted: fn(Standby) -> bool| {
         let mut groups = state.groups_with_standby(is_wanted);
@@ -52,7 +64,11 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
                       Until then, slots do not move, and no offloaded mail is deleted.";
         (format!("site {site} is {} behind in {groups}", span(point.age())), advice.to_owned())
     });
-    let found = [stalled, behind, unfilled].into_iter().flatten();
+    let small = state.standby_nodes_lacking().map(|(count, wanted)| {
+        let text = format!("site {site} has {count} of the {wanted} storage nodes that a switchover needs");
+        (text, "Add nodes with its `cluster.site`.".to_owned())
+    });
+    let found = [stalled, behind, unfilled, small].into_iter().flatten();
     found
         .map(|(text, advice)| Problem::new(Check::Site, &text, Fix::new(advice, STATUS)))
         .collect()
@@ -75,4 +91,26 @@ pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
         Problem::new(Check::Site, &text, fix)
     });
     problems.collect()
+}
+
+pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
+    let topology = &cluster.state.topology;
+    let unfinished = topology.sites.former.as_ref().zip(describe_salvage(topology));
+    let problem = unfinished.map(|(site, advice)| {
+        let text = format!("the last mail of site {site} has not been salvaged since the takeover");
+        Problem::new(Check::Site, &text, Fix::new(advice, STATUS))
+    });
+    problem.into_iter().collect()
+}
+
+/// Describes what is left to do after a takeover.
+#[must_use]
+pub fn describe_salvage(topology: &Topology) -> Option<String> {
+    let (site, since) = (topology.sites.former.as_ref()?, topology.sites.salvage_since?);
+    let since = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(since.seconds()));
+    Some(format!(
+        "When site {site} is back, run `facteur salvage --since {since} --to DIR` on its stopped nodes, and import the result. Then run \
+         `facteur site finish {}`.",
+        word(site)
+    ))
 }

@@ -154,6 +154,24 @@ impl GroupControl for Replicas {
         self.await_own_standby(id).await
     }
 
+    async fn prepare_takeover(
+        &self,
+        directory: bytes::Bytes,
+        epoch: u64,
+    ) -> Result<bytes::Bytes, StoreError> {
+        self.prepare_order(directory, topology::Epoch(epoch)).await
+    }
+
+    async fn commit_takeover(&self, number: u64) -> Result<(), StoreError> {
+        match self.commit_order(mailstore::Takeover(number)).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(StoreError::unavailable(
+                "this takeover has not been prepared here",
+            )),
+            Err(error) => Err(StoreError::Unavailable(error.to_string().into())),
+        }
+    }
+
     async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {
         Ok(self.inner.settings.own())
     }

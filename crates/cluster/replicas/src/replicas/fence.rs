@@ -29,8 +29,9 @@ const FENCED: StoreError =
 pub enum Contradiction {
     /// A witness knows of this later takeover.
     #[error(
-        "this data directory is superseded: the cluster was recovered without it (takeover {}). \
-         `facteur salvage --to DIR` exports mail that only this node has. To rejoin, start it with an empty data directory, and \
+        "this data directory is superseded: the cluster was recovered or taken over without it (takeover {}). \
+         `facteur salvage --to DIR` exports mail that only this node has; after a takeover, `facteur site status` in the other site \
+         shows the `--since` to add. To rejoin, start it with an empty data directory, and \
          with a node of the recovered cluster in `cluster.seeds`",
         .0.0
     )]
@@ -46,6 +47,9 @@ pub enum Contradiction {
     /// A recovery has begun to change the data directory.
     #[error("a recovery of this node was interrupted; run `facteur recover` again")]
     Recovering,
+    /// The node has committed a takeover, which its next start executes.
+    #[error("restarting to take over from the other site")]
+    TakingOver,
 }
 
 #[derive(Default)]
@@ -218,6 +222,14 @@ impl Replicas {
                 self.compare_histories().await;
                 tokio::time::sleep(POLL_INTERVAL).await;
             };
+            // The witness may be a node of this site, which has executed a takeover before this one.
+            let is_taking_over = match contradiction {
+                Contradiction::Superseded(number) => self.commit_order(number).await.unwrap_or(true),
+                other => other == Contradiction::TakingOver,
+            };
+            if is_taking_over {
+                return Contradiction::TakingOver;
+            }
             let is_provisional = self.inner.fence.state.lock().is_provisional;
             if !is_provisional && let Err(error) = self.record_contradiction(Some(contradiction)).await {
                 tracing::error!(%error, "failed to record that this node is fenced; it may start while no witness is reachable");
@@ -249,7 +261,8 @@ impl Replicas {
         let saved = Saved {
             superseded_by: match contradiction {
                 Some(Contradiction::Superseded(takeover)) => Some(takeover.0),
-                Some(Contradiction::RolledBack | Contradiction::Recovering) | None => None,
+                Some(Contradiction::RolledBack | Contradiction::Recovering | Contradiction::TakingOver)
+                | None => None,
             },
             is_rolled_back: contradiction == Some(Contradiction::RolledBack),
             is_recovering: contradiction == Some(Contradiction::Recovering),

@@ -53,7 +53,7 @@ impl Replicas {
         Ok(gaps)
     }
 
-    async fn recover(
+    pub(super) async fn recover(
         &self,
         replica: (GroupId, ReplicaId),
         policy: GapPolicy,
@@ -169,7 +169,7 @@ impl Replicas {
     }
 
     /// Commits a command as the only voter, and returns the resulting topology.
-    async fn commit_forced(&self, command: &Command) -> Result<Topology, StartError> {
+    pub(super) async fn commit_forced(&self, command: &Command) -> Result<Topology, StartError> {
         let changed = self.change_topology(command).await;
         changed.map_err(failed)?.map_err(StartError::Refused)?;
         let topology = self.read_topology().await.map_err(failed)?;

@@ -220,6 +220,10 @@ impl ClusterAdmin for Reporter {
         Ok(reports)
     }
 
+    async fn take_over(&self, site: String) -> Result<(), StoreError> {
+        self.replicas.order_takeover(&site, self.report().await?).await
+    }
+
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {
         let placement = self.replicas.placement();
         let replica = placement.groups.get(&group).and_then(|group| group.on(node));

@@ -10,11 +10,12 @@ use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
 use mailstore::command::Subject;
 use mailstore::slots::{MoveId, SlotCommand, SlotState, SlotStep};
-use mailstore::{GroupId, StoreError};
+use mailstore::{GroupId, StoreError, Takeover};
 use mailstore_engine::read;
 use mailstore_engine::rows::{MemoryRows, Rows};
 use rpc::{GroupView, SlotMove};
 use tokio::time::Instant;
+use topology::MoveOutcome;
 
 use super::second_site::COPY_TIMEOUT;
 use crate::replicas::{BARRIER_TIMEOUT, Replicas, voters_of};
@@ -241,8 +242,39 @@ impl<L: SlotLedger> SlotMover<L> {
     }
 
     async fn undo(&self, slots: &SlotMove) -> Result<(), StoreError> {
+        let takeover = self.replicas.takeover();
+        if slots.moving.0 < takeover.0 {
+            return self.take_back(slots, takeover).await;
+        }
         self.propose_step(slots, slots.from, SlotStep::Thaw).await?;
         self.propose_step(slots, slots.to, SlotStep::Refuse).await
+    }
+
+    /// Undoes a move from before a takeover, whose groups may have acted on a decision that was lost.
+    async fn take_back(&self, slots: &SlotMove, takeover: Takeover) -> Result<(), StoreError> {
+        let aborted = topology::SlotMove {
+            slots: slots.slots.clone(),
+            from: slots.from,
+            to: slots.to,
+            outcome: MoveOutcome::Aborted,
+        };
+        let renumbered = |moving| SlotMove {
+            moving,
+            ..slots.clone()
+        };
+        for (group, command) in aborted.settling_steps(slots.moving, takeover) {
+            match self
+                .propose_step(&renumbered(command.move_id), group, command.step)
+                .await
+            {
+                Ok(()) | Err(StoreError::Rejected(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        // These are rejected unless the source owns the slots, and the target does not.
+        let back = renumbered(MoveId(takeover.0));
+        self.propose_step(&back, slots.from, SlotStep::Thaw).await?;
+        self.propose_step(&back, slots.to, SlotStep::Refuse).await
     }
 
     /// Deletes the leftover rows in the group that does not own the slots, then closes the move.

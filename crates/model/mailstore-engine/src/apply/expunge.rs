@@ -98,7 +98,7 @@ impl Workspace<'_> {
         if is_full(row.log_rows, row.log_ranges) {
             self.trim_log(id, modseq)?;
         }
-        if !self.mailbox(id)?.mailbox.is_virtual {
+        if !self.mailbox(id)?.mailbox.is_virtual && !self.is_discarding {
             // Not for a virtual mailbox: once the source messages are expunged, their content may be gone too.
             self.keep_records(id, removed, modseq);
         }

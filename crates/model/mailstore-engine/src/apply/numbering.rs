@@ -1,19 +1,27 @@
 //! Skips the identifiers that lost changes may have assigned.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, import, mailbox};
+use std::collections::BTreeSet;
+
+use super::{Abort, expunge, import, mailbox};
 use crate::layout::key;
 use crate::layout::row::Counters;
+use crate::read;
+use mailstore::BlobId;
 use mailstore::account::QuotaLimits;
 use mailstore::error::Rejection;
 use mailstore::ids::{MailboxId, ModSeq, Uid, UidValidity};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
-use mailstore::numbering::{Leap, NumberingCommand};
+use mailstore::numbering::{LOST_NUMBERS, Leap, NumberingCommand};
+use mailstore::time::Timestamp;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &NumberingCommand) -> Result<(), Abort> {
     match command {
         NumberingCommand::SkipAhead => skip_ahead(work),
+        NumberingCommand::Discard { saved_since, blobs } => {
+            discard(work, *saved_since, &blobs.iter().copied().collect())
+        }
         NumberingCommand::RestoreIds {
             next,
             mailboxes,
@@ -37,6 +45,11 @@ fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
     counters.next_mailbox = leap.mailbox_id(MailboxId(counters.next_mailbox)).0;
     counters.uid_validity =
         UidValidity::new(leap.number(counters.uid_validity.get())).unwrap_or(counters.uid_validity);
+    // A session may have logged in with a password that was lost.
+    work.profile.credentials_version = work
+        .profile
+        .credentials_version
+        .saturating_add(LOST_NUMBERS.into());
     // No client has seen it, and the restore must still be able to store its UIDs.
     if is_being_restored(work) {
         return Ok(());
@@ -56,6 +69,25 @@ fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
     Ok(())
 }
 
+fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<BlobId>) -> Result<(), Abort> {
+    work.is_discarding = true;
+    let found = read::messages_where(work.stored(), &|record| {
+        record.saved >= saved_since && blobs.contains(&record.blob)
+    })?;
+    // They may have arrived by a transfer that its source has not settled, which must then arrive again.
+    if !found.is_empty() {
+        work.delete_range(key::all_receipts());
+    }
+    // No session is left that could read these.
+    work.delete_range(key::all_expunged());
+    work.delete_range(key::all_expiries());
+    (work.counters.expunged_records, work.counters.expunged_oldest) = (0, None);
+    for (mailbox, uids) in found {
+        expunge::remove_messages(work, mailbox.id, &uids)?;
+    }
+    Ok(())
+}
+
 fn restore_ids(
     work: &mut Workspace<'_>,
     next: MailboxId,
@@ -66,7 +98,7 @@ fn restore_ids(
     }
     work.entry_limits = Some(QuotaLimits::default());
     work.counters.next_mailbox = work.counters.next_mailbox.max(next.0);
-    let mut ids = std::collections::BTreeSet::new();
+    let mut ids = BTreeSet::new();
     for (id, name) in mailboxes {
         let is_free = *id < next && ids.insert(*id) && work.stored().get(&key::mailbox(*id))?.is_none();
         if is_free && work.name(name)?.mailbox.is_none() {

@@ -53,6 +53,8 @@ pub(super) struct Workspace<'a> {
     pub(super) has_policy: bool,
     /// Whether its policy selects the limits of feature level 11.
     pub(super) has_wide_limits: bool,
+    /// Whether the messages that are removed have no content that a session could still read.
+    pub(super) is_discarding: bool,
     /// Whether the end of a hold on the outgoing queue is recorded.
     pub(super) records_release: bool,
     /// Who caused the entry, if its policy says so.
@@ -151,6 +153,7 @@ impl<'a> Workspace<'a> {
             trigger: None,
             has_policy: false,
             has_wide_limits: false,
+            is_discarding: false,
             records_release: false,
             origin: None,
             drops_keywords: false,

@@ -233,6 +233,10 @@ pub(crate) fn all_outcomes() -> KeyRange {
     of_kind(kind::OUTCOME)
 }
 
+pub(crate) fn all_receipts() -> KeyRange {
+    of_kind(kind::RECEIPT)
+}
+
 /// The outcome of the newest transfer from an account.
 pub(crate) fn receipt(from: AccountId) -> Vec<u8> {
     with_account(kind::RECEIPT, from)

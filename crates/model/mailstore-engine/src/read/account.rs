@@ -195,3 +195,11 @@ pub fn check_append(
     }
     Ok(Ok(()))
 }
+
+/// Returns the time of an account's last entry.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time::Timestamp>, ReadError> {
+    Ok(counters(rows)?.map(|counters| counters.log_time))
+}

@@ -95,6 +95,17 @@ pub fn messages_with(
     rows: &dyn ReadRows,
     blobs: &BTreeSet<BlobId>,
 ) -> Result<Vec<(MailboxName, UidSet)>, ReadError> {
+    let found = messages_where(rows, &|record| blobs.contains(&record.blob))?;
+    Ok(found
+        .into_iter()
+        .map(|(mailbox, uids)| (mailbox.name, uids))
+        .collect())
+}
+
+pub(crate) fn messages_where(
+    rows: &dyn ReadRows,
+    is_wanted: &dyn Fn(&mailstore::message::MessageRecord) -> bool,
+) -> Result<Vec<(Mailbox, UidSet)>, ReadError> {
     let mut found = Vec::new();
     for mailbox in mailboxes(rows)?
         .into_iter()
@@ -102,10 +113,10 @@ pub fn messages_with(
     {
         let mut uids = UidSet::new();
         first_messages(rows, mailbox.id, &mut |record| {
-            uids.extend(blobs.contains(&record.blob).then_some(record.uid));
+            uids.extend(is_wanted(record).then_some(record.uid));
             true
         })?;
-        found.extend((!uids.is_empty()).then_some((mailbox.name, uids)));
+        found.extend((!uids.is_empty()).then_some((mailbox, uids)));
     }
     Ok(found)
 }

@@ -101,6 +101,12 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         }
         AccountCommand::Pack(command) => Kind::AccountPack(command.into()),
         AccountCommand::Numbering(NumberingCommand::SkipAhead) => Kind::AccountSkipAhead(proto::Unit {}),
+        AccountCommand::Numbering(NumberingCommand::Discard { saved_since, blobs }) => {
+            Kind::AccountDiscard(proto::Discard {
+                saved_since: saved_since.0,
+                blobs: blobs.iter().map(|blob| bytes_of(&blob.0)).collect(),
+            })
+        }
         AccountCommand::Numbering(NumberingCommand::RestoreIds {
             next,
             mailboxes,
@@ -126,6 +132,21 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         AccountCommand::Webhook(command) => Kind::AccountWebhook(command.into()),
         AccountCommand::Border(command) => Kind::AccountBorder(command.into()),
         AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),
+    }
+}
+
+impl TryFrom<proto::Discard> for NumberingCommand {
+    type Error = DecodeError;
+
+    fn try_from(wire: proto::Discard) -> Result<Self, DecodeError> {
+        let blobs = wire
+            .blobs
+            .iter()
+            .map(|blob| fixed(blob, "blob").map(crate::BlobId));
+        Ok(Self::Discard {
+            saved_since: Timestamp(wire.saved_since),
+            blobs: blobs.collect::<Result<_, _>>()?,
+        })
     }
 }
 

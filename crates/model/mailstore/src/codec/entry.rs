@@ -229,6 +229,7 @@ impl TryFrom<Kind> for Command {
                 Self::Account(AccountCommand::Numbering(NumberingCommand::SkipAhead))
             }
             Kind::AccountFinishRestoration(finish) => Self::Account(finish.try_into()?),
+            Kind::AccountDiscard(lost) => Self::Account(AccountCommand::Numbering(lost.try_into()?)),
             Kind::AccountRestoreIds(ids) => Self::Account(AccountCommand::Numbering(ids.try_into()?)),
             Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
             Kind::AccountWebhook(command) => Self::Account(AccountCommand::Webhook(command.try_into()?)),

@@ -2,6 +2,7 @@
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::time::Timestamp;
 
 use super::{DecodeError, proto};
 use crate::command::Command;
@@ -19,12 +20,19 @@ pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
     (*sites != Sites::default()).then(|| proto::Sites {
         primary: sites.primary.clone(),
         standby: sites.standby.clone(),
+        former: sites.former.clone(),
+        salvage_since: sites.salvage_since.map(|time| time.0),
     })
 }
 
 impl From<proto::Sites> for Sites {
-    fn from(proto::Sites { primary, standby }: proto::Sites) -> Self {
-        Self { primary, standby }
+    fn from(wire: proto::Sites) -> Self {
+        Self {
+            primary: wire.primary,
+            standby: wire.standby,
+            former: wire.former,
+            salvage_since: wire.salvage_since.map(Timestamp),
+        }
     }
 }
 
@@ -35,6 +43,7 @@ impl From<&SiteChange> for proto::SiteChange {
             SiteChange::Add(site) => Kind::Add(site),
             SiteChange::Remove(site) => Kind::Remove(site),
             SiteChange::SwitchOver(site) => Kind::SwitchOver(site),
+            SiteChange::Finish(site) => Kind::Finish(site),
         };
         Self { kind: Some(kind) }
     }
@@ -50,6 +59,7 @@ impl TryFrom<proto::SiteChange> for Command {
                 Kind::Add(site) => SiteChange::Add(site),
                 Kind::Remove(site) => SiteChange::Remove(site),
                 Kind::SwitchOver(site) => SiteChange::SwitchOver(site),
+                Kind::Finish(site) => SiteChange::Finish(site),
             },
         ))
     }

@@ -145,6 +145,13 @@ fn a_switchover_promotes_the_standby_and_keeps_a_voter_as_the_new_one() {
         Err(Rejection::Busy)
     );
     converge(&mut topology, &NodeLiveness::default());
+    assert!(
+        loads(&topology)[..3]
+            .iter()
+            .all(|(_, standbys)| (3..=5).contains(standbys)),
+        "{:?}",
+        loads(&topology)
+    );
     for (old, new) in before.groups.values().zip(known(&topology).groups.values()) {
         assert!(
             old.standbys

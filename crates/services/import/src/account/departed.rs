@@ -9,7 +9,7 @@ use crate::account::Account;
 use crate::account::matching::digests;
 use crate::error::ImportError;
 
-/// Recoverable deleted messages and all messages that no import stored, indexed by size.
+/// Recoverable deleted messages and all messages that no import stored (for a supplement, those too), indexed by size.
 #[derive(Default)]
 pub(super) struct Candidates(HashMap<usize, Vec<(MailboxId, Uid)>>);
 
@@ -17,6 +17,7 @@ impl Candidates {
     pub(super) async fn list(
         account: &Account,
         mut mailboxes: BTreeSet<MailboxId>,
+        with_imported: bool,
     ) -> Result<Self, StoreError> {
         let mut candidates = Self::default();
         mailboxes.insert(MailboxId::DELETED);
@@ -25,7 +26,10 @@ impl Candidates {
                 Err(StoreError::Rejected(Rejection::NoSuchMailbox)) => continue,
                 contents => contents?,
             };
-            for (uid, held) in contents.into_iter().filter(|(_, held)| !held.is_imported) {
+            for (uid, held) in contents
+                .into_iter()
+                .filter(|(_, held)| with_imported || !held.is_imported)
+            {
                 candidates
                     .0
                     .entry(held.size as usize)

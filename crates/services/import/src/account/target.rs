@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use mailstore::import::tracked::{
@@ -21,9 +22,10 @@ use crate::account::departed::Candidates;
 use crate::account::writer::AccountWriter;
 use crate::error::ImportError;
 use crate::extras::Coverage;
+use crate::identity::AccountIdentity;
 use crate::mover::MoveOptions;
 use crate::report::Finding;
-use crate::source::FoundMailbox;
+use crate::source::{AccountInventory, FoundMailbox, Source};
 use crate::state::State;
 use crate::target::{Mode, Outcome, Target, Writer};
 
@@ -37,6 +39,8 @@ pub struct AccountTarget {
     options: MoveOptions,
     state: State,
     context: OnceCell<Arc<Context>>,
+    /// Known before the context is loaded.
+    is_supplement: AtomicBool,
     /// Opened mailboxes with a special use, which a mailbox that is retired later may still hold.
     special: Mutex<Vec<(ImportOrigin, ImportedMailbox)>>,
 }
@@ -55,6 +59,8 @@ pub(super) struct Context {
     pub(super) state: State,
     pub(super) force: bool,
     pub(super) follow_source: bool,
+    /// Whether the source is this account's own last mail, of which only what it has nowhere is wanted.
+    pub(super) is_supplement: bool,
 }
 
 impl AccountTarget {
@@ -67,6 +73,7 @@ impl AccountTarget {
             options: options.clone(),
             state,
             context: OnceCell::new(),
+            is_supplement: AtomicBool::default(),
             special: Mutex::default(),
         }
     }
@@ -103,6 +110,7 @@ impl AccountTarget {
                 state: self.state.clone(),
                 force: self.options.force,
                 follow_source: self.options.follow_source,
+                is_supplement: self.is_supplement.load(Ordering::Relaxed),
             }))
         };
         self.context.get_or_try_init(load).await
@@ -111,6 +119,26 @@ impl AccountTarget {
 
 #[async_trait]
 impl Target for AccountTarget {
+    async fn adopt(&self, _: &dyn Source, inventory: &AccountInventory) -> Result<bool, ImportError> {
+        let Some((path, owner)) = &inventory.supplement else {
+            return Ok(false);
+        };
+        self.is_supplement.store(true, Ordering::Relaxed);
+        let account = self
+            .account
+            .storage
+            .account_show(&self.account.selector)
+            .await?
+            .account;
+        let conflict = AccountIdentity::new(&account, None).conflict(Some(owner), path);
+        conflict.map_or(Ok(false), |accounts| Err(ImportError::OtherAccount {
+            path: path.clone(),
+            accounts,
+            remedy: "import it under that account's present address. If that account is lost, and this one replaces it, remove the file \
+                     .facteur-export there",
+        }))
+    }
+
     async fn prepare(&self, _: &[FoundMailbox], _: Mode) -> Result<Vec<Finding>, ImportError> {
         if !self.context().await?.has_imported {
             self.state.set_extras_pending(true)?;
@@ -233,7 +261,7 @@ impl Context {
         let real = self.mailboxes.values().filter(|mailbox| !mailbox.is_virtual);
         let ids = real.map(|mailbox| mailbox.id).collect();
         self.candidates
-            .get_or_try_init(|| Candidates::list(&self.account, ids))
+            .get_or_try_init(|| Candidates::list(&self.account, ids, self.is_supplement))
             .await
     }
 

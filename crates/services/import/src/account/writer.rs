@@ -220,7 +220,11 @@ impl AccountWriter {
             return Ok(UidSet::new());
         };
         if self.copies.is_none() {
-            let mut claimed = self.foreign.clone();
+            let mut claimed = if self.context.is_supplement {
+                UidSet::new()
+            } else {
+                self.foreign.clone()
+            };
             claimed.extend(self.uids.values().copied());
             self.copies = Some(Copies::among(self.contents().await?, &claimed));
         }

@@ -95,6 +95,12 @@ impl InventoryBuilder {
         self.inventory.has_exact_subscriptions = self.manifest.is_some();
         // An export already has the names that mailboxes have here.
         self.inventory.naming.shared = self.manifest.as_ref().map(|_| Vec::new());
+        let owner = self
+            .manifest
+            .as_ref()
+            .map(|manifest| &manifest.owner)
+            .filter(|owner| owner.is_supplement);
+        self.inventory.supplement = owner.and_then(|owner| Some((self.root.clone(), owner.id.clone()?)));
         self.check_manifest();
         self.name_mailboxes(subscriptions);
         if self.manifest.is_none() {

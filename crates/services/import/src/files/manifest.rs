@@ -42,6 +42,9 @@ pub(crate) struct Manifest {
 pub(crate) struct OwnerRecord {
     pub(crate) id: Option<String>,
     pub(crate) cluster: Option<String>,
+    /// Whether only the account with this ID may import it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_supplement: bool,
 }
 
 impl From<&AccountIdentity> for OwnerRecord {
@@ -49,6 +52,7 @@ impl From<&AccountIdentity> for OwnerRecord {
         Self {
             id: Some(account.id.to_string()),
             cluster: account.cluster.map(|cluster| cluster.to_string()),
+            is_supplement: account.is_supplement,
         }
     }
 }

@@ -100,7 +100,7 @@ impl ClusterFixture {
     /// Waits until all changes have ended, and Raft and the topology agree.
     pub(crate) async fn at_rest(&self) {
         let mut left = None;
-        for _ in 0..200 {
+        for _ in 0..600 {
             tokio::time::sleep(Duration::from_secs(1)).await;
             left = unfinished(&self.world, &self.topology()).await;
             if left.is_none() {

@@ -1,5 +1,7 @@
 //! A second site: it receives everything, nobody waits for it, and what depends on it stops when the link does.
 
+mod takeover;
+
 use std::time::Duration;
 
 use consensus::NodeId;

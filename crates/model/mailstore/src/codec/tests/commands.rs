@@ -148,6 +148,12 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         Just(AccountCommand::Purge),
         Just(AccountCommand::RenewUidValidity),
         Just(AccountCommand::Numbering(
+            crate::numbering::NumberingCommand::Discard {
+                saved_since: crate::time::Timestamp(7),
+                blobs: vec![crate::BlobId::of(b"lost")]
+            }
+        )),
+        Just(AccountCommand::Numbering(
             crate::numbering::NumberingCommand::SkipAhead
         )),
         Just(AccountCommand::Numbering(

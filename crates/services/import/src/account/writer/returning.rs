@@ -67,7 +67,7 @@ impl AccountWriter {
         added: &mut Added,
     ) -> Result<(), ImportError> {
         let context = &*self.context;
-        if messages.is_empty() || !context.is_in_use() || !context.has_imported {
+        if messages.is_empty() || !(context.is_supplement || (context.is_in_use() && context.has_imported)) {
             return Ok(());
         }
         let returning = &mut self.returning;
@@ -76,6 +76,12 @@ impl AccountWriter {
             .departed
             .among((&context.account, self.id), candidates, messages)
             .await?;
+        if context.is_supplement {
+            messages.retain(|message| message.uid.is_none_or(|uid| !copies.contains(uid)));
+            returning.withheld.extend(copies.iter());
+            added.present.extend(copies.iter());
+            return Ok(());
+        }
         // A forced run puts messages into undelete itself, so a copy there proves nothing.
         let vacancies = returning.vacancies.iter().filter(|_| !context.force);
         let links: UidMap = copies.iter().zip(vacancies).collect();

@@ -1,0 +1,121 @@
+//! The topology with which one site continues after the loss of the other. No group can commit it, so each node is given it directly.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::slots::{MoveId, SlotCommand, SlotStep};
+use mailstore::time::Timestamp;
+use mailstore::{GroupId, Takeover};
+
+use crate::model::{Epoch, Group, NodeState, Topology};
+use crate::moves::{MoveOutcome, SlotMove};
+use crate::sites::Sites;
+
+/// How many node and replica IDs the lost site may have assigned.
+const LOST_NODES: u64 = 1 << 10;
+const LOST_REPLICAS: u64 = 1 << 20;
+/// A message bears the time of its proposal, which may be committed this much later.
+const COMMIT_TIME_MAX: Duration = Duration::from_secs(300);
+
+/// What survives of a cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TakeoverPlan {
+    /// The site that continues.
+    pub site: String,
+    /// Its nodes that respond.
+    pub nodes: BTreeSet<NodeId>,
+    /// The member that becomes the only voter of each mail group, unless a switchover has already moved the group's quorum.
+    pub voters: BTreeMap<GroupId, (ReplicaId, NodeId)>,
+    /// They have everything that was acknowledged before this time. `None` if that is unknown.
+    pub recovery_point: Option<Timestamp>,
+}
+
+impl Topology {
+    /// Returns the topology after a takeover. Group 0 is bootstrapped again, on the oldest node.
+    #[must_use]
+    pub fn taken_over(&self, plan: &TakeoverPlan, number: Takeover) -> Self {
+        let mut after = self.clone();
+        // No name is blocked: an old node must learn the number from its refusal, and the site is expected to return empty.
+        for (_, node) in after.nodes.iter_mut().filter(|(id, _)| !plan.nodes.contains(id)) {
+            node.state = NodeState::Lost;
+        }
+        let founder = ReplicaId(self.next_replica.0 + LOST_REPLICAS);
+        let topology = plan.nodes.first().map(|node| (GroupId(0), (founder, *node)));
+        after.groups.values_mut().for_each(|group| group.standbys.clear());
+        for (id, voter) in plan.voters.clone().into_iter().chain(topology) {
+            after.groups.insert(
+                id,
+                Group {
+                    replicas: [voter].into(),
+                    ..Group::default()
+                },
+            );
+        }
+        // The target may lack the last changes, whereas the source keeps its rows until the standby of group 0 has the decision.
+        for moved in after
+            .moves
+            .values_mut()
+            .filter(|moved| moved.outcome == MoveOutcome::Open)
+        {
+            moved.outcome = MoveOutcome::Aborted;
+        }
+        let mut roles = [&self.sites.primary].into_iter().chain(&self.sites.standby);
+        let since = plan
+            .recovery_point
+            .map_or(Timestamp(0), |point| point.before(COMMIT_TIME_MAX));
+        after.sites = Sites {
+            primary: plan.site.clone(),
+            standby: None,
+            former: roles.find(|site| **site != plan.site).cloned(),
+            salvage_since: Some(since),
+        };
+        after.next_node = NodeId(self.next_node.0 + LOST_NODES);
+        after.next_replica = ReplicaId(founder.0 + 1);
+        (after.takeover, after.epoch, after.is_rolled_back) = (number, Epoch(number.0), false);
+        after
+    }
+}
+
+impl SlotMove {
+    /// Returns the steps that bring both groups to the outcome of a move from before a takeover, wherever each of them has stopped. A
+    /// group rejects those that do not apply to it.
+    #[must_use]
+    pub fn settling_steps(&self, moving: MoveId, takeover: Takeover) -> Vec<(GroupId, SlotCommand)> {
+        // The groups may have acted on a decision that was lost. A later move, which copies nothing, takes the slots back.
+        let (from, to, back) = (self.from, self.to, MoveId(takeover.0));
+        let steps = match self.outcome {
+            MoveOutcome::Open => Vec::new(),
+            MoveOutcome::Done(Epoch(epoch)) => vec![
+                (from, moving, SlotStep::Release { epoch, to }),
+                (to, moving, SlotStep::Own),
+            ],
+            MoveOutcome::Aborted => vec![
+                (to, moving, SlotStep::Refuse),
+                (to, back, SlotStep::Freeze { to: from }),
+                (
+                    to,
+                    back,
+                    SlotStep::Release {
+                        epoch: takeover.0,
+                        to: from,
+                    },
+                ),
+                (from, moving, SlotStep::Thaw),
+                (from, back, SlotStep::Accept { from: to }),
+                (from, back, SlotStep::Own),
+            ],
+        };
+        let command = |(group, move_id, step)| {
+            (
+                group,
+                SlotCommand {
+                    move_id,
+                    slots: self.slots.clone(),
+                    step,
+                },
+            )
+        };
+        steps.into_iter().map(command).collect()
+    }
+}

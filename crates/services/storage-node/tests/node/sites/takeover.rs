@@ -1,0 +1,390 @@
+//! The second site continues alone, wherever each of its groups has stopped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use mailstore::command::MessageCommand;
+use mailstore::ports::{Administration, TransferRequest};
+use mailstore::time::Timestamp;
+use mailstore::transfer::TransferKind;
+use mailstore::{AccountId, GroupId, ModSeq, Takeover, Uid, UidValidity};
+use replicas::{Contradiction, Environment, Reporter};
+use rpc::{ClusterAdmin, GroupControl};
+use simulation::{Cut, Random, SECOND_SITE, SimBucket, World, WorldOptions};
+use tokio::time::{sleep, timeout};
+use topology::{Command, SiteChange, TakeoverPlan, codec};
+
+use super::{SECOND, change, six_machines};
+use crate::cluster_fixture::ClusterFixture;
+use crate::offload::{enable, noise};
+use crate::slots_fixture::{name, until};
+use crate::support::{self, PASSWORD, by_address, everything, inbox, no_flags, uids};
+
+const ACCOUNTS: usize = 4;
+const GROUPS: u32 = 3;
+const MAILBOXES: [&str; 2] = ["INBOX", "Sent"];
+
+impl ClusterFixture {
+    async fn lose_primary_site(&mut self) {
+        for node in 1..=3 {
+            self.world.cut_power(&name(node)).await;
+        }
+        self.world.network.heal();
+        sleep(4 * SECOND).await;
+    }
+
+    async fn order_takeover(&self) -> Result<(), String> {
+        let ordered = Reporter::new(self.replicas(5))
+            .take_over(SECOND_SITE.to_owned())
+            .await;
+        ordered.map_err(|error| error.to_string())
+    }
+
+    /// Restarts the second site, whose nodes each lose power once after this many disk operations.
+    async fn execute_takeover(&mut self, mut crash_after: impl FnMut() -> u64) {
+        for node in 4..=6 {
+            assert_eq!(
+                self.replicas(node).await_contradiction().await,
+                Contradiction::TakingOver
+            );
+            self.world.cut_power(&name(node)).await;
+        }
+        for name in (4..=6).map(name) {
+            self.world.machine(&name).disk.cut_power_after(crash_after());
+            drop(self.world.boot(&name).await);
+            self.world.cut_power(&name).await;
+            self.world.boot(&name).await.expect("the takeover resumes");
+        }
+    }
+
+    fn now(&self) -> Timestamp {
+        self.world.clock().now()
+    }
+}
+
+/// The highest numbers of a mailbox that a client has seen.
+#[derive(Clone, Copy, Debug)]
+struct Seen {
+    validity: UidValidity,
+    next: Option<Uid>,
+    modseq: ModSeq,
+}
+
+/// Accounts whose clients append and move mail, while an administrator moves mail and slots between them.
+struct Disaster {
+    cluster: ClusterFixture,
+    random: Random,
+    accounts: Vec<(String, AccountId)>,
+    /// The messages that were sent, and when each was acknowledged.
+    messages: BTreeMap<Vec<u8>, Option<Timestamp>>,
+    seen: BTreeMap<(usize, &'static str), Seen>,
+}
+
+impl Disaster {
+    async fn new(seed: u64) -> Self {
+        let mut world = World::new(&WorldOptions {
+            seed,
+            has_slot_blocks: true,
+            ..six_machines(GROUPS)
+        });
+        let bucket = SimBucket::new(seed);
+        for name in world.names().to_vec() {
+            let options = &mut world.machine_mut(&name).options;
+            options.node.undelete.retention = Some(Duration::from_hours(24));
+            if seed.is_multiple_of(3) {
+                enable(options, &bucket.seen_by(&name));
+                options.gives_offload_commands = name == "node-1";
+            }
+        }
+        world.boot_all().await.expect("the nodes boot");
+        let mut accounts = Vec::new();
+        for address in (0..ACCOUNTS).map(|number| format!("user-{number}@example.org")) {
+            let id = world.add_account(&address, PASSWORD).await.expect("an account");
+            accounts.push((address, id));
+        }
+        let mut cluster = ClusterFixture {
+            world,
+            written: Vec::new(),
+        };
+        cluster.add_second_site().await;
+        Self {
+            cluster,
+            random: Random::new(seed),
+            accounts,
+            messages: BTreeMap::new(),
+            seen: BTreeMap::new(),
+        }
+    }
+
+    /// Takes a random step, which may fail.
+    async fn step(&mut self) -> Option<()> {
+        let [own, other] =
+            [(); 2].map(|()| usize::try_from(self.random.below(ACCOUNTS as u64)).expect("small"));
+        let (world, (address, id)) = (&self.cluster.world, self.accounts[own].clone());
+        let mut session = world.session(&address, PASSWORD).await.ok()?;
+        match self.random.below(10) {
+            0 => {
+                let to = GroupId(1 + u32::try_from(self.random.below(GROUPS.into())).expect("small"));
+                let slots = [id.slot()].into_iter().collect();
+                drop(
+                    self.cluster
+                        .submit(&Command::BeginSlotMove { slots, to }, false)
+                        .await,
+                );
+            }
+            1 if own != other => {
+                let to = by_address(&self.accounts[other].0);
+                let request = TransferRequest {
+                    kind: TransferKind::Move,
+                    mailbox: inbox(),
+                    first: Uid::MIN,
+                    last: Uid::MAX,
+                    to,
+                    target: inbox(),
+                };
+                world
+                    .router()
+                    .transfer_begin(&by_address(&address), request)
+                    .await
+                    .ok()?;
+            }
+            2 => {
+                let found = everything(&session, "INBOX").await;
+                let uids = uids(&[found.changed.first()?.uid.get()]);
+                session
+                    .change(MessageCommand::Move {
+                        mailbox: found.mailbox.id,
+                        uids,
+                        target: support::name("Sent"),
+                    })
+                    .await
+                    .ok()?;
+            }
+            kind => {
+                let message = noise(self.messages.len() as u64, if kind < 6 { 70_000 } else { 100 });
+                self.messages.insert(message.clone(), None);
+                session.append(&inbox(), &message, no_flags()).await.ok()?;
+                self.messages.insert(message, Some(self.cluster.now()));
+            }
+        }
+        for mailbox in MAILBOXES {
+            let found = everything(&session, mailbox).await.mailbox;
+            self.seen.insert(
+                (own, mailbox),
+                Seen {
+                    validity: found.uid_validity,
+                    next: found.uid_next,
+                    modseq: found.highest_modseq,
+                },
+            );
+        }
+        Some(())
+    }
+
+    /// Works while the nodes of the second site lose the link, or only their bodies, each at its own moment.
+    async fn run_into_it(&mut self) {
+        let steps = 20 + self.random.below(30);
+        let faults = [4, 5, 6].map(|node| (name(node), steps - self.random.below(12), self.random.below(3)));
+        for step in 0..steps {
+            let network = &self.cluster.world.network;
+            for (node, _, kind) in faults.iter().filter(|(_, at, _)| *at == step) {
+                network.withhold_content(node);
+                for primary in (1..=3).map(name).filter(|_| *kind > 0) {
+                    network.cut_with(&primary, node, Cut::Silent);
+                    network.cut_with(node, &primary, Cut::Silent);
+                }
+            }
+            drop(timeout(5 * SECOND, self.step()).await);
+            sleep(Duration::from_millis(self.random.below(300))).await;
+        }
+        self.cluster.lose_primary_site().await;
+    }
+
+    /// Returns all messages, each of which must be readable, and checks that no number is used again.
+    async fn read_everything(&self) -> BTreeSet<Vec<u8>> {
+        let mut bodies = BTreeSet::new();
+        for (number, (address, _)) in self.accounts.iter().enumerate() {
+            let login = async || self.cluster.world.session(address, PASSWORD).await.ok();
+            let mut session = until("a login", login).await;
+            for mailbox in MAILBOXES {
+                let found = everything(&session, mailbox).await;
+                for state in &found.changed {
+                    let body = session.content(found.mailbox.id, state.uid).await;
+                    bodies.insert(body.expect("a listed message has its body").expect("it exists"));
+                }
+                let Some(seen) = self.seen.get(&(number, mailbox)) else {
+                    continue;
+                };
+                let now = &found.mailbox;
+                assert!(
+                    now.uid_validity > seen.validity
+                        && now.uid_next >= seen.next
+                        && now.highest_modseq > seen.modseq,
+                    "{now:?} after {seen:?}"
+                );
+            }
+            session
+                .append(&inbox(), b"Subject: after\r\n\r\n", no_flags())
+                .await
+                .expect("the account has one owner");
+        }
+        bodies
+    }
+}
+
+/// Returns how many acknowledged messages were lost, all of them after the recovery point.
+async fn check_disaster(seed: u64) -> usize {
+    let mut disaster = Disaster::new(seed).await;
+    disaster.run_into_it().await;
+    let Disaster { cluster, random, .. } = &mut disaster;
+    let points = (4..=6).flat_map(|node| cluster.replicas(node).recovery_points());
+    let point = points
+        .map(|point| point.expect("filled").time)
+        .min()
+        .expect("a standby");
+    assert_eq!(cluster.order_takeover().await, Ok(()));
+    cluster.execute_takeover(|| random.below(120)).await;
+    cluster.at_rest().await;
+    let mut found = disaster.read_everything().await;
+    // A move whose barrier has timed out keeps its originals as deleted mail.
+    for (address, _) in &disaster.accounts {
+        let router = disaster.cluster.world.router();
+        router
+            .deleted_restore(&by_address(address), &Default::default())
+            .await
+            .expect("restored");
+    }
+    disaster.seen.clear();
+    found.extend(disaster.read_everything().await);
+    let acknowledged = disaster
+        .messages
+        .iter()
+        .filter_map(|(message, at)| Some((message, (*at)?)));
+    let lost = Vec::from_iter(
+        acknowledged
+            .filter(|(message, _)| !found.contains(*message))
+            .map(|(_, at)| at),
+    );
+    assert!(
+        lost.iter().all(|at| *at >= point),
+        "seed {seed}: lost {lost:?}, before {point:?}"
+    );
+    lost.len()
+}
+
+/// `TAKEOVER_SEEDS=FIRST..END` runs a campaign.
+#[test]
+fn a_takeover_keeps_everything_before_the_recovery_point_and_reuses_no_number() {
+    let seeds = std::env::var("TAKEOVER_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
+    let (first, end) = seeds.split_once("..").expect("a range");
+    let seeds = first.parse().expect("a number")..end.parse().expect("a number");
+    let check = |seed: u64| {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build();
+        let run = move || {
+            runtime
+                .expect("a runtime")
+                .block_on(Box::pin(check_disaster(seed)))
+        };
+        std::thread::Builder::new()
+            .name(format!("seed {seed}"))
+            .spawn(run)
+            .expect("a thread")
+            .join()
+    };
+    let outcomes = Vec::from_iter(seeds.map(|seed| (seed, check(seed).ok())));
+    let failed = Vec::from_iter(
+        outcomes
+            .iter()
+            .filter(|(_, lost)| lost.is_none())
+            .map(|(seed, _)| seed),
+    );
+    assert!(failed.is_empty(), "seeds {failed:?}");
+    assert!(
+        outcomes.iter().any(|(_, lost)| *lost > Some(0)),
+        "no disaster has lost anything"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_takeover_is_refused_while_the_other_site_answers_or_a_group_has_no_standby() {
+    let mut fixture = ClusterFixture::with_two_sites().await;
+    let assert_refused = async |fixture: &ClusterFixture, cause: &str| {
+        let refusal = fixture.order_takeover().await.expect_err(cause);
+        assert!(refusal.contains(cause), "{refusal}");
+        assert_eq!(fixture.replicas(5).contradiction(), None);
+    };
+    assert_refused(&fixture, "node-1 still answers").await;
+    for primary in (1..=3).map(name) {
+        fixture.world.network.cut("node-5", &primary);
+    }
+    sleep(10 * SECOND).await;
+    assert_refused(&fixture, "has heard from it").await;
+    fixture.lose_primary_site().await;
+    fixture.world.cut_power("node-4").await;
+    assert_refused(&fixture, "has no filled standby of group").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_takeover_completes_a_switchover_at_any_stage() {
+    for millis in [0, 700, 1500, 2500, 4000] {
+        let mut fixture = ClusterFixture::with_two_sites().await;
+        assert_eq!(
+            fixture
+                .submit(&change(SiteChange::SwitchOver, SECOND_SITE), false)
+                .await,
+            Ok(())
+        );
+        sleep(Duration::from_millis(millis)).await;
+        fixture.lose_primary_site().await;
+        if fixture.topology().sites.primary == SECOND_SITE && fixture.topology().switching_groups().is_empty()
+        {
+            continue;
+        }
+        assert_eq!(fixture.order_takeover().await, Ok(()), "after {millis} ms");
+        fixture.execute_takeover(|| u64::MAX).await;
+        fixture.at_rest().await;
+        fixture.assert_nothing_lost().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_missed_the_commit_takes_over_when_it_meets_the_number() {
+    let mut fixture = ClusterFixture::with_two_sites().await;
+    fixture.lose_primary_site().await;
+    let (known, number) = (fixture.topology(), Takeover(fixture.now().seconds()));
+    let standbys = known
+        .groups
+        .iter()
+        .skip(1)
+        .flat_map(|(id, group)| group.standbys.clone().into_iter().map(|standby| (*id, standby)));
+    let plan = TakeoverPlan {
+        site: SECOND_SITE.to_owned(),
+        nodes: known.nodes_in(SECOND_SITE).collect(),
+        voters: standbys.collect(),
+        recovery_point: None,
+    };
+    let order = codec::encode_topology(&known.taken_over(&plan, number));
+    for replicas in (4..=6).map(|node| fixture.replicas(node)) {
+        let stale = replicas.prepare_takeover(order.clone(), known.epoch.0 - 1).await;
+        assert_eq!(stale.map(codec::decode_topology), Ok(Ok((*known).clone())));
+        assert!(replicas.commit_takeover(number.0).await.is_err());
+        assert_eq!(
+            replicas.prepare_takeover(order.clone(), known.epoch.0).await,
+            Ok(Default::default())
+        );
+    }
+    // A prepared takeover changes nothing, and outlasts a restart.
+    fixture.world.cut_power("node-6").await;
+    fixture.world.boot("node-6").await.expect("the node boots");
+    assert_eq!(fixture.replicas(6).takeover(), Takeover(0));
+    sleep(2 * SECOND).await;
+    let rival = fixture.order_takeover().await.expect_err("refused");
+    assert!(rival.contains("has just begun"), "{rival}");
+    (4..=6).for_each(|node| fixture.replicas(node).fence(Contradiction::Superseded(number)));
+    fixture.execute_takeover(|| u64::MAX).await;
+    fixture.at_rest().await;
+    fixture.assert_nothing_lost().await;
+}
