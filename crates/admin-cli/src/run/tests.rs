@@ -322,8 +322,8 @@ async fn destructive_commands_confirm_consistently() {
     let program = Program::command();
     let commands = program.get_subcommands().flat_map(clap::Command::get_subcommands);
     let asks = |command: &&clap::Command| command.get_arguments().any(|argument| argument.get_id() == "yes");
-    // `offload resume --force` needs a bucket, which the system tests have.
-    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 1);
+    // `offload resume --force` needs a bucket, and four commands need a second site. The system tests have both.
+    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 5);
     for (command, word, unasked) in CONFIRMING_COMMANDS {
         assert_eq!(exit_code(command, &[word]).await, None, "{command}");
         assert_eq!(

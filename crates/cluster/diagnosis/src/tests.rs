@@ -471,13 +471,13 @@ fn site_without_the_space_is_not_added() {
 }
 
 #[test]
-fn commands_name_the_namespace_of_each_site_and_guess_no_pod() {
+fn commands_name_the_namespace_of_each_site_and_the_pod_of_any_address() {
     for (address, command) in [
         (
             "mail-storage-3.mail-nodes.lyon.svc:7700",
             "kubectl -n lyon describe pod mail-storage-3",
         ),
-        ("192.0.2.7:7700", "systemctl restart facteur"),
+        ("192.0.2.7:7700", "kubectl -n paris describe pod mail-storage-3"),
     ] {
         let diagnosis = after(|state, processes| {
             state.topology.nodes.get_mut(&NodeId(3)).expect("a node").address = address.to_owned();

@@ -139,6 +139,17 @@ impl Diagnosis {
         reports.find(|process| process.name == *name && process.has_role("storage"))
     }
 
+    /// The chart numbers its storage pods like their nodes.
+    fn pod_like_others(&self, node: NodeId) -> Option<String> {
+        let mut storage = self
+            .processes
+            .iter()
+            .filter(|process| process.has_role("storage"));
+        let other = storage.find_map(|process| process.pod.as_deref())?;
+        let set = other.rsplit_once('-').map_or(other, |(set, _)| set);
+        Some(format!("{set}-{}", self.state.name(node).strip_prefix("node-")?))
+    }
+
     /// Returns a storage node as the subject of a fix, even if it is down.
     pub(crate) fn node_process(&self, node: NodeId) -> Process {
         if let Some(report) = self.report_of(node) {
@@ -158,7 +169,11 @@ impl Diagnosis {
         };
         Process {
             name: self.state.name(node),
-            pod: labels.first().filter(is_pod).map(|pod| (*pod).to_owned()),
+            pod: labels
+                .first()
+                .filter(is_pod)
+                .map(|pod| (*pod).to_owned())
+                .or_else(|| self.pod_like_others(node)),
             namespace: match labels[..] {
                 [_, _, namespace, "svc", ..] => Some(namespace.to_owned()),
                 _ => None,

@@ -152,7 +152,7 @@ async fn leader_that_hears_no_acknowledgement_is_replaced() {
     let leader = cluster.leader().await;
     cluster.node(leader).set("a", "k", "1").await.expect("committed");
     cluster.network.deafen(leader);
-    let since = Instant::now();
+    let since = tokio::time::Instant::now();
     let unacknowledged = cluster.node(leader).set("a", "k", "lost").await;
     assert!(unacknowledged.is_err());
     let stalled = timeout(HALF_A_MINUTE, stall(&cluster, leader, since)).await;

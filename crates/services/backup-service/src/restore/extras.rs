@@ -1,6 +1,6 @@
 //! Restores an account's data other than messages. A rejected part is reported and does not stop the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::tables;
 use mailstore::address::Address;
@@ -21,6 +21,7 @@ use super::lease::LEASE_KEY;
 use super::parts::{LAST_LOGIN, Part, parts_of};
 use super::target::Target;
 use super::{Restorer, Saved};
+use crate::show::own_mailboxes;
 
 /// Rejections which mean that an earlier attempt already made the change.
 const ALREADY_APPLIED: [Rejection; 3] = [
@@ -48,8 +49,16 @@ impl Restorer {
             self.add_part(target, "state of vacation and duplicate", part)
                 .await?;
         }
+        // These were restored with their subscriptions.
+        let mailboxes = own_mailboxes(rows)?.into_iter();
+        let mailboxes = BTreeSet::from_iter(mailboxes.map(|(mailbox, _)| mailbox.name));
+        let is_restored = |command: &Command| match command {
+            Command::Mailbox(MailboxCommand::Subscribe { name, .. }) => mailboxes.contains(name),
+            _ => false,
+        };
         for (what, part) in parts_of(rows, target.id, is_copy, &Counterparts::new())? {
-            if !matches!(part, Part::Initial(_)) {
+            let is_present = matches!(&part, Part::Commands(commands) if commands.iter().all(is_restored));
+            if !is_present && !matches!(part, Part::Initial(_)) {
                 self.add_part(target, &what, part).await?;
             }
         }

@@ -10,7 +10,7 @@ use mailstore::transfer::TransferKind;
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, GroupId, Uid};
 use simulation::{Cut, SECOND_SITE, World, WorldOptions};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use topology::{Command, DEFAULT_SITE, NodeState, SiteChange};
 
 use crate::cluster_fixture::ClusterFixture;
@@ -86,7 +86,10 @@ impl ClusterFixture {
         let session = async || self.world.session(DEMO, PASSWORD).await.ok();
         let (mut session, mut longest) = (until("a login succeeds", session).await, Duration::ZERO);
         for _ in 0..count {
-            let (data, began) = (noise(self.written.len() as u64, 70_000), Instant::now());
+            let (data, began) = (
+                noise(self.written.len() as u64, 70_000),
+                tokio::time::Instant::now(),
+            );
             session
                 .append(&inbox(), &data, no_flags())
                 .await
@@ -216,7 +219,7 @@ async fn a_revocation_waits_for_the_standby_but_not_for_one_that_is_behind() {
     let (router, account) = (fixture.world.router(), by_address(DEMO));
     let time_to_suspend = async || {
         router.account_suspend(&account, false).await.expect("resumed");
-        let began = Instant::now();
+        let began = tokio::time::Instant::now();
         router.account_suspend(&account, true).await.expect("suspended");
         began.elapsed()
     };
