@@ -116,7 +116,9 @@ fn every_documented_metric_is_exported() {
     cluster_tests::wait::until("a scan for old mail", || scan().then_some(()));
     let processes = cluster.proxies.iter().chain(&cluster.nodes);
     let all: BTreeSet<String> = processes.flat_map(served).collect();
-    let missing: Vec<_> = documented().difference(&all).cloned().collect();
+    let mut missing: Vec<_> = documented().difference(&all).cloned().collect();
+    // Only a cluster with a second site has these; its tests check them.
+    missing.retain(|name| !name.starts_with("facteur_site_"));
     assert!(missing.is_empty(), "not exported: {missing:?}");
 }
 
