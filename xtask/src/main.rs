@@ -50,13 +50,15 @@ const USAGE: &str = "usage: cargo xtask <task>
                     run seeded cluster simulations: --seeds N, --from N, --jobs N, --trace; --single: one node;
                     --replicas: move replicas between nodes; --slots: also move slots between groups;
                     --operators: also add, drain, decommission and replace nodes; --offload: with a faulty bucket;
-                    --queues: with a team address and a faulty webhook receiver;
+                    --queues: with a team address and a faulty webhook receiver; --jmap: with JMAP clients;
                     --script NAME: scripted faults instead of random ones; --mutation NAME: inject a defect
   outage            fill a cluster with 100,000 messages per node (--messages N), kill all nodes, and report the
                     time until it serves again
   figures [names..] measure resource use and client latency of three storage nodes: idle, kill, transfer, append;
                     the speed of import, backup and restore: import, accounts, backup; memory after a power cut: recovery;
                     the CPU time of OTLP export: telemetry; latency beside many searches: fairness
+  figures jmap [options..]
+                    measure JMAP on a large account: --messages N
   figures webhooks|portal [options..]
                     measure the delay and cost of webhooks, or a domain's page among few and many accounts
   figures capacity [options..]

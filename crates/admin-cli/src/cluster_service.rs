@@ -10,7 +10,7 @@ use mailstore::ports::backup::Backups;
 use mailstore::{GroupId, StoreError};
 use rpc::{
     ClusterAdmin, ClusterAdminClient, Dialer, DirectoryClient, NodeReport, ProcessChecks,
-    ProcessChecksClient, ProcessReport, Submission,
+    ProcessChecksClient, ProcessReport, Submission, TakeoverRequest,
 };
 use topology::{Command, CommandApplied, Rejection, Topology, codec};
 
@@ -73,7 +73,7 @@ pub trait ClusterService: Send + Sync {
     /// # Errors
     ///
     /// Fails if that is refused, or no node confirms it.
-    async fn take_over(&self, site: &str) -> Result<(), StoreError>;
+    async fn take_over(&self, request: TakeoverRequest) -> Result<(), StoreError>;
 }
 
 /// The services that commands run against.
@@ -138,7 +138,7 @@ impl ClusterService for RemoteCluster {
         self.admin.transfer_leader(group, node).await
     }
 
-    async fn take_over(&self, site: &str) -> Result<(), StoreError> {
-        self.admin.take_over(site.to_owned()).await
+    async fn take_over(&self, request: TakeoverRequest) -> Result<(), StoreError> {
+        self.admin.take_over(request).await
     }
 }

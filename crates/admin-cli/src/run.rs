@@ -114,7 +114,7 @@ async fn dispatch(
         AdminCommand::Node(family) => node::run(&family.command, format, cluster, console).await?,
         AdminCommand::Group(family) => group::run(&family.command, format, services, console).await?,
         AdminCommand::Layout(family) => layout::run(&family.command, format, cluster, console).await?,
-        AdminCommand::Site(family) => site::run(&family.command, format, cluster, console).await?,
+        AdminCommand::Site(family) => site::run(&family.command, format, services, console).await?,
         AdminCommand::Doctor(arguments) => doctor::run(arguments, cluster, console).await?,
         AdminCommand::Status(_) => status::run(format, services, console).await?,
     }

@@ -6,6 +6,7 @@ pub(crate) mod admin;
 pub mod autoconfig;
 pub mod backup;
 pub mod destination;
+pub mod jmap;
 pub(crate) mod line_protocol;
 pub(crate) mod lmtp;
 pub mod logins;
@@ -48,6 +49,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     problems.extend(webhook::problems(settings));
     problems.extend(passthrough::problems(settings));
     problems.extend(autoconfig::problems(settings));
+    problems.extend(jmap::problem(settings));
     problems.extend(destination::problems(settings));
     problems.extend(accounts::problems(settings));
     if let Err(error) = accounts::name_style(settings) {

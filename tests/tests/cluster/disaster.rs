@@ -304,3 +304,28 @@ fn node_stopped_right_after_start_is_salvaged() {
     let salvaged = server.admin_ok(&["salvage", "--to", &scratch.join("mail").to_string_lossy()]);
     assert!(salvaged.contains("alice@example.org: 1 message in"), "{salvaged}");
 }
+
+#[test]
+fn salvage_writes_queued_mail_and_does_not_call_itself_complete() {
+    let (scratch, smarthost) = (Scratch::new(), cluster_tests::ports::free_address());
+    let options =
+        cluster_tests::ServerOptions::default().set("submission", "smarthost", &format!("\"{smarthost}\""));
+    let mut server = cluster_tests::Server::start_with(options.set("submission", "tls", "\"none\""));
+    let (user, message) = (
+        server.access().user.clone(),
+        mail::incompressible_message("Queued", 100_000),
+    );
+    server.admin_ok(&["forward", "set", &user, "ada@example.net"]);
+    let replies = cluster_tests::lmtp::deliver(server.access().lmtp, &[user], &message).expect("a reply");
+    assert!(replies[0].starts_with("250"), "{replies:?}");
+    server.stop();
+
+    let salvaged = server.administer(&["salvage", "--to", &scratch.join("mail").to_string_lossy()], "");
+    assert!(
+        salvaged.status.code() == Some(65) && salvaged.to_string().contains("ada@example.net"),
+        "{salvaged}"
+    );
+    let mut files = std::fs::read_dir(scratch.join("mail/.queued")).expect("the directory");
+    let file = files.next().expect("a file").expect("readable").path();
+    assert!(std::fs::read(file).expect("read").ends_with(&message));
+}

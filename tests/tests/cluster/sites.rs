@@ -1,5 +1,7 @@
 //! A second site, from the operator's commands to the clients' sessions.
 
+mod lost_standby;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -53,6 +55,17 @@ fn a_switchover_under_load_keeps_all_sessions() {
         node.admin_ok(&["site", "status"])
             .starts_with("A loss of site main would lose the changes of at most")
     );
+    for name in [
+        "facteur_site_groups_unfilled",
+        "facteur_site_recovery_point_age_seconds",
+    ] {
+        wait::until(name, || {
+            cluster
+                .nodes
+                .iter()
+                .find_map(|node| cluster_tests::watch::metric(node, name))
+        });
+    }
     load.wait_for_rounds(10);
 
     node.admin_ok(&["site", "switchover", SECOND_SITE, "--yes", "--no-wait"]);

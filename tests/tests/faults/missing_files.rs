@@ -210,5 +210,7 @@ fn log_without_its_end_continues_only_under_a_new_uidvalidity() {
     site.server.try_restart().expect_err("nothing has changed");
     site.server.admin_ok(&["recover", "--confirm", "node-1"]);
     site.server.restart();
-    site.assert_whole("after the recovery");
+    let found = Imap::login(site.server.access()).dump("INBOX");
+    assert!(found.iter().map(|message| &message.body).eq(site.inbox.values()));
+    assert!(found.iter().all(|message| !site.inbox.contains_key(&message.uid)));
 }

@@ -204,7 +204,12 @@ mod tests {
                         | (_, "account-store")
                         | (
                             "storage-node",
-                            "authentication" | "backup-service" | "delivery" | "offload" | "search"
+                            "authentication"
+                                | "backup-service"
+                                | "delivery"
+                                | "emails"
+                                | "offload"
+                                | "search"
                         )
                 );
                 assert!(below.layer < row.layer || beside, "{} → {used}", row.name);

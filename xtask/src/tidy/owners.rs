@@ -8,6 +8,7 @@ use crate::repo::Repo;
 const OWNERS: &[(&[&str], &[&str])] = &[
     (&["nom"], &["imap-wire", "lmtp-wire", "pop3-wire"]),
     (&["mail-parser"], &["mail-message"]),
+    (&["mail-builder"], &["jmap"]),
     (&["regex", "regex-automata"], &["sieve"]),
     (&["sled", "fjall"], &["kv"]),
     (&["tantivy"], &["fts"]),

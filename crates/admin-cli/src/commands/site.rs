@@ -12,7 +12,7 @@ use super::layout::WaitArguments;
 use super::node::POLL_INTERVAL;
 use super::quorum::{self, ForceArguments};
 use crate::arguments::consent::{Answer, ConsentArguments};
-use crate::cluster_service::ClusterService;
+use crate::cluster_service::{ClusterService, Services};
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::progress::{Part, Progress};
@@ -41,19 +41,14 @@ pub enum SiteCommand {
         wait: WaitArguments,
     },
     /// Serve from this site after the other is lost; the changes since the recovery point are lost until they are salvaged
-    Takeover {
-        #[command(flatten)]
-        site: SiteArgument,
-        /// Show what would be lost, and change nothing
-        #[arg(long)]
-        dry_run: bool,
-        #[command(flatten)]
-        consent: ConsentArguments,
-    },
+    Takeover(takeover::TakeoverArguments),
     /// After a takeover, declare that the last mail of this lost site has been salvaged, or is given up
     Finish {
         #[command(flatten)]
         site: SiteArgument,
+        /// Also give up the accounts of the groups that cannot be restored from the backup
+        #[arg(long)]
+        give_up_groups: bool,
         #[command(flatten)]
         consent: ConsentArguments,
     },
@@ -77,25 +72,15 @@ pub struct SiteArgument {
 pub(crate) async fn run(
     command: &SiteCommand,
     format: Format,
-    service: &dyn ClusterService,
+    services: Services<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let service = services.cluster;
     let snapshot = ClusterSnapshot::take(service).await?;
     let (change, wait) = match command {
         SiteCommand::Status => return status::show(&snapshot, format, console),
-        SiteCommand::Takeover {
-            site,
-            dry_run,
-            consent,
-        } => {
-            return takeover::run(
-                (&site.name, (!dry_run).then_some(consent)),
-                &snapshot,
-                format,
-                service,
-                console,
-            )
-            .await;
+        SiteCommand::Takeover(arguments) => {
+            return takeover::run(arguments, &snapshot, format, services, console).await;
         }
         SiteCommand::Finish { site, .. } => (SiteChange::Finish(site.name.clone()), false),
         SiteCommand::Add { site, wait } => (SiteChange::Add(site.name.clone()), !wait.no_wait),
@@ -162,6 +147,7 @@ fn obtain_consent(
         }
         SiteCommand::Finish {
             site: SiteArgument { name },
+            give_up_groups,
             consent,
         } => {
             if snapshot.topology.sites.former.as_ref() != Some(name) {
@@ -169,15 +155,26 @@ fn obtain_consent(
                     "no takeover has replaced a site of this name; see `facteur site status`",
                 ));
             }
-            let what = format!(
+            let mut what = format!(
                 "Mail that only site {name} has may no longer be salvageable, because its offloaded part may be deleted."
             );
+            let lost = Vec::from_iter(snapshot.topology.sites.reconciliation.lost.iter().copied());
+            if let Some(groups) = cluster_state::format_groups(&lost) {
+                if !give_up_groups {
+                    return Err(CliError::InvalidState(
+                        "a group is still being restored; wait for `facteur site status` to succeed, or add --give-up-groups if its backup is lost",
+                    ));
+                }
+                what += &format!(
+                    "\nThe restore of {groups} has not finished. If there is no backup to read, those accounts are given up, and their mail bounces."
+                );
+            }
             consent.obtain(console.prompt, &what, Answer::Given(name))
         }
         SiteCommand::Status
         | SiteCommand::Add { .. }
         | SiteCommand::Switchover { .. }
-        | SiteCommand::Takeover { .. } => Ok(()),
+        | SiteCommand::Takeover(_) => Ok(()),
     }
 }
 

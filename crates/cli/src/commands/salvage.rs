@@ -1,6 +1,7 @@
 //! `facteur salvage`: writes the accounts of a stopped storage node to Maildirs.
 
 mod account;
+mod queue;
 mod summary;
 
 use std::fs;
@@ -88,6 +89,7 @@ fn check_destination(destination: &Path) -> Result<(), Failure> {
         let is_known = is_account
             || is_incomplete
             || path.ends_with(SCRATCH)
+            || path.ends_with(queue::DIRECTORY)
             || path.ends_with("lost+found")
             || is_empty();
         if path.is_symlink() || !is_known {
@@ -166,11 +168,14 @@ async fn write_group(
     };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
-        let Some((directory, mut report)) =
-            Box::pin(account::salvage(node, &info, to, (mode, salvage.since))).await
-        else {
-            continue;
-        };
+        let queued = Box::pin(queue::salvage(node, info.account.id, salvage)).await;
+        let (directory, mut report) =
+            match Box::pin(account::salvage(node, &info, to, (mode, salvage.since))).await {
+                Some(written) => written,
+                None if queued.is_empty() => continue,
+                None => (salvage.to.join(queue::DIRECTORY), import::Report::default()),
+            };
+        report.record(queued);
         report.record(gap.map(|gap| import::Finding::failed("some changes may be missing", gap)));
         summary.add_account(&info.account.address, &directory, &report);
     }

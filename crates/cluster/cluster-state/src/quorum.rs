@@ -7,6 +7,7 @@ use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::slots::SlotSet;
 use topology::{Command, Group, MoveOutcome, NodeState, SlotMove};
 
+use self::Counting::UpToDate;
 use crate::plans::ReplicaChange;
 use crate::refusal::{Refusal, format_groups};
 use crate::state::ClusterState;
@@ -47,17 +48,16 @@ impl ClusterState {
         let check = |disruption: Disruption<'_>| {
             counting.map_or(Ok(()), |counting| self.check_quorum(disruption, counting))
         };
-        let strictest = Counting::UpToDate;
         match *command {
             Command::SetNodeState(node, NodeState::Drained) => check(Disruption::Drain(node)),
             Command::SetNodeState(node, state) if self.state_of(node).is_none_or(|is| is == state) => Ok(()),
             Command::SetNodeState(node, NodeState::Lost) => check(Disruption::Replace(node)),
             // No operator has looked, so it cannot be forced.
-            Command::ReplaceDisk(node) => self.check_replacement(node, counting.unwrap_or(strictest)),
-            Command::SetNodeState(node, NodeState::Leaving) => match self.others_usable(node) {
-                0 => Err(Refusal::LastNode),
-                _ => check(Disruption::Decommission(node)),
-            },
+            Command::ReplaceDisk(node) => self.check_replacement(node, counting.unwrap_or(UpToDate)),
+            Command::SetNodeState(node, NodeState::Leaving) if self.others_usable(node) == 0 => {
+                Err(Refusal::LastNode)
+            }
+            Command::SetNodeState(node, NodeState::Leaving) => check(Disruption::Decommission(node)),
             Command::ForgetNode(node) => self.check_voteless(node).and(self.check_leaving(node)),
             Command::CreateGroup { on, .. } if self.is_usable(on) && !self.is_reachable(on) => {
                 Err(Refusal::Silent { node: self.name(on) })
@@ -108,6 +108,7 @@ impl ClusterState {
             | Command::MarkRolledBack
             | Command::TakeOver(_)
             | Command::ChangeStandbys(..)
+            | Command::Reconcile(..)
             | Command::IssueApiToken(..)
             | Command::AddApiToken(_)
             | Command::RevokeApiToken(_)

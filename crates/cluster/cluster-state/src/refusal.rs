@@ -136,13 +136,15 @@ pub enum Refusal {
     },
     /// A takeover would lose whole groups.
     #[error(
-        "site {site} has no filled standby of {groups} on a node that responds; nothing was changed. See `facteur site status`"
+        "site {site} has no filled standby of {groups} on a node that responds; nothing was changed. {remedy}"
     )]
     NoSurvivor {
         /// The site that was to take over.
         site: String,
         /// The groups.
         groups: String,
+        /// What the operator can do, as sentences.
+        remedy: &'static str,
     },
     /// The removal of a site could erase the only copy of a body.
     #[error(

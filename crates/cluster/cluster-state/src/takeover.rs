@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
-use rpc::ReplicaReport;
-use topology::{Group, TakeoverPlan};
+use rpc::{ReplicaReport, TakeoverRequest};
+use topology::{Group, NodeState, TakeoverPlan};
 
 use crate::refusal::{Refusal, format_groups};
 use crate::state::ClusterState;
@@ -18,37 +18,16 @@ impl ClusterState {
     /// Plans the takeover by a site.
     ///
     /// # Errors
-    /// If it is not one of two sites, the other still answers, or it lacks a group.
-    pub fn plan_takeover(&self, site: &str) -> Result<TakeoverPlan, Refusal> {
-        let topology = &self.topology;
+    /// If it is not one of two sites, the other still answers, or it lacks a group that is not to be restored.
+    pub fn plan_takeover(&self, request: &TakeoverRequest) -> Result<TakeoverPlan, Refusal> {
+        let (topology, site) = (&self.topology, request.site.as_str());
         // The primary site takes over only to complete a switchover.
         if !topology.sites.is_standby(site)
             && (topology.sites.primary != site || topology.switching_groups().is_empty())
         {
             return Err(self.no_such_site(site));
         }
-        let answering = topology
-            .nodes
-            .keys()
-            .copied()
-            .filter(|node| self.is_reachable(*node));
-        let (mut nodes, others): (BTreeSet<NodeId>, _) =
-            answering.partition(|node| topology.site_of(*node) == Some(site));
-        if let Some(node) = others.iter().find(|node| {
-            topology
-                .site_of(**node)
-                .is_some_and(|site| topology.sites.contains(site))
-        }) {
-            return Err(Refusal::SiteAnswers {
-                sign: format!("{} still answers", self.name(*node)),
-            });
-        }
-        nodes.retain(|node| {
-            topology
-                .nodes
-                .get(node)
-                .is_some_and(|node| node.state != topology::NodeState::Lost)
-        });
+        let nodes = self.survivors(site)?;
         let (mut voters, mut lacking, mut points) = (BTreeMap::new(), Vec::new(), Vec::new());
         for (id, group) in topology
             .groups
@@ -76,16 +55,56 @@ impl ClusterState {
             );
             voters.extend((id.0 != 0).then_some((*id, (report.replica, node))));
         }
-        let site = site.to_owned();
-        match format_groups(&lacking) {
-            Some(groups) => Err(Refusal::NoSurvivor { site, groups }),
-            None => Ok(TakeoverPlan {
-                site,
-                nodes,
-                voters,
-                recovery_point: points.into_iter().min().flatten(),
-            }),
+        self.check_restorable(request, &lacking)?;
+        Ok(TakeoverPlan {
+            site: site.to_owned(),
+            nodes,
+            voters,
+            recovery_point: points.into_iter().min().flatten(),
+            lost: lacking.into_iter().collect(),
+            revoked_tokens: request.revoked_tokens.clone(),
+        })
+    }
+
+    /// Returns the members of a site that respond, unless one of the other site does.
+    fn survivors(&self, site: &str) -> Result<BTreeSet<NodeId>, Refusal> {
+        let topology = &self.topology;
+        let answering = topology.nodes.iter().filter(|(id, _)| self.is_reachable(**id));
+        let (own, others): (Vec<_>, Vec<_>) = answering.partition(|(_, node)| node.site == site);
+        if let Some((_, node)) = others
+            .iter()
+            .find(|(_, node)| topology.sites.contains(&node.site))
+        {
+            return Err(Refusal::SiteAnswers {
+                sign: format!("{} still answers", node.name),
+            });
         }
+        let members = own.into_iter().filter(|(_, node)| node.state != NodeState::Lost);
+        Ok(members.map(|(id, _)| *id).collect())
+    }
+
+    /// The backup has no topology, and its states of the two groups of a slot move may not fit the surviving decision.
+    fn check_restorable(&self, request: &TakeoverRequest, lacking: &[GroupId]) -> Result<(), Refusal> {
+        let Some(groups) = format_groups(lacking) else {
+            return Ok(());
+        };
+        let moving = self
+            .topology
+            .moves
+            .values()
+            .flat_map(|moved| [moved.from, moved.to]);
+        let remedy = match moving.chain([GroupId(0)]).any(|group| lacking.contains(&group)) {
+            true => "Start its nodes. If they are lost, only a restore into a new cluster is left",
+            false if request.uses_backup => return Ok(()),
+            false => {
+                "Start its nodes. If they are lost, add --from-backup, which restores those accounts while the others are served"
+            }
+        };
+        Err(Refusal::NoSurvivor {
+            site: request.site.clone(),
+            groups,
+            remedy,
+        })
     }
 
     /// Returns the most advanced member on these nodes that has been filled.

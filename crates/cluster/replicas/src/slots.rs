@@ -42,7 +42,7 @@ pub(crate) struct SlotMoveCache {
 
 impl SlotMoveCache {
     /// Returns a copy id that is unique within the term. A restarted process leads in a later term.
-    fn new_copy(&self, term: u64) -> u64 {
+    pub(crate) fn new_copy(&self, term: u64) -> u64 {
         (term << u32::BITS) | u64::from(self.copies.fetch_add(1, Ordering::Relaxed))
     }
 

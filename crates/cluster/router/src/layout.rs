@@ -21,6 +21,8 @@ pub struct Layout {
     resumes_logins: bool,
     /// Whether one of the nodes that the cluster was bootstrapped with has never joined it.
     awaits_initial_node: bool,
+    /// The groups that may lack address records since a takeover.
+    incomplete: BTreeSet<GroupId>,
     /// The nodes outside the primary site that have no voter, and so serve nobody.
     reserves: BTreeSet<String>,
 }
@@ -69,6 +71,7 @@ impl Layout {
             accepts_packed: false,
             resumes_logins: false,
             awaits_initial_node: false,
+            incomplete: BTreeSet::new(),
             reserves: BTreeSet::new(),
         })
     }
@@ -84,6 +87,7 @@ impl Layout {
             accepts_packed: false,
             resumes_logins: false,
             awaits_initial_node: false,
+            incomplete: BTreeSet::new(),
             reserves: BTreeSet::new(),
         }
     }
@@ -116,6 +120,7 @@ impl Layout {
             accepts_packed: topology.feature_level >= FeatureLevel::BORDERS,
             resumes_logins: topology.feature_level >= FeatureLevel::IDENTITIES,
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
+            incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,
             redirects: BTreeMap::new(),
         }
     }
@@ -145,6 +150,11 @@ impl Layout {
 
     pub(crate) fn resumes_logins(&self) -> bool {
         self.resumes_logins
+    }
+
+    /// Returns whether an account may have an address of this slot without its record.
+    pub(crate) fn may_lack_records(&self, slot: Slot) -> bool {
+        self.incomplete.contains(&self.slots.group_of(slot))
     }
 
     /// See [`Topology::awaited_nodes`].

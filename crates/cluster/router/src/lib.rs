@@ -16,6 +16,7 @@ mod backups;
 mod delivery;
 mod destination;
 mod durations;
+mod emails;
 mod hedge;
 mod layout;
 mod leader_check;

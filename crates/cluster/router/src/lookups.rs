@@ -19,7 +19,7 @@ impl Router {
     /// Reads an address record from its group.
     ///
     /// # Errors
-    /// If that group is unavailable.
+    /// If that group is unavailable, or lacks the record while a takeover is being reconciled.
     pub async fn address_record(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
         self.address_record_within(&mut self.attempts(), address).await
     }
@@ -30,7 +30,19 @@ impl Router {
         address: &Address,
     ) -> Result<Option<AddressRecord>, StoreError> {
         let read = |node: Arc<dyn StorageNode>| async move { node.address_record(address).await };
-        self.at_leader_within(attempts, address.slot(), read).await
+        let was_in_doubt = self.may_lack_records(address.slot());
+        let record = self.at_leader_within(attempts, address.slot(), read).await?;
+        // The record of a source key, which has no domain, stays reserved.
+        let is_settled =
+            |record: &AddressRecord| record.state != AddressState::Reserved || address.domain().is_none();
+        match record.as_ref().is_some_and(is_settled)
+            || !(was_in_doubt || self.may_lack_records(address.slot()))
+        {
+            true => Ok(record),
+            false => Err(StoreError::unavailable(
+                "the addresses are being checked after a takeover",
+            )),
+        }
     }
 
     /// Returns the address record for a user name, trying each of its [`Address::candidates`]. Aliases do not match.

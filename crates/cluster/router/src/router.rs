@@ -379,6 +379,10 @@ impl Router {
         self.routes().layout.awaits_initial_node()
     }
 
+    pub(crate) fn may_lack_records(&self, slot: mailstore::Slot) -> bool {
+        self.routes().layout.may_lack_records(slot)
+    }
+
     /// Returns the mail groups.
     #[must_use]
     pub fn groups(&self) -> Vec<GroupId> {

@@ -1727,6 +1727,19 @@ pub struct ListBackupsResponse {
     #[prost(message, repeated, tag = "3")]
     pub others: ::prost::alloc::vec::Vec<SavedCluster>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSavedAccountsRequest {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSavedAccountsResponse {
+    #[prost(string, repeated, tag = "1")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absent if the backup has no state of the group.
+    #[prost(uint64, optional, tag = "2")]
+    pub as_of: ::core::option::Option<u64>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SavedCluster {
     #[prost(string, tag = "1")]
@@ -1949,6 +1962,11 @@ pub mod backup {
         super::ListBackupsRequest,
         super::ListBackupsResponse,
     > = Method::new("/facteur.admin.v1.Backup/ListBackups");
+    /// Lists the accounts of a group in its newest state.
+    pub const LIST_SAVED_ACCOUNTS: Method<
+        super::ListSavedAccountsRequest,
+        super::ListSavedAccountsResponse,
+    > = Method::new("/facteur.admin.v1.Backup/ListSavedAccounts");
     pub const SHOW_BACKUP: Method<super::ShowBackupRequest, super::SavedAccount> = Method::new(
         "/facteur.admin.v1.Backup/ShowBackup",
     );

@@ -1871,6 +1871,12 @@ pub struct TakeOverRequest {
     /// The site that continues.
     #[prost(string, tag = "1")]
     pub site: ::prost::alloc::string::String,
+    /// Whether groups without a filled standby are restored from the backup. Otherwise they prevent the takeover.
+    #[prost(bool, tag = "2")]
+    pub from_backup: bool,
+    /// The names of API tokens to revoke.
+    #[prost(string, repeated, tag = "3")]
+    pub revoked_tokens: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeOverResponse {}
@@ -2045,6 +2051,412 @@ pub mod directory {
         super::WatchDirectoryRequest,
         crate::call::Streamed<super::WatchDirectoryResponse>,
     > = Method::new("/facteur.node.v1.Directory/Watch");
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotEmailsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(message, optional, tag = "2")]
+    pub selection: ::core::option::Option<EmailSelection>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailSelection {
+    #[prost(bool, tag = "1")]
+    pub has_mailboxes: bool,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub emails: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub threads: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "4")]
+    pub has_summaries: bool,
+    #[prost(bool, tag = "5")]
+    pub has_part_sizes: bool,
+    #[prost(bool, tag = "6")]
+    pub includes_removed: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmailSnapshot {
+    #[prost(message, optional, tag = "1")]
+    pub states: ::core::option::Option<EmailStates>,
+    #[prost(uint64, tag = "2")]
+    pub modseq: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub mailboxes: ::prost::alloc::vec::Vec<CountedMailbox>,
+    #[prost(message, repeated, tag = "4")]
+    pub emails: ::prost::alloc::vec::Vec<Email>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailStates {
+    #[prost(uint64, tag = "1")]
+    pub mailbox: u64,
+    #[prost(uint64, tag = "2")]
+    pub thread: u64,
+    #[prost(uint64, tag = "3")]
+    pub email: u64,
+    #[prost(uint64, tag = "4")]
+    pub delivery: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountedMailbox {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "3")]
+    pub parent: ::core::option::Option<u32>,
+    #[prost(uint32, tag = "4")]
+    pub special_use: u32,
+    #[prost(bool, tag = "5")]
+    pub is_subscribed: bool,
+    #[prost(uint32, tag = "6")]
+    pub sort_order: u32,
+    #[prost(uint32, tag = "7")]
+    pub emails: u32,
+    #[prost(uint32, tag = "8")]
+    pub unread_emails: u32,
+    #[prost(uint32, tag = "9")]
+    pub threads: u32,
+    #[prost(uint32, tag = "10")]
+    pub unread_threads: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Email {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub thread: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub has_attachment: bool,
+    #[prost(uint32, tag = "4")]
+    pub size: u32,
+    #[prost(int64, tag = "5")]
+    pub received: i64,
+    #[prost(message, repeated, tag = "6")]
+    pub copies: ::prost::alloc::vec::Vec<EmailCopy>,
+    #[prost(bytes = "bytes", tag = "7")]
+    pub summary: ::prost::bytes::Bytes,
+    #[prost(uint32, repeated, tag = "8")]
+    pub part_sizes: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailCopy {
+    #[prost(uint32, tag = "1")]
+    pub mailbox: u32,
+    #[prost(uint32, tag = "2")]
+    pub uid: u32,
+    #[prost(string, repeated, tag = "3")]
+    pub keywords: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectChangesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    /// 0: mailboxes, 1: threads, 2: Emails.
+    #[prost(uint32, tag = "2")]
+    pub object_type: u32,
+    #[prost(uint64, tag = "3")]
+    pub since: u64,
+    #[prost(uint64, tag = "4")]
+    pub objects_max: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectChangesResponse {
+    /// Absent if the log does not have the state.
+    #[prost(message, optional, tag = "1")]
+    pub changes: ::core::option::Option<ObjectChanges>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObjectChanges {
+    #[prost(uint64, tag = "1")]
+    pub state: u64,
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub created: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub updated: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    pub destroyed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "6")]
+    pub has_only_counts: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryEmailsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<EmailQuery>,
+    #[prost(message, optional, tag = "3")]
+    pub window: ::core::option::Option<EmailWindow>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmailQuery {
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<EmailFilter>,
+    #[prost(message, repeated, tag = "2")]
+    pub sort: ::prost::alloc::vec::Vec<EmailComparator>,
+    #[prost(bool, tag = "3")]
+    pub collapses_threads: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmailFilter {
+    #[prost(oneof = "email_filter::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    pub kind: ::core::option::Option<email_filter::Kind>,
+}
+/// Nested message and enum types in `EmailFilter`.
+pub mod email_filter {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        All(super::EmailFilters),
+        #[prost(message, tag = "2")]
+        Any(super::EmailFilters),
+        #[prost(message, tag = "3")]
+        None(super::EmailFilters),
+        #[prost(uint32, tag = "4")]
+        InMailbox(u32),
+        #[prost(message, tag = "5")]
+        InOtherMailbox(super::MailboxIds),
+        #[prost(int64, tag = "6")]
+        ReceivedBefore(i64),
+        #[prost(uint64, tag = "7")]
+        SmallerThan(u64),
+        #[prost(message, tag = "8")]
+        Keyword(super::KeywordTest),
+        #[prost(bool, tag = "9")]
+        HasAttachment(bool),
+        /// A facteur.mailstore.v1.SearchProgram, of which only the key counts.
+        #[prost(bytes, tag = "10")]
+        EncodedSearch(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmailFilters {
+    #[prost(message, repeated, tag = "1")]
+    pub operands: ::prost::alloc::vec::Vec<EmailFilter>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MailboxIds {
+    #[prost(uint32, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeywordTest {
+    #[prost(string, tag = "1")]
+    pub keyword: ::prost::alloc::string::String,
+    /// 0: the Email, 1: any of its thread, 2: all of its thread.
+    #[prost(uint32, tag = "2")]
+    pub scope: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailComparator {
+    #[prost(bool, tag = "3")]
+    pub is_descending: bool,
+    #[prost(oneof = "email_comparator::Property", tags = "1, 2")]
+    pub property: ::core::option::Option<email_comparator::Property>,
+}
+/// Nested message and enum types in `EmailComparator`.
+pub mod email_comparator {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Property {
+        /// 0: arrival, 1: size, 2: Date, 3: From, 4: To, 5: Subject.
+        #[prost(uint32, tag = "1")]
+        Field(u32),
+        #[prost(message, tag = "2")]
+        Keyword(super::KeywordTest),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailWindow {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub anchor: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(int64, tag = "2")]
+    pub position: i64,
+    #[prost(uint64, optional, tag = "3")]
+    pub limit: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailPage {
+    #[prost(uint64, tag = "1")]
+    pub state: u64,
+    #[prost(uint64, tag = "2")]
+    pub total: u64,
+    /// Absent if the list lacks the anchor.
+    #[prost(uint64, optional, tag = "3")]
+    pub position: ::core::option::Option<u64>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryChangesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<EmailQuery>,
+    #[prost(uint64, tag = "3")]
+    pub since: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryChangesResponse {
+    /// Absent if the log does not have the state.
+    #[prost(message, optional, tag = "1")]
+    pub changes: ::core::option::Option<QueryChanges>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryChanges {
+    #[prost(uint64, tag = "1")]
+    pub state: u64,
+    #[prost(uint64, tag = "2")]
+    pub total: u64,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(message, repeated, tag = "4")]
+    pub added: ::prost::alloc::vec::Vec<AddedEmail>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddedEmail {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub id: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmitIfRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub encoded_command: ::prost::bytes::Bytes,
+    /// The modification sequence that the account must have.
+    #[prost(uint64, tag = "4")]
+    pub modseq: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailProfile {
+    #[prost(string, repeated, tag = "1")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "2")]
+    pub vacation: ::core::option::Option<EmailVacation>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub upload_key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailVacation {
+    #[prost(string, optional, tag = "1")]
+    pub subject: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
+    /// Milliseconds since 1970.
+    #[prost(uint64, optional, tag = "3")]
+    pub start: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "4")]
+    pub end: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadUploadRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_upload: ::prost::bytes::Bytes,
+    #[prost(uint32, tag = "3")]
+    pub offset: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetEmailVacationRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    /// Absent to remove it.
+    #[prost(message, optional, tag = "3")]
+    pub vacation: ::core::option::Option<EmailVacation>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetEmailVacationResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MaySendAsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MaySendAsResponse {
+    #[prost(bool, tag = "1")]
+    pub is_allowed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SendEmailRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "3")]
+    pub submission: ::core::option::Option<EmailSubmission>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailSubmission {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub encoded_content: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub sender: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub authors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "4")]
+    pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SendEmailResponse {
+    /// Absent if the message is queued. 0: no smarthost, 1: switched off, 2: the sender, 3: an author, 4: the budget, 5: too many recipients.
+    #[prost(uint32, optional, tag = "1")]
+    pub refusal: ::core::option::Option<u32>,
+}
+/// An account's mail as JMAP sees it, from feature level 12 on. A streamed response is the named message, encoded and sent in chunks.
+/// The IDs of Emails and threads have 12 bytes. Times of arrival are seconds since 1970.
+pub mod emails {
+    use crate::call::Method;
+    /// EmailSnapshot.
+    pub const SNAPSHOT: Method<
+        super::SnapshotEmailsRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Emails/Snapshot");
+    /// ObjectChangesResponse.
+    pub const OBJECT_CHANGES: Method<
+        super::ObjectChangesRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Emails/ObjectChanges");
+    /// EmailPage.
+    pub const QUERY_EMAILS: Method<
+        super::QueryEmailsRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Emails/QueryEmails");
+    /// QueryChangesResponse.
+    pub const QUERY_CHANGES: Method<
+        super::QueryChangesRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Emails/QueryChanges");
+    pub const SUBMIT_IF: Method<super::SubmitIfRequest, super::EncodedResponse> = Method::new(
+        "/facteur.node.v1.Emails/SubmitIf",
+    );
+    pub const PROFILE: Method<super::CallerRequest, super::EmailProfile> = Method::new(
+        "/facteur.node.v1.Emails/Profile",
+    );
+    /// The bytes themselves.
+    pub const READ_UPLOAD: Method<
+        super::ReadUploadRequest,
+        crate::call::Streamed<super::EncodedResponse>,
+    > = Method::new("/facteur.node.v1.Emails/ReadUpload");
+    pub const SET_VACATION: Method<
+        super::SetEmailVacationRequest,
+        super::SetEmailVacationResponse,
+    > = Method::new("/facteur.node.v1.Emails/SetVacation");
+    pub const MAY_SEND_AS: Method<super::MaySendAsRequest, super::MaySendAsResponse> = Method::new(
+        "/facteur.node.v1.Emails/MaySendAs",
+    );
+    pub const SEND_EMAIL: Method<super::SendEmailRequest, super::SendEmailResponse> = Method::new(
+        "/facteur.node.v1.Emails/SendEmail",
+    );
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddressRequest {

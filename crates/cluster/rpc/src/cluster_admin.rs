@@ -18,6 +18,17 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a report. One for 1,024 groups on 100 nodes is about 500 KiB.
 const REPORT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// An operator's order to take over.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct TakeoverRequest {
+    /// The site that continues.
+    pub site: String,
+    /// Whether groups without a filled standby are restored from the backup. Otherwise they prevent the takeover.
+    pub uses_backup: bool,
+    /// The names of API tokens to revoke.
+    pub revoked_tokens: Vec<String>,
+}
+
 /// The state of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NodeReport {
@@ -100,7 +111,7 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     /// # Errors
     ///
     /// [`StoreError::Unavailable`] with the reason for a refusal, and [`StoreError::OutcomeUnknown`] if no node has confirmed it.
-    async fn take_over(&self, site: String) -> Result<(), StoreError>;
+    async fn take_over(&self, request: TakeoverRequest) -> Result<(), StoreError>;
 }
 
 impl Services {
@@ -134,11 +145,12 @@ calls! {
         = cluster_admin::REPORT(ReportClusterRequest {}) for Admin via channel;
     fn transfer_leader(group: GroupId, node: NodeId) -> ()
         = cluster_admin::TRANSFER_LEADER(TransferGroupLeaderRequest { group, node }) for AuditedAdmin via channel;
-    fn take_over(site: String) -> ()
-        = cluster_admin::TAKE_OVER(TakeOverRequest { site }) for AuditedAdmin via channel;
+    fn take_over(request: TakeoverRequest) -> ()
+        = cluster_admin::TAKE_OVER(request) for AuditedAdmin via channel;
 }
 
 messages! {
+    TakeoverRequest => TakeOverRequest { site, uses_backup => from_backup, revoked_tokens };
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
@@ -230,10 +242,20 @@ mod tests {
         ]
     }
 
+    fn takeover() -> TakeoverRequest {
+        TakeoverRequest {
+            site: "south".to_owned(),
+            uses_backup: true,
+            revoked_tokens: vec!["portal".to_owned()],
+        }
+    }
+
     #[async_trait]
     impl ClusterAdmin for FakeAdmin {
-        async fn take_over(&self, site: String) -> Result<(), StoreError> {
-            (site == "south").then_some(()).ok_or(StoreError::OutcomeUnknown)
+        async fn take_over(&self, request: TakeoverRequest) -> Result<(), StoreError> {
+            (request == takeover())
+                .then_some(())
+                .ok_or(StoreError::OutcomeUnknown)
         }
 
         async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
@@ -259,7 +281,7 @@ mod tests {
         let calls = async {
             assert_eq!(client.report().await, Ok(reports()));
             assert_eq!(client.transfer_leader(GroupId(3), NodeId(4)).await, Ok(()));
-            assert_eq!(client.take_over("south".to_owned()).await, Ok(()));
+            assert_eq!(client.take_over(takeover()).await, Ok(()));
             let refused = client.transfer_leader(GroupId(3), NodeId(5)).await;
             assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
         };

@@ -40,7 +40,7 @@ pub use admin::{AdminClient, serve_admin, serve_backups, serve_exports, serve_im
 pub use backup_health::BackupHealth;
 pub use call::PerActor;
 pub use clocks::Clocks;
-pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport};
+pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport, TakeoverRequest};
 pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, Replication};
 pub use control::{
     CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,

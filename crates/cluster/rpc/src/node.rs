@@ -4,6 +4,7 @@ mod admin;
 mod changes;
 mod chunks;
 mod delivery;
+mod emails;
 mod login;
 mod mail;
 mod restore;
@@ -43,6 +44,7 @@ pub fn serve_node(services: &mut Services, node: Arc<dyn StorageNode>) {
     mail::serve(services, Arc::clone(&node) as _);
     changes::serve(services, Arc::clone(&node) as _);
     scripts::serve(services, &node);
+    emails::routes(services, Arc::clone(&node) as _);
     subscriptions::serve(services, Arc::clone(&node));
     upload::serve(services, Arc::clone(&node));
     login::serve(services, Arc::clone(&node));

@@ -17,7 +17,7 @@ use crate::text::markup::strip_markup;
 
 /// A raw header field.
 #[derive(Debug, Clone, Copy)]
-pub struct HeaderField<'a>(Field<'a>);
+pub struct HeaderField<'a>(pub(crate) Field<'a>);
 
 /// A mailbox in an address field. The domain is empty if parsing failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl<'a> HeaderField<'a> {
     }
 }
 
-fn decoded_parameter(parameter: &Parameter) -> (String, String) {
+pub(crate) fn decoded_parameter(parameter: &Parameter) -> (String, String) {
     match parameter.name.strip_suffix(b"*") {
         Some(name) => {
             let (charset, octets) = parameter.decoded();

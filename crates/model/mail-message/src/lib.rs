@@ -16,6 +16,7 @@
 
 #![deny(missing_docs)]
 
+pub mod email;
 pub mod entity;
 mod error;
 mod header;

@@ -12,6 +12,7 @@ pub use layout::FORMAT_VERSION;
 pub use parts::{PartRef, Parts};
 pub(crate) use parts::{node_names, subtree_ends};
 pub use section::Section;
+pub(crate) use structure::Values;
 pub use structure::decoded_structure;
 pub use view::{SortKeys, SummaryRef, ThreadKeys};
 

@@ -15,6 +15,7 @@ mod append;
 mod border;
 mod copy_move;
 mod domain;
+mod email_index;
 mod eviction;
 mod expunge;
 mod forwarding;
@@ -251,6 +252,16 @@ fn run_with_policy(
     command: &Command,
     policy: Option<&EntryPolicy>,
 ) -> Result<Reply, Abort> {
+    let expected = policy.and_then(|policy| policy.expected_modseq);
+    if expected.is_some_and(|expected| expected != work.counters.modseq) {
+        return Err(Rejection::DecisionConflict.into());
+    }
+    // An annotation of the account raises no modification sequence by itself, so two such entries would both pass.
+    if expected.is_some()
+        && matches!(command, Command::Mailbox(mailstore::command::MailboxCommand::Annotate(annotate)) if annotate.mailbox.is_none())
+    {
+        work.next_modseq()?;
+    }
     work.has_policy = policy.is_some();
     work.has_wide_limits = policy.is_some_and(|policy| policy.has_wide_limits);
     work.records_release = policy.is_some_and(|policy| policy.records_release);

@@ -45,6 +45,10 @@
 //! | forwarding | the forward and vacation reply, or a team's targets | administration |
 //! | webhook queue | the counters of the queued events | every entry that queues one |
 //! | webhook event, *number* | an event that the receiver has not acknowledged | its change, acknowledgements |
+//! | email index | the counters of the index for JMAP | the leader, before it answers a JMAP call |
+//! | indexed emails, *byte* | the threads and digests of the Emails whose IDs begin with that byte | the same |
+//! | indexed mailboxes | their digests | the same |
+//! | email changes, *number* | the changes of one update of that index | the same |
 //! | body keys | the keys that encrypt message bodies | the first message after the newest key has aged |
 //! | pack counters | the newest pack number, and a version of the live packs | pack commands |
 //! | pack, *id* | the state and contents of a pack of offloaded bodies | pack commands |
@@ -62,6 +66,7 @@ pub(crate) mod aliases;
 pub(crate) mod block;
 pub(crate) mod body_keys;
 pub(crate) mod domain;
+pub(crate) mod email_index;
 pub(crate) mod expunge_log;
 pub(crate) mod fixed;
 pub(crate) mod hot;

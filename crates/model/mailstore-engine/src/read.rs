@@ -8,6 +8,7 @@ mod annotation;
 mod blobs;
 mod changes;
 mod domain;
+mod email_index;
 mod expiry;
 mod forwarding;
 mod imapsieve_event;
@@ -30,12 +31,13 @@ mod webhook;
 pub(crate) use account::aliases;
 pub use account::{
     account, account_info, address_record, applied_index, body_keys, changed_at, check_append, is_active,
-    next_mailbox_id, quota, quota_warning,
+    needs_renumbering, next_mailbox_id, quota, quota_warning,
 };
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
 pub use domain::{domain, domain_links, domain_members, named_domains};
+pub use email_index::{each_change_row, email_index, expunged_copy, indexed_emails, indexed_mailboxes};
 pub use expiry::expired_mailboxes;
 pub(crate) use expiry::{first_messages, saved_before};
 pub use forwarding::{forwarding, team_targets};
@@ -61,7 +63,7 @@ pub use rights::{
 };
 pub use script::{active_script, is_tracked, script, scripts, tracking_records};
 pub use slots::{arrival, check_slot, exists, slot_state, slot_states};
-pub use transfer::{has_transfers, next_transfer, transfer_state};
+pub use transfer::{has_transfers, next_transfer, transfer_state, transfers};
 pub use undelete::{deleted, deleted_maintenance_status};
 pub(crate) use undelete::{deleted_mailbox_rows, origins};
 pub use urlauth::{access_key_of, urlauth_target};

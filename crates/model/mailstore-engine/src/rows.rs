@@ -20,6 +20,15 @@ pub fn text_in_key(key: &[u8]) -> Option<usize> {
     crate::layout::key::text_in(key)
 }
 
+/// Removes the packs from a copy of an account whose bodies are all on the nodes again.
+///
+/// # Errors
+/// If the engine fails.
+pub fn forget_packs(rows: &mut dyn Rows) -> Result<(), mailstore::TableError> {
+    let packs = crate::layout::key::all_packs();
+    Ok(rows.delete_range(&packs.start, &packs.end)?)
+}
+
 /// Reads rows of one subject.
 pub trait ReadRows {
     /// Returns the value at `key`.

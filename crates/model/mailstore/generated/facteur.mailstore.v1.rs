@@ -531,6 +531,48 @@ pub struct LinkChange {
     #[prost(uint64, tag = "3")]
     pub unchanged_since: u64,
 }
+/// Changes the index from which JMAP is served, and appends to its log. From feature level 12 on.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IndexUpdate {
+    /// The version of the index that it is based on; zero for a new one.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// 32 bytes, for a new index.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub upload_key: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(message, repeated, tag = "3")]
+    pub emails: ::prost::alloc::vec::Vec<IndexedEmail>,
+    /// EMAILIDs.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// All mailboxes, or none if more updates follow.
+    #[prost(message, repeated, tag = "5")]
+    pub mailboxes: ::prost::alloc::vec::Vec<IndexedMailbox>,
+    /// 13 bytes each: the type of the object and the kind of the change, and the object's ID.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub changes: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IndexedEmail {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub id: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub thread: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub has_attachment: bool,
+    /// Of its mailboxes and keywords.
+    #[prost(fixed64, tag = "4")]
+    pub digest: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IndexedMailbox {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(fixed64, tag = "2")]
+    pub digest: u64,
+    #[prost(fixed64, tag = "3")]
+    pub counts_digest: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Forwarding {
     #[prost(message, optional, tag = "1")]
@@ -1496,6 +1538,8 @@ pub enum Protocol {
     /// Sent from feature level 10 on.
     SelfService = 5,
     PasswordChange = 6,
+    /// Sent from feature level 12 on.
+    Jmap = 7,
 }
 impl Protocol {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1511,6 +1555,7 @@ impl Protocol {
             Self::Submission => "PROTOCOL_SUBMISSION",
             Self::SelfService => "PROTOCOL_SELF_SERVICE",
             Self::PasswordChange => "PROTOCOL_PASSWORD_CHANGE",
+            Self::Jmap => "PROTOCOL_JMAP",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1523,6 +1568,7 @@ impl Protocol {
             "PROTOCOL_SUBMISSION" => Some(Self::Submission),
             "PROTOCOL_SELF_SERVICE" => Some(Self::SelfService),
             "PROTOCOL_PASSWORD_CHANGE" => Some(Self::PasswordChange),
+            "PROTOCOL_JMAP" => Some(Self::Jmap),
             _ => None,
         }
     }
@@ -2805,6 +2851,9 @@ pub struct EntryPolicy {
     /// Set from feature level 12 on. Selects that level's rules for webhook events.
     #[prost(bool, tag = "6")]
     pub has_complete_events: bool,
+    /// From feature level 12 on. The command is rejected if the account has another modification sequence.
+    #[prost(uint64, optional, tag = "7")]
+    pub expected_modseq: ::core::option::Option<u64>,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2860,7 +2909,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3018,6 +3067,12 @@ pub mod command {
         AccountFinishRestoration(super::FinishRestoration),
         #[prost(message, tag = "289")]
         AccountDiscard(super::Discard),
+        #[prost(message, tag = "290")]
+        AccountTakeOver(super::Unit),
+        #[prost(message, tag = "291")]
+        AccountRenumber(super::Unit),
+        #[prost(message, tag = "292")]
+        AccountUpdateIndex(super::IndexUpdate),
     }
 }
 /// Sets the limits that are not kept.

@@ -45,6 +45,8 @@ impl AccountMarks {
     pub const TEAM_FROM_SOURCE: Self = Self(32);
     /// It is or was the target of a team address or a forward, so a message can reach it by several ways.
     pub const TARGET: Self = Self(64);
+    /// Its messages have kept their UIDs through a takeover; see [`Renumber`](crate::numbering::NumberingCommand::Renumber).
+    pub const NEEDS_RENUMBERING: Self = Self(128);
 
     /// Returns the marks which say that a customer has switched these protocols off, and may switch them on.
     #[must_use]

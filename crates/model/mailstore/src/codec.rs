@@ -13,6 +13,7 @@ mod backend;
 mod border;
 mod delivery;
 mod domain;
+mod email_index;
 mod entry;
 #[doc(hidden)]
 pub mod field;

@@ -303,6 +303,8 @@ pub enum AccountCommand {
     Forwarding(ForwardingCommand),
     /// Removes events from the queue of the webhook.
     Webhook(WebhookCommand),
+    /// Changes the index of its Emails.
+    UpdateIndex(Box<crate::emails::index::IndexUpdate>),
 }
 
 /// Commands on the mailbox tree.

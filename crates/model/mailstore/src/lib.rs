@@ -18,6 +18,7 @@ pub mod chunks;
 pub mod codec;
 pub mod command;
 pub mod domain;
+pub mod emails;
 pub mod envelope_address;
 pub mod error;
 pub mod event;

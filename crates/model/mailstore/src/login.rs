@@ -22,6 +22,8 @@ impl Protocols {
     pub const NAMES: [&'static str; 4] = ["imap", "pop3", "managesieve", Self::SUBMISSION];
     /// The name of the protocol by which users send mail.
     pub const SUBMISSION: &'static str = "submission";
+    /// The name of a protocol that follows the switch of `imap`. A bit of its own would be set in accounts that have all others switched off.
+    pub const JMAP: &'static str = "jmap";
     /// The name of logins in which users manage their app passwords.
     pub const SELF_SERVICE: &'static str = "api";
     /// The name of logins in which users change their password. They fail if an identity source holds it.
@@ -55,6 +57,7 @@ impl Protocols {
     /// Returns whether the set contains a protocol.
     #[must_use]
     pub fn contains(self, name: &str) -> bool {
+        let name = if name == Self::JMAP { "imap" } else { name };
         self == Self::ALL || bit(name).is_some_and(|bit| self.0 & bit != 0)
     }
 

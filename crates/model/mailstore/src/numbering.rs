@@ -72,6 +72,11 @@ pub enum NumberingCommand {
     /// Advances UIDNEXT, MODSEQ and the counters of UIDVALIDITY and mailbox IDs past the values of lost changes, and ends all
     /// sessions.
     SkipAhead,
+    /// Skips ahead, renews every UIDVALIDITY, and marks the account for [`Renumber`](Self::Renumber).
+    TakeOver,
+    /// Gives all messages new UIDs, once after a takeover. A lost EXPUNGE or MOVE has revived UIDs that clients saw vanish, and mbsync
+    /// disregards a new UIDVALIDITY as long as its UIDs name the same messages.
+    Renumber,
     /// Removes the messages that a takeover has left without their bodies. Undelete does not keep them.
     Discard {
         /// Older messages stay: their bodies were lost otherwise, and a backup may have them.

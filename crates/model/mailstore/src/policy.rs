@@ -28,6 +28,8 @@ pub struct EntryPolicy {
     /// Whether the webhook follows the rules of feature level 12: large events are split, refusals and changes without an event are
     /// reported, and no event delays a purge.
     pub has_complete_events: bool,
+    /// The modification sequence that the account must have, or the command is rejected with `DecisionConflict`. From feature level 12 on.
+    pub expected_modseq: Option<crate::ids::ModSeq>,
 }
 
 /// Who caused an entry.
@@ -66,6 +68,7 @@ impl EntryPolicy {
             events: self.events,
             records_release: self.records_release,
             has_complete_events: self.has_complete_events,
+            expected_modseq: None,
         }
     }
 }

@@ -6,6 +6,7 @@ pub mod backup;
 pub mod content;
 mod declare;
 mod delivery;
+mod emails;
 pub mod export;
 mod external_credential;
 pub mod forwarding;
@@ -27,6 +28,7 @@ pub use delivery::{
     Acceptance, BackendDelivery, BackendMail, Delivery, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
     DeliveryUpload, MessageKey, MtaDirectory, Overlap, Recipient, RecipientRefusal,
 };
+pub use emails::Emails;
 pub use export::{Export, ExportQuery, ExportedMessage};
 pub use external_credential::{AccessTokenFault, ClientCertificate};
 pub use forwarding::ForwardingAdministration;

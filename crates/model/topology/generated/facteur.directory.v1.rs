@@ -71,6 +71,15 @@ pub struct Sites {
     /// The time from which an unfinished takeover may have lost mail, in milliseconds since 1970.
     #[prost(uint64, optional, tag = "4")]
     pub salvage_since: ::core::option::Option<u64>,
+    /// The groups that a takeover restores from the backup.
+    #[prost(uint32, repeated, tag = "5")]
+    pub lost_groups: ::prost::alloc::vec::Vec<u32>,
+    /// The groups that may lack address records.
+    #[prost(uint32, repeated, tag = "6")]
+    pub incomplete_groups: ::prost::alloc::vec::Vec<u32>,
+    /// The groups whose accounts have yet to be given those records.
+    #[prost(uint32, repeated, tag = "7")]
+    pub unchecked_groups: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Node {
@@ -146,7 +155,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -230,6 +239,8 @@ pub mod command {
         ChangeSites(super::SiteChange),
         #[prost(message, tag = "33")]
         ChangeStandbys(super::StandbyChange),
+        #[prost(message, tag = "34")]
+        Reconcile(super::ReconciliationStep),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -251,6 +262,25 @@ pub mod site_change {
         SwitchOver(::prost::alloc::string::String),
         #[prost(string, tag = "4")]
         Finish(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReconciliationStep {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(oneof = "reconciliation_step::Kind", tags = "2, 3")]
+    pub kind: ::core::option::Option<reconciliation_step::Kind>,
+}
+/// Nested message and enum types in `ReconciliationStep`.
+pub mod reconciliation_step {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        /// Milliseconds since 1970.
+        #[prost(uint64, tag = "2")]
+        RestoredAsOf(u64),
+        /// The number of groups that were lost when the check began.
+        #[prost(uint32, tag = "3")]
+        CheckedWithout(u32),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -94,6 +94,10 @@ impl Topology {
             Command::SetBalancing(balancing) => self.balancing = balancing,
             Command::SetVoters(voters) if voters_valid(voters) => self.voters = voters,
             Command::SetVoters(_) => return Err(Rejection::Invalid),
+            // An account could move past the check of its group.
+            Command::BeginSlotMove { .. } if !self.sites.reconciliation.is_done() => {
+                return Err(Rejection::Busy);
+            }
             Command::BeginSlotMove { slots, to } => self.begin_move(slots, to)?,
             Command::FinishSlotMove(moving) => self.finish_move(moving)?,
             Command::AbandonSlotMove(moving) => self.abandon_move(moving)?,
@@ -110,6 +114,7 @@ impl Topology {
             Command::MarkRolledBack => self.is_rolled_back = true,
             Command::ChangeSites(change) => self.change_sites(change)?,
             Command::ChangeStandbys(group, change) => self.change_standbys(group, change)?,
+            Command::Reconcile(group, step) => self.reconcile(group, step),
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,

@@ -388,6 +388,7 @@ impl From<&Command> for proto::Command {
             Command::TakeOver(number) => Kind::TakeOver(number.0),
             Command::MarkRolledBack => Kind::MarkRolledBack(true),
             Command::ChangeSites(change) => Kind::ChangeSites(change.into()),
+            Command::Reconcile(group, step) => Kind::Reconcile((*group, *step).into()),
             Command::ChangeStandbys(group, change) => Kind::ChangeStandbys((*group, *change).into()),
             Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
             Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {
@@ -445,6 +446,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::TakeOver(number) => Self::TakeOver(Takeover(number)),
             Kind::MarkRolledBack(_) => Self::MarkRolledBack,
             Kind::ChangeSites(change) => change.try_into()?,
+            Kind::Reconcile(step) => step.try_into()?,
             Kind::ChangeStandbys(change) => change.try_into()?,
             Kind::MarkDomainsLinked(_) => Self::MarkDomainsLinked,
             Kind::IssueApiToken(issued) => Self::IssueApiToken(

@@ -8,6 +8,7 @@ use mailstore::slots::{MoveId, SlotSet};
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
+use crate::reconciliation::ReconciliationStep;
 use crate::sites::{SiteChange, StandbyChange};
 
 /// A change to the topology. Commands are idempotent: a repeated one either succeeds or is rejected without effect.
@@ -104,6 +105,8 @@ pub enum Command {
     ChangeSites(SiteChange),
     /// Adds or drops a standby of a group.
     ChangeStandbys(GroupId, StandbyChange),
+    /// Records the progress of a group after a takeover.
+    Reconcile(GroupId, ReconciliationStep),
 }
 
 impl Command {
@@ -121,9 +124,11 @@ impl Command {
             | Self::RenewBucketClaim { .. }
             | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
-            Self::TakeOver(_) | Self::MarkRolledBack | Self::ChangeSites(_) | Self::ChangeStandbys(..) => {
-                FeatureLevel::IDENTITIES
-            }
+            Self::TakeOver(_)
+            | Self::MarkRolledBack
+            | Self::ChangeSites(_)
+            | Self::ChangeStandbys(..)
+            | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

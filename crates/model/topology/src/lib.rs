@@ -16,6 +16,7 @@ mod leaders;
 mod model;
 mod moves;
 mod plan;
+mod reconciliation;
 mod redundancy;
 mod sites;
 mod slot_plan;
@@ -36,6 +37,7 @@ pub use model::{
 };
 pub use moves::{MOVES_MAX, MoveOutcome, SlotMove};
 pub use plan::{NodeLiveness, PlanLimits, PlannedChange, plan};
+pub use reconciliation::{Reconciliation, ReconciliationStep};
 pub use sites::{DEFAULT_SITE, SiteChange, Sites, StandbyChange};
 pub use slot_plan::{SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
 pub use slots::{SlotMap, SlotRange};

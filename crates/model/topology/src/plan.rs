@@ -177,6 +177,7 @@ impl<'a> Planner<'a> {
         group.change.is_none()
             && group.founder.is_none()
             && !self.planned.contains(&id)
+            && !self.topology.sites.reconciliation.lost.contains(&id)
             && answering.count() * 2 > group.replicas.len()
     }
 

@@ -11,6 +11,7 @@ use mailstore::time::Timestamp;
 
 use crate::command::Rejection;
 use crate::model::{ChangeReason, FeatureLevel, Group, NodeState, Topology};
+use crate::reconciliation::Reconciliation;
 
 /// The name of a site whose nodes have no `cluster.site`.
 pub const DEFAULT_SITE: &str = "main";
@@ -26,6 +27,8 @@ pub struct Sites {
     pub former: Option<String>,
     /// After a takeover, only mail that was saved since this time can be missing. `None` once an operator has brought it back.
     pub salvage_since: Option<Timestamp>,
+    /// What the last takeover has left to do.
+    pub reconciliation: Reconciliation,
 }
 
 /// An operator's change of the sites, with the name of the one that it concerns.
@@ -66,6 +69,7 @@ impl Default for Sites {
             standby: None,
             former: None,
             salvage_since: None,
+            reconciliation: Reconciliation::default(),
         }
     }
 }

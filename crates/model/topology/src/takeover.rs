@@ -10,13 +10,14 @@ use mailstore::{GroupId, Takeover};
 
 use crate::model::{Epoch, Group, NodeState, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
+use crate::reconciliation::Reconciliation;
 use crate::sites::Sites;
 
 /// How many node and replica IDs the lost site may have assigned.
 const LOST_NODES: u64 = 1 << 10;
 const LOST_REPLICAS: u64 = 1 << 20;
 /// A message bears the time of its proposal, which may be committed this much later.
-const COMMIT_TIME_MAX: Duration = Duration::from_secs(300);
+pub(crate) const COMMIT_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// What survives of a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +30,10 @@ pub struct TakeoverPlan {
     pub voters: BTreeMap<GroupId, (ReplicaId, NodeId)>,
     /// They have everything that was acknowledged before this time. `None` if that is unknown.
     pub recovery_point: Option<Timestamp>,
+    /// The mail groups without such a member, which are restored from the backup.
+    pub lost: BTreeSet<GroupId>,
+    /// The names of the API tokens that do not survive.
+    pub revoked_tokens: Vec<String>,
 }
 
 impl Topology {
@@ -42,8 +47,12 @@ impl Topology {
         }
         let founder = ReplicaId(self.next_replica.0 + LOST_REPLICAS);
         let topology = plan.nodes.first().map(|node| (GroupId(0), (founder, *node)));
+        let hosts = (1..)
+            .map(|number| ReplicaId(founder.0 + number))
+            .zip(plan.nodes.iter().rev().copied().cycle());
+        let empty = plan.lost.iter().copied().zip(hosts);
         after.groups.values_mut().for_each(|group| group.standbys.clear());
-        for (id, voter) in plan.voters.clone().into_iter().chain(topology) {
+        for (id, voter) in plan.voters.clone().into_iter().chain(topology).chain(empty) {
             after.groups.insert(
                 id,
                 Group {
@@ -64,14 +73,28 @@ impl Topology {
         let since = plan
             .recovery_point
             .map_or(Timestamp(0), |point| point.before(COMMIT_TIME_MAX));
+        let survivors = self
+            .groups
+            .keys()
+            .filter(|id| id.0 != 0 && !plan.lost.contains(id));
+        let survivors: BTreeSet<GroupId> = survivors.copied().collect();
         after.sites = Sites {
             primary: plan.site.clone(),
             standby: None,
             former: roles.find(|site| **site != plan.site).cloned(),
             salvage_since: Some(since),
+            reconciliation: Reconciliation {
+                lost: plan.lost.clone(),
+                incomplete: survivors.clone(),
+                unchecked: survivors,
+            },
         };
+        for name in &plan.revoked_tokens {
+            // It may have descended from an earlier one.
+            let _ = after.revoke_api_token(name);
+        }
         after.next_node = NodeId(self.next_node.0 + LOST_NODES);
-        after.next_replica = ReplicaId(founder.0 + 1);
+        after.next_replica = ReplicaId(founder.0 + 1 + plan.lost.len() as u64);
         (after.takeover, after.epoch, after.is_rolled_back) = (number, Epoch(number.0), false);
         after
     }

@@ -83,6 +83,11 @@ fn topology() -> Topology {
             standby: Some("site-1".into()),
             former: Some("site-2".into()),
             salvage_since: Some(mailstore::time::Timestamp(7)),
+            reconciliation: topology::Reconciliation {
+                lost: [GroupId(1)].into(),
+                incomplete: [GroupId(2)].into(),
+                unchecked: [GroupId(3)].into(),
+            },
         },
         api_tokens: Default::default(),
         bucket_claim: topology::BucketClaim {
@@ -168,7 +173,12 @@ fn changes_of_sites_round_trip() {
     .map(|change| Command::ChangeSites(change("lyon".into())));
     let standbys = [StandbyChange::Add(NodeId(4)), StandbyChange::Drop(ReplicaId(9))]
         .map(|change| Command::ChangeStandbys(GroupId(0), change));
-    for command in sites.into_iter().chain(standbys) {
+    let steps = [
+        topology::ReconciliationStep::Restored(mailstore::time::Timestamp(7)),
+        topology::ReconciliationStep::Checked(2),
+    ]
+    .map(|step| Command::Reconcile(GroupId(3), step));
+    for command in sites.into_iter().chain(standbys).chain(steps) {
         assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
 }

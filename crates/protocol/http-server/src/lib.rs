@@ -12,10 +12,11 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use listener::{
-    AcceptOptions, ByteStream, Client, ConnectionMetrics, Connections, Limit, Listener, Peer, Protection,
-    Security, ServeError,
+    AcceptOptions, AdmissionPermit, ByteStream, Client, ConnectionMetrics, Connections, Limit, Listener,
+    Peer, Protection, Security, ServeError,
 };
 use opentelemetry::metrics::Meter;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 /// How long a client may take to send the head of a request, or its body.
@@ -47,6 +48,14 @@ pub struct Origin {
     pub client: Client,
     /// How the connection is secured.
     pub protection: Arc<Protection>,
+    before_login: Arc<Mutex<Option<AdmissionPermit>>>,
+}
+
+impl Origin {
+    /// Stops counting the connection against the limits on those that have not logged in.
+    pub fn mark_authenticated(&self) {
+        self.before_login.lock().take();
+    }
 }
 
 /// Serves one set of routes. Cheap to clone.
@@ -106,6 +115,7 @@ impl HttpServer {
         let origin = Origin {
             client: guest.client,
             protection: Arc::new(guest.protection),
+            before_login: Arc::new(Mutex::new(Some(guest.before_login))),
         };
         let service = TowerToHyperService::new(self.router.clone().layer(Extension(origin)));
         let mut builder = Builder::new(TokioExecutor::new()).http1_only();

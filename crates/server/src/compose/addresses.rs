@@ -15,6 +15,9 @@ pub struct Addresses {
     /// For client autoconfiguration.
     pub http: Vec<SocketAddr>,
     pub https: Vec<SocketAddr>,
+    /// For JMAP, without and with TLS.
+    pub jmap: Vec<SocketAddr>,
+    pub jmaps: Vec<SocketAddr>,
     /// For the REST API.
     pub api: Vec<SocketAddr>,
     pub lmtp: Vec<SocketAddr>,
@@ -54,6 +57,11 @@ impl Addresses {
                 line(scheme, address, "");
             }
         }
+        for (scheme, bound) in [("jmap: https", &self.jmaps), ("jmap: http", &self.jmap)] {
+            bound
+                .iter()
+                .for_each(|address| line(scheme, address, "/.well-known/jmap"));
+        }
         for (scheme, socket) in [
             ("lmtp", &self.lmtp_socket),
             ("lookup", &self.lookup_socket),
@@ -84,6 +92,8 @@ impl Addresses {
             managesieve: one(&self.managesieve),
             http: one(&self.http),
             https: one(&self.https),
+            jmap: one(&self.jmap),
+            jmaps: one(&self.jmaps),
             api: one(&self.api),
             lmtp: one(&self.lmtp),
             lookup: one(&self.lookup),

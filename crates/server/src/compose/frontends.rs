@@ -1,4 +1,4 @@
-//! The services for clients and MTAs: IMAP, POP3, ManageSieve, autoconfiguration, LMTP, recipient lookups and SASL.
+//! The services for clients and MTAs: IMAP, POP3, ManageSieve, JMAP, autoconfiguration, LMTP, recipient lookups and SASL.
 
 use std::sync::Arc;
 
@@ -40,6 +40,7 @@ pub struct Frontends {
     pop3: Option<(Service, Arc<MailServer>)>,
     managesieve: Option<(Service, Arc<MailServer>)>,
     autoconfig: Option<(HttpServer, Arc<MailServer>)>,
+    jmap: Option<(HttpServer, Arc<MailServer>)>,
     lmtp: Option<Lmtp>,
     /// Recipient lookups.
     lookups: Option<MtaService>,
@@ -99,6 +100,7 @@ impl Frontends {
             };
             frontends.pop3 = Some((users.pop3(), Arc::clone(&certificates)));
             frontends.managesieve = Some((users.managesieve(), Arc::clone(&certificates)));
+            frontends.jmap = Some((users.jmap(), Arc::clone(&certificates)));
             frontends.sasl = Some(users.submission());
             frontends.imap = Some((users.imap(), Arc::clone(&certificates)));
             let options = options::autoconfig::autoconfig(&context.settings, &context.host);
@@ -169,16 +171,8 @@ impl Frontends {
             (listeners.managesieve, Vec::new()),
             tasks,
         );
-        if let Some((autoconfig, certificates)) = &self.autoconfig {
-            let plain = listeners.http.into_iter().map(|socket| (socket, Security::Plain));
-            for (socket, security) in plain.chain(with_tls_mode((Vec::new(), listeners.https), certificates))
-            {
-                let autoconfig = autoconfig.clone();
-                tasks.spawn_accept_loop(socket, |listener| async move {
-                    autoconfig.serve_listener(listener, security).await;
-                });
-            }
-        }
+        serve_http(self.autoconfig.as_ref(), (listeners.http, listeners.https), tasks);
+        serve_http(self.jmap.as_ref(), (listeners.jmap, listeners.jmaps), tasks);
         if let Some(lmtp) = self.lmtp.clone() {
             listeners.lmtp.serve(tasks, move |listener| {
                 let lmtp = lmtp.clone();
@@ -205,11 +199,11 @@ impl Frontends {
         let line_protocols = [&self.pop3, &self.managesieve].into_iter().flatten();
         let line_protocols = line_protocols.map(|(service, _)| service).map(Service::shut_down);
         let line_protocols = join_all(line_protocols);
-        let autoconfig = async {
-            if let Some((autoconfig, _)) = &self.autoconfig {
-                autoconfig.shut_down().await;
-            }
-        };
+        let http = [&self.autoconfig, &self.jmap]
+            .into_iter()
+            .flatten()
+            .map(|(server, _)| server);
+        let http = join_all(http.chain(&self.api).map(HttpServer::shut_down));
         let lmtp = async {
             if let Some(lmtp) = &self.lmtp {
                 lmtp.shut_down().await;
@@ -217,8 +211,7 @@ impl Frontends {
         };
         let services = [&self.lookups, &self.sasl].into_iter().flatten();
         let services = join_all(services.map(MtaService::shut_down));
-        let api = join_all(self.api.iter().map(HttpServer::shut_down));
-        tokio::join!(imap, line_protocols, autoconfig, lmtp, services, api);
+        tokio::join!(imap, line_protocols, http, lmtp, services);
     }
 }
 
@@ -235,6 +228,24 @@ fn serve_line_protocol(
         let service = service.clone();
         tasks.spawn_accept_loop(socket, |listener| async move {
             service.serve_listener(listener, security).await;
+        });
+    }
+}
+
+/// Spawns the accept loops of an HTTP service, on sockets without and with TLS.
+fn serve_http(
+    service: Option<&(HttpServer, Arc<MailServer>)>,
+    (plain, secured): (Vec<Socket>, Vec<Socket>),
+    tasks: &mut Tasks,
+) {
+    let Some((server, certificates)) = service else {
+        return;
+    };
+    let plain = plain.into_iter().map(|socket| (socket, Security::Plain));
+    for (socket, security) in plain.chain(with_tls_mode((Vec::new(), secured), certificates)) {
+        let server = server.clone();
+        tasks.spawn_accept_loop(socket, |listener| async move {
+            server.serve_listener(listener, security).await;
         });
     }
 }
@@ -316,6 +327,24 @@ impl LoginServices<'_> {
             Arc::clone(&self.router) as _,
             self.service_parts("managesieve"),
         )
+    }
+
+    fn jmap(&self) -> HttpServer {
+        let (context, topology) = (self.context, self.topology.clone());
+        let parts = jmap::JmapParts {
+            authentication: Arc::clone(&self.router) as _,
+            mail: Arc::clone(&self.router) as _,
+            emails: Arc::clone(&self.router) as _,
+            environment: Arc::new(Machine),
+            is_supported: Box::new(move || {
+                topology
+                    .borrow()
+                    .as_ref()
+                    .is_some_and(|known| known.feature_level >= FeatureLevel::IDENTITIES)
+            }),
+        };
+        let options = options::jmap::jmap(&context.settings, context.name.as_str(), &context.host);
+        jmap::server(options, parts, &meter(self.metrics, "jmap"))
     }
 
     fn service_parts(&self, role: &'static str) -> ServiceParts {

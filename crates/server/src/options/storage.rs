@@ -180,6 +180,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         policy: super::accounts::entry_policy(settings),
         budgets: budgets(settings),
         sharing: super::accounts::sharing(settings),
+        email_views_bytes_max: memory.summary_cache.as_usize(),
         key_cache_bytes_max: memory.summary_cache.as_usize(),
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,
@@ -256,6 +257,7 @@ fn budgets(settings: &Settings) -> storage_node::BudgetOptions {
         upload_factor: settings.quota.upload_factor,
         upload_bytes_min: settings.quota.upload_bytes_min.bytes(),
         script_cpu: settings.sieve.cpu_per_hour_max,
+        sent_recipients: settings.jmap.recipients_per_hour_max,
         script_recipients: settings.sieve.recipients_per_hour_max,
     }
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use mailstore::AccountId;
+use mailstore::emails::SendRefusal;
 use parking_lot::Mutex;
 use throttle::{Cost, TokenBucket};
 use tls::{LogRate, LogThrottle};
@@ -32,6 +33,8 @@ pub struct BudgetOptions {
     pub script_cpu: Duration,
     /// Recipients of mail from scripts per hour.
     pub script_recipients: u32,
+    /// Recipients of the mail that its users send by JMAP, per hour.
+    pub sent_recipients: u32,
 }
 
 /// A limit on what one account makes the cluster hold or do.
@@ -47,16 +50,19 @@ pub enum AccountLimit {
     ScriptCpu,
     /// The budget of recipients.
     ScriptRecipients,
+    /// The budget of recipients of JMAP.
+    SentRecipients,
 }
 
 impl AccountLimit {
     /// All limits.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::StoredBytes,
         Self::Messages,
         Self::Annotations,
         Self::ScriptCpu,
         Self::ScriptRecipients,
+        Self::SentRecipients,
     ];
 
     /// Returns the name in logs and metrics.
@@ -68,6 +74,7 @@ impl AccountLimit {
             Self::Annotations => "annotations",
             Self::ScriptCpu => "script_cpu",
             Self::ScriptRecipients => "script_recipients",
+            Self::SentRecipients => "sent_recipients",
         }
     }
 
@@ -78,6 +85,7 @@ impl AccountLimit {
             }
             Self::Messages => "its users cannot add messages; deliveries continue",
             Self::Annotations => "annotations are refused",
+            Self::SentRecipients => "its users cannot send by JMAP (`jmap.recipients_per_hour_max`)",
             Self::ScriptCpu => {
                 "its scripts pause, and incoming mail is kept unfiltered (`sieve.cpu_per_hour_max`)"
             }
@@ -105,6 +113,7 @@ pub(crate) enum Bucket {
     GuestUploads,
     ScriptCpu(ScriptWork),
     Recipients,
+    SentRecipients,
 }
 
 /// The state of all budgets on a node.
@@ -157,6 +166,25 @@ impl Buckets {
 }
 
 impl AccountStore {
+    /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible.
+    pub fn admit_submission(&self, account: AccountId, recipients: usize) -> Option<SendRefusal> {
+        let capacity =
+            u64::from(Some(self.options().budgets.sent_recipients).filter(|capacity| *capacity > 0)?);
+        if recipients as u64 > capacity {
+            return Some(SendRefusal::TooManyRecipients);
+        }
+        let (key, now) = ((account, Bucket::SentRecipients), self.environment().uptime());
+        let is_admitted =
+            self.budgets()
+                .buckets
+                .lock()
+                .try_take(key, Cost::of(recipients as u64, capacity, HOUR), now);
+        (!is_admitted).then(|| {
+            self.report_limit(account, AccountLimit::SentRecipients);
+            SendRefusal::Budget
+        })
+    }
+
     /// Counts the CPU time of scripts that have run.
     pub fn charge_scripts(&self, account: AccountId, work: ScriptWork, spent: Duration) {
         if let Some(cost) = self.script_cost(spent) {

@@ -133,6 +133,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         | AccountCommand::FinishRestoration(..)
         | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_))
         | AccountCommand::Webhook(WebhookCommand::ReportRefusal)
+        | AccountCommand::UpdateIndex(_)
         | AccountCommand::Numbering(_) => FeatureLevel::IDENTITIES,
         AccountCommand::Border(
             BorderCommand::SetSuspended(_)

@@ -13,7 +13,7 @@ use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
 use mailstore::urlauth::AccessKey;
 use mailstore::webhook::EventKinds;
-use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
+use mailstore::{AccountId, BlobId, ModSeq, Rejection, Reply, RequestId, StoreError, codec};
 use replicas::random;
 use topology::FeatureLevel;
 
@@ -53,7 +53,7 @@ impl AccountStore {
             }
             _ => Origin::System,
         };
-        self.propose((subject, origin), request, command, inline_blobs)
+        self.propose((subject, origin, None), request, command, inline_blobs)
     }
 
     /// Like [`propose_with`](Self::propose_with), for a command that a user has caused.
@@ -68,16 +68,35 @@ impl AccountStore {
         inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         self.propose(
-            (Subject::Account(account), Origin::User),
+            (Subject::Account(account), Origin::User, None),
             request,
             command,
             inline_blobs,
         )
     }
 
+    /// Like [`propose_for_user`](Self::propose_for_user), unless the account has changed since a modification sequence.
+    ///
+    /// # Errors
+    /// [`Rejection::DecisionConflict`] if it has, and those of [`propose_for`](Self::propose_for).
+    pub fn propose_if(
+        &self,
+        account: AccountId,
+        request: RequestId,
+        command: Command,
+        modseq: Option<ModSeq>,
+    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
+        self.propose(
+            (Subject::Account(account), Origin::User, modseq),
+            Some(request),
+            command,
+            Vec::new(),
+        )
+    }
+
     fn propose(
         &self,
-        (subject, origin): (Subject, Origin),
+        (subject, origin, expected_modseq): (Subject, Origin, Option<ModSeq>),
         request: Option<RequestId>,
         command: Command,
         inline_blobs: Vec<InlineBlob>,
@@ -115,7 +134,10 @@ impl AccountStore {
                 Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
             };
             let mut entry = Entry {
-                policy: self.policy_for(&command, origin),
+                policy: self.policy_for(&command, origin).map(|policy| EntryPolicy {
+                    expected_modseq,
+                    ..policy
+                }),
                 subject,
                 request,
                 time: self.steady_now(),
@@ -143,6 +165,15 @@ impl AccountStore {
             }
             reply
         })
+    }
+
+    /// Returns the policy of the server's own changes to an account.
+    #[must_use]
+    pub fn system_policy(&self) -> Option<EntryPolicy> {
+        self.policy_for(
+            &Command::Account(AccountCommand::RenewUidValidity),
+            Origin::System,
+        )
     }
 
     /// Returns the policy of an entry, as far as every node supports it.
@@ -304,6 +335,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::Border(_)
         | AccountCommand::Pack(_)
         | AccountCommand::Forwarding(_)
+        | AccountCommand::UpdateIndex(_)
         | AccountCommand::Webhook(_)
         | AccountCommand::ChangeLogin(_) => false,
     }

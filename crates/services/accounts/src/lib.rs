@@ -20,6 +20,7 @@ mod forwarding_administration;
 mod hosting;
 mod import;
 mod logins;
+mod lost_records;
 mod migration;
 mod mta_directory;
 mod provisioning;

@@ -151,6 +151,7 @@ mailstore::backup_calls!(guarded {
 
     back_up(account) = logged(Site, one_or_all(account)), then follow;
     backup_list(from, account) = quiet(Site, one_or_all(account));
+    saved_accounts(group) = quiet(Site, Target::Site);
     backup_show(query) = logged(Site, Account(&query.account)).with_any(query.mailbox.as_ref());
     backup_verify(from, groups) = quiet(Site, Target::Site);
     restore(request) = restoring(&request), then follow;

@@ -14,6 +14,7 @@ mod error;
 mod flush;
 mod health;
 mod identity;
+mod lost_group;
 mod node_backups;
 mod requests;
 mod restore;

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use mailstore::ports::backup::{
     BackedUpAccount, BackupFault, BackupList, BackupProgress, BackupQuery, BackupRequest, Backups,
-    ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, VerifyStep,
+    ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, SavedAccounts, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
@@ -211,6 +211,11 @@ impl Backups for BackupService {
             groups: saved,
             others: others(&repository).await.map_err(store_error)?,
         })
+    }
+
+    async fn saved_accounts(&self, group: GroupId) -> Result<SavedAccounts, StoreError> {
+        self.started().await?;
+        self.backups.saved_accounts(group).await
     }
 
     async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError> {

@@ -352,6 +352,14 @@ impl GroupState {
         Ok(self.damage.is_empty() && !self.is_truncated && self.reader.has_all_packs().await?)
     }
 
+    /// Returns what the group had recorded about a slot; `None` if no move had involved both.
+    ///
+    /// # Errors
+    /// If its header cannot be decoded.
+    pub fn slot_state(&self, slot: Slot) -> Result<Option<SlotState>> {
+        Ok(read::slot_state(&self.final_header, slot)?)
+    }
+
     /// Returns the time of the last included change.
     #[must_use]
     pub fn as_of(&self) -> Timestamp {

@@ -195,7 +195,9 @@ impl Outbox {
             .build();
     }
 
-    pub(crate) fn has_smarthost(&self) -> bool {
+    /// Returns whether mail can leave at all.
+    #[must_use]
+    pub fn has_smarthost(&self) -> bool {
         self.smarthost.is_some()
     }
 

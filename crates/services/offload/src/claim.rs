@@ -75,6 +75,7 @@ impl Offloader {
         let claim = self.current_claim().await?;
         let found = match found {
             Found::Token(token) if claim.knows(token) => Some(token),
+            Found::Token(token) if self.is_of_lost_site(token) => None,
             Found::Token(_) => {
                 self.put(ObjectName::Conflict, Bytes::from_static(CONFLICT_TEXT.as_bytes()))
                     .await?;
@@ -96,6 +97,14 @@ impl Offloader {
             Found::Damage => None,
         };
         self.issue_token(found).await
+    }
+
+    /// Returns whether a token is from the time whose changes a takeover has lost.
+    fn is_of_lost_site(&self, token: ClaimToken) -> bool {
+        self.store.replication().known_topology().is_some_and(|known| {
+            let since = known.sites.salvage_since;
+            since.is_some_and(|since| since <= token.time()) && token.time().seconds() <= known.takeover.0
+        })
     }
 
     /// Declares the bucket this cluster's, if this node leads group 0. A copy of the cluster that still runs notices that, and marks

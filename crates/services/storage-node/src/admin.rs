@@ -348,7 +348,9 @@ fn is_local_only(command: &Command) -> bool {
     match command {
         Command::Slots(_)
         | Command::Rows(_)
-        | Command::Account(AccountCommand::Pack(_) | AccountCommand::Webhook(_)) => true,
+        | Command::Account(
+            AccountCommand::Pack(_) | AccountCommand::Webhook(_) | AccountCommand::UpdateIndex(_),
+        ) => true,
         Command::Account(
             AccountCommand::Create(_)
             | AccountCommand::SetCredentials(_)

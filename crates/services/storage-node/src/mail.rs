@@ -49,31 +49,7 @@ impl Mail for Node {
         request: RequestId,
         command: Command,
     ) -> Result<Reply, StoreError> {
-        let command = self.store.authorise_change(caller, request, command).await?;
-        let source = SpamTraining::source(&command);
-        let sets_limits = matches!(command, Command::Account(AccountCommand::SetLimits(_)));
-        let command = self
-            .delivery
-            .imapsieve
-            .with_event_context((caller.owner, caller.actor), command)
-            .await?;
-        let proposed = self
-            .store
-            .propose_for_user(caller.owner, Some(request), command, Vec::new());
-        let reply = proposed.await?;
-        if matches!(reply, Reply::Stored(_)) {
-            self.store.sessions().record_store(caller);
-        }
-        if sets_limits {
-            self.store.settle_quota(caller.owner).await;
-        }
-        if let (Some(source), Reply::Copied(copied)) = (source, &reply) {
-            self.delivery
-                .spam_training
-                .queue(caller.owner, source, copied)
-                .await;
-        }
-        Ok(reply)
+        self.submit_command(caller, request, command, None).await
     }
 
     async fn submit_with_content(
@@ -350,6 +326,39 @@ impl Mail for Node {
 }
 
 impl Node {
+    /// Commits a session's command; with a modification sequence, only if the account still has it.
+    pub(crate) async fn submit_command(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        command: Command,
+        modseq: Option<ModSeq>,
+    ) -> Result<Reply, StoreError> {
+        let command = self.store.authorise_change(caller, request, command).await?;
+        let source = SpamTraining::source(&command);
+        let sets_limits = matches!(command, Command::Account(AccountCommand::SetLimits(_)));
+        let command = self
+            .delivery
+            .imapsieve
+            .with_event_context((caller.owner, caller.actor), command)
+            .await?;
+        let proposed = self.store.propose_if(caller.owner, request, command, modseq);
+        let reply = proposed.await?;
+        if matches!(reply, Reply::Stored(_)) {
+            self.store.sessions().record_store(caller);
+        }
+        if sets_limits {
+            self.store.settle_quota(caller.owner).await;
+        }
+        if let (Some(source), Reply::Copied(copied)) = (source, &reply) {
+            self.delivery
+                .spam_training
+                .queue(caller.owner, source, copied)
+                .await;
+        }
+        Ok(reply)
+    }
+
     /// Reads a summary for an authorised caller, after refreshing a virtual mailbox.
     async fn current_summary(
         &self,

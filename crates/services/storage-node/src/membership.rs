@@ -49,6 +49,7 @@ impl Membership {
                 () = self.apply_urgent_changes() => Ok(()),
                 () = self.report_missing_scram() => Ok(()),
                 () = self.index_domains() => Ok(()),
+                () = self.reconcile_takeovers() => Ok(()),
                 refused = self.announce() => refused,
             }
         };

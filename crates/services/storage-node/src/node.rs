@@ -66,6 +66,7 @@ pub struct Node {
     pub(crate) store: AccountStore,
     pub(crate) authenticator: Arc<Authenticator>,
     pub(crate) search: Arc<SearchService>,
+    pub(crate) emails: Arc<emails::EmailService>,
     pub(crate) delivery: Arc<DeliveryService>,
     pub(crate) backups: NodeBackups,
     pub(crate) offloader: Option<Arc<Offloader>>,
@@ -116,6 +117,10 @@ impl Node {
         Self {
             authenticator: Arc::new(authenticator),
             search: Arc::new(search),
+            emails: Arc::new(emails::EmailService::new(
+                store.clone(),
+                options.email_views_bytes_max,
+            )),
             delivery: Arc::new(delivery),
             backups,
             offloader,

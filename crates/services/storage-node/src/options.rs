@@ -34,6 +34,8 @@ pub struct NodeOptions {
     pub refresh_timeout: Duration,
     /// Total size of the sort and threading key caches, in bytes.
     pub key_cache_bytes_max: usize,
+    /// Memory for the accounts that use JMAP.
+    pub email_views_bytes_max: usize,
     /// Maximum number of concurrent content reads.
     pub content_readers: usize,
     /// Maximum number of content reads queued for the [`content_readers`](Self::content_readers).

@@ -2,13 +2,18 @@
 //! have cached of lost changes.
 
 use account_store::{read_extras, tables};
+use bytes::Bytes;
+use mailstore::command::AccountCommand;
 use mailstore::ids::ModSeq;
 use mailstore::mailbox::Mailbox;
 use mailstore::message::{MessageRecord, MessageState};
-use mailstore::ports::AccountExtras;
+use mailstore::numbering::NumberingCommand;
+use mailstore::ports::{AccountExtras, DeliveryContent, StoredBlob};
 use mailstore::query::{MailboxRef, MailboxTree};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError, UidSet};
 use mailstore_engine::read;
+use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -24,7 +29,60 @@ pub struct StoredMailbox {
     pub messages: Vec<(MessageRecord, MessageState)>,
 }
 
+/// An accepted message that waits in an account's queue, and may be in no mailbox.
+#[derive(Clone, Debug)]
+pub struct QueuedMessage {
+    /// Its number in the account.
+    pub number: u64,
+    /// When it was queued.
+    pub created: Timestamp,
+    /// Whom it has yet to reach.
+    pub destination: String,
+    /// Header fields that precede the content.
+    pub head: Bytes,
+    /// The content.
+    pub content: DeliveryContent,
+}
+
 impl Node {
+    /// Returns the copies for targets, the redirects, and the copies that scripts have filed into other accounts.
+    ///
+    /// # Errors
+    /// As [`stored_mailboxes`](Self::stored_mailboxes).
+    pub async fn queued_messages(&self, account: AccountId) -> Result<Vec<QueuedMessage>, StoreError> {
+        let queues = self.store.read_messages(account, u64::MAX, |rows| {
+            Ok((
+                read::outgoing_after(rows, None, usize::MAX)?,
+                read::transfers(rows)?,
+            ))
+        });
+        let (mut outgoing, transfers) = queues.await?;
+        outgoing.retain(|queued| queued.mail.notify_owner || queued.mail.expansion.is_some());
+        let outgoing = outgoing.into_iter().map(|queued| QueuedMessage {
+            number: queued.number.0,
+            created: queued.created,
+            destination: Vec::from_iter(queued.mail.recipients.into_iter().map(|to| to.address)).join(", "),
+            head: queued.mail.head,
+            content: queued.mail.content,
+        });
+        // A script files one message. The messages of other transfers are still in their mailboxes.
+        let filed = transfers
+            .into_iter()
+            .filter(|transfer| transfer.fallback.is_some());
+        let filed = filed.filter_map(|transfer| {
+            let (message, mailbox) = (transfer.payload.messages.first()?, &transfer.payload.mailbox);
+            let (blob, size) = (message.blob, message.size);
+            Some(QueuedMessage {
+                number: transfer.number.0,
+                created: Timestamp(transfer.number.0),
+                destination: format!("{mailbox} of account {}", transfer.to),
+                head: Bytes::new(),
+                content: DeliveryContent::Stored(StoredBlob { blob, size }),
+            })
+        });
+        Ok(outgoing.chain(filed).collect())
+    }
+
     /// Lists the groups of which this node has a replica.
     #[must_use]
     pub fn groups(&self) -> Vec<GroupId> {
@@ -76,7 +134,7 @@ impl Node {
     pub async fn stored_content(
         &self,
         account: AccountId,
-        message: MessageRecord,
+        message: StoredBlob,
     ) -> Result<Vec<u8>, StoreError> {
         let (store, group) = (self.store.clone(), self.store.group_of(account));
         if !store.content_store().has(group, message.blob) {
@@ -104,9 +162,15 @@ impl Node {
     /// # Errors
     /// If this node does not lead a group. A retry changes the first accounts again, which is harmless.
     pub async fn renew_uid_validity(&self) -> Result<u64, StoreError> {
+        let commands = vec![match self.store.feature_level() >= FeatureLevel::IDENTITIES {
+            true => AccountCommand::Numbering(NumberingCommand::TakeOver),
+            false => AccountCommand::RenewUidValidity,
+        }];
         let mut renewed = 0;
         for group in self.groups() {
-            renewed += self.renew_group(group, None).await?;
+            renewed += self
+                .change_accounts(group, |_| std::future::ready(Ok(commands.clone())))
+                .await?;
         }
         Ok(renewed)
     }

@@ -8,7 +8,6 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::{Replicas, Replication, StartError};
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -53,35 +52,47 @@ impl Node {
         Ok(())
     }
 
-    /// Skips the counters of a group's accounts and renews their UIDVALIDITY, and returns their number. With a recovery point, it also
-    /// discards the later messages whose bodies have not arrived.
-    pub(crate) async fn renew_group(
+    /// Renews a group's accounts, and returns their number. With a recovery point, it also discards the later messages whose bodies have
+    /// not arrived.
+    async fn renew_group(
         &self,
         group: GroupId,
         recovery_point: Option<Timestamp>,
     ) -> Result<u64, StoreError> {
-        let renewals = self.accounts(group).await?.map_ok(|info| async move {
-            let account = info.account.id;
-            let propose = |command| {
-                self.store
-                    .propose_for(Subject::Account(account), None, Command::Account(command))
-            };
+        let commands = move |account| async move {
             let discard = match recovery_point {
                 Some(since) => self.incomplete_mail(group, account, since).await?,
                 None => None,
             };
             // The skip comes first, because it grows with the time since the account's last entry.
-            if self.store.feature_level() >= FeatureLevel::IDENTITIES {
-                propose(AccountCommand::Numbering(NumberingCommand::SkipAhead)).await?;
+            let commands = [NumberingCommand::TakeOver].into_iter().chain(discard);
+            Ok(commands.map(AccountCommand::Numbering).collect())
+        };
+        self.change_accounts(group, commands).await
+    }
+
+    /// Applies commands to each account of a group, and returns the number of accounts.
+    pub(crate) async fn change_accounts<F>(
+        &self,
+        group: GroupId,
+        commands: impl Fn(AccountId) -> F + Send + Sync,
+    ) -> Result<u64, StoreError>
+    where
+        F: Future<Output = Result<Vec<AccountCommand>, StoreError>> + Send,
+    {
+        let commands = &commands;
+        let changes = self.accounts(group).await?.map_ok(|info| async move {
+            for command in commands(info.account.id).await? {
+                let subject = Subject::Account(info.account.id);
+                self.store
+                    .propose_for(subject, None, Command::Account(command))
+                    .await?;
             }
-            if let Some(discard) = discard {
-                propose(AccountCommand::Numbering(discard)).await?;
-            }
-            propose(AccountCommand::RenewUidValidity).await
+            Ok(())
         });
-        let renewals = renewals.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed();
-        renewals
-            .try_fold(0, |renewed, _| async move { Ok(renewed + 1) })
+        let changes = changes.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed();
+        changes
+            .try_fold(0, |changed, ()| async move { Ok(changed + 1) })
             .await
     }
 

@@ -11,9 +11,9 @@ mod labels;
 
 use labels::{
     ACCOUNT_LIMIT, ADMISSION, API_RESULT, CERTIFICATE, COMMAND, DELIVERY, DIRECTION, DISK, FORWARDED, INDEX,
-    KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NODE, OUTCOME, OUTGOING, PEER,
-    PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE, TRAINING_OUTCOME,
-    VERSION, WAIT, WEBHOOK,
+    JMAP_METHOD, JMAP_RESULT, KNOWLEDGE, LEVEL, LIMIT, LOGIN, LOGIN_PROTOCOL, LOOKUP, MECHANISM, NODE,
+    OUTCOME, OUTGOING, PEER, PROTOCOL, REPLICA, REQUEST, RESOURCE, SAVED, SERVICE, SOURCE, SPAM_CLASS, STATE,
+    TRAINING_OUTCOME, VERSION, WAIT, WEBHOOK,
 };
 
 /// The instrument type of a metric.
@@ -148,6 +148,16 @@ pub const METRICS: &[Metric] = &[
         "Login attempts.",
     ),
     counter("facteur_api_requests", &[API_RESULT], "Requests to the REST API."),
+    counter(
+        "facteur_jmap_calls",
+        &[JMAP_METHOD, JMAP_RESULT],
+        "JMAP method calls, uploads and downloads.",
+    ),
+    seconds(
+        "facteur_jmap_call_duration",
+        &[JMAP_METHOD],
+        "Duration of JMAP method calls.",
+    ),
     counter(
         "facteur_audit_lost_lines",
         &[],

@@ -49,6 +49,7 @@ pub const MAIL_TARGET: &str = "facteur::mail_log";
 pub(crate) const MAIL_ADDRESSES: &[&str] = &[
     "sender",
     "recipient",
+    "recipients",
     "client",
     "user",
     "master_user",

@@ -140,6 +140,8 @@ fn check_roles(settings: &Settings, found: &mut Vec<String>) {
         &listen.pop3,
         &listen.pop3s,
         &listen.managesieve,
+        &settings.jmap.https,
+        &settings.jmap.http,
     ];
     require(
         !roles.contains(&Role::Proxy) || for_users.iter().any(|addresses| !addresses.is_empty()),

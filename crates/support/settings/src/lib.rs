@@ -56,8 +56,8 @@ pub use problem::{Fault, Origin, Problem, ProblemKind};
 pub use s3_login::{S3Login, aws_variable};
 pub use section::OptionInfo;
 pub use sections::{
-    Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
-    OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
+    Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Jmap, Ldap, Limits, Listen, Lmtp,
+    Log, OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
     Telemetry, Tls, Undelete, Webhook,
 };
 pub use settings::{Settings, options};

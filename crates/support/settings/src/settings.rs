@@ -11,8 +11,8 @@ use crate::problem::{Fault, Origin, Problem};
 use crate::reader::Reader;
 use crate::section::SectionInfo;
 use crate::sections::{
-    Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Ldap, Limits, Listen, Lmtp, Log,
-    OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
+    Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Jmap, Ldap, Limits, Listen, Lmtp,
+    Log, OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
     Telemetry, Tls, Undelete, Webhook,
 };
 use crate::show::Effective;
@@ -75,6 +75,8 @@ pub struct Settings {
     pub offload: Offload,
     /// Passthrough to backends during a migration.
     pub passthrough: Passthrough,
+    /// JMAP.
+    pub jmap: Jmap,
     /// Client autoconfiguration.
     pub autoconfig: Autoconfig,
     /// Logging.
@@ -114,6 +116,7 @@ pub fn sections() -> Vec<SectionInfo> {
         Backup::info(),
         Offload::info(),
         Passthrough::info(),
+        Jmap::info(),
         Autoconfig::info(),
         Log::info(),
         Telemetry::info(),
@@ -207,6 +210,7 @@ impl Settings {
             backup: Backup::read(reader),
             offload: Offload::read(reader),
             passthrough: Passthrough::read(reader),
+            jmap: Jmap::read(reader),
             autoconfig: Autoconfig::read(reader),
             log: Log::read(reader),
             telemetry: Telemetry::read(reader),

@@ -18,6 +18,7 @@ use crate::imap::{
     CachingClient, ImapClient, MailAccount, Watched, check_service, compare_dumps, messages_after_one_more,
     watch,
 };
+use crate::jmap::JmapUsers;
 use crate::machine::RunningNode;
 use crate::moves::Moves;
 use crate::mutation::Mutation;
@@ -78,6 +79,8 @@ pub struct ClusterOptions {
     pub has_bucket: bool,
     /// Whether events go to a faulty webhook receiver, and MTAs deliver to a team address.
     pub has_queues: bool,
+    /// Whether JMAP clients race with an IMAP client for a further account.
+    pub has_jmap: bool,
     /// Whether half of the machines form a second site, whose link fails and to which the operator switches over.
     pub has_sites: bool,
     /// Whether one long fault replaces the short ones, and further users must be served throughout.
@@ -103,6 +106,7 @@ impl ClusterOptions {
             moves: Moves::Nothing,
             has_bucket: false,
             has_queues: false,
+            has_jmap: false,
             has_sites: false,
             checks_service: false,
             script: None,
@@ -191,6 +195,7 @@ pub(crate) struct ClusterRun {
     /// The client that caches INBOX, once it has run its commands.
     caching: Arc<Mutex<Option<CachingClient>>>,
     pub(crate) queues: Option<Queues>,
+    jmap: Option<JmapUsers>,
     watchers: JoinSet<()>,
     watched: Vec<(String, Watched)>,
 }
@@ -235,7 +240,7 @@ impl ClusterRun {
                     options.mutation,
                 );
                 machine.options.gives_offload_commands = machine.name == "node-1";
-            } else if has_operator && !options.has_queues && !options.has_sites {
+            } else if has_operator && !options.has_queues && !options.has_sites && !options.has_jmap {
                 machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
             }
             if has_operator && options.seed % 4 == 3 {
@@ -245,6 +250,7 @@ impl ClusterRun {
         let mut fixture = Fixture::new(world, history, random, ACCOUNTS + 1);
         Self {
             queues: options.has_queues.then(|| Queues::enable(&mut fixture, options)),
+            jmap: options.has_jmap.then(JmapUsers::default),
             fixture,
             proxies: (1..=options.proxies)
                 .map(|number| format!("proxy-{number}"))
@@ -276,6 +282,16 @@ impl ClusterRun {
         if let Some(queues) = &mut self.queues {
             let begun = queues.begin(&mut self.fixture, &mut clients, &self.pace).await;
             begun.map_err(|error| format!("failed to create the team: {error}"))?;
+        }
+        if let Some(jmap) = &self.jmap {
+            let begun = jmap.begin(
+                &mut self.fixture,
+                &mut clients,
+                (&self.proxies, &self.pace, options.operations),
+            );
+            begun
+                .await
+                .map_err(|error| format!("failed to create an account: {error}"))?;
         }
         if options.has_sites {
             self.add_second_site().await?;
@@ -511,7 +527,10 @@ impl ClusterRun {
         self.wait_for_moves().await?;
         self.verify_queues().await?;
         if let Some(bucket) = &self.bucket {
-            let accounts = ACCOUNTS + 1 + self.queues.as_ref().map_or(0, Queues::accounts);
+            let accounts = ACCOUNTS
+                + 1
+                + usize::from(self.jmap.is_some())
+                + self.queues.as_ref().map_or(0, Queues::accounts);
             offload::check(&self.fixture.world, bucket, accounts, &self.fixture.history).await;
         }
         self.fixture.history.lock().set_under_fault(false);
@@ -520,6 +539,9 @@ impl ClusterRun {
             client.read_everything().await;
         }
         compare_dumps(mail).await;
+        if let Some(jmap) = &self.jmap {
+            jmap.verify(&self.fixture.history).await;
+        }
         let caching = self.caching.lock().take();
         let mut caching = caching.ok_or("the caching client has not finished")?;
         if let Err(difference) = caching.converge().await {

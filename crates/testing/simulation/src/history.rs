@@ -98,6 +98,8 @@ pub enum Check {
     Durable,
     /// IMAP clients receive only valid responses, and exactly one tagged response per command.
     Imap,
+    /// The caches of JMAP clients converge, and have the same mail as IMAP.
+    Jmap,
     /// Each message of an IMAP client or to a team address has the expected number of copies.
     Mail,
     /// The webhook's receiver is told of exactly the changes that were made, in order.

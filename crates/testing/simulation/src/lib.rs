@@ -5,7 +5,7 @@
 //! fault injection and passes the clients' observations to the [`checker`]s. [`run_cluster`] does the same with several
 //! machines that fail one at a time. The same seed produces the same trace, line by line.
 //!
-//! Most clients call the ports of `mailstore`, as roles do; those in `imap/` speak IMAP to proxies. Start reading at
+//! Most clients call the ports of `mailstore`, as roles do; those in `imap/` and `jmap/` speak to proxies. Start reading at
 //! `run.rs`, then `world.rs`.
 
 mod agreement;
@@ -21,6 +21,7 @@ mod history;
 mod holders;
 mod imap;
 mod inject;
+mod jmap;
 mod machine;
 mod moves;
 mod mutation;
@@ -55,6 +56,7 @@ pub use fault::Fault;
 pub use history::{AccountNumber, Call, Check, Counts, History, Violation};
 pub use holders::BlobHolders;
 pub use imap::{CachingClient, CachingOptions, Deafness};
+pub use jmap::{HttpResponse, JmapCache, JmapClient};
 pub use machine::{BootError, Machine, MachineOptions, RunningNode};
 pub use moves::Moves;
 pub use mutation::Mutation;

@@ -7,7 +7,7 @@ use std::thread;
 
 use simulation::{ClusterOptions, Counts, Moves, Mutation, Outcome, RunOptions, Script, run, run_cluster};
 
-const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--service] [--sites] [--script NAME] [--mutation NAME]";
+const USAGE: &str = "usage: simulation [--single] [--seeds N] [--from K] [--jobs J] [--trace] [--replicas] [--slots] [--operators] [--offload] [--queues] [--jmap] [--service] [--sites] [--script NAME] [--mutation NAME]";
 
 struct Arguments {
     from: u64,
@@ -18,6 +18,7 @@ struct Arguments {
     moves: Moves,
     has_bucket: bool,
     has_queues: bool,
+    has_jmap: bool,
     checks_service: bool,
     has_sites: bool,
     script: Option<Script>,
@@ -34,6 +35,7 @@ fn arguments() -> Result<Arguments, String> {
         moves: Moves::Nothing,
         has_bucket: false,
         has_queues: false,
+        has_jmap: false,
         checks_service: false,
         has_sites: false,
         script: None,
@@ -70,6 +72,7 @@ fn arguments() -> Result<Arguments, String> {
             "--operators" => parsed.moves = Moves::Everything,
             "--offload" => parsed.has_bucket = true,
             "--queues" => parsed.has_queues = true,
+            "--jmap" => parsed.has_jmap = true,
             "--service" => parsed.checks_service = true,
             "--sites" => parsed.has_sites = true,
             // This is the default.
@@ -115,8 +118,9 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
     };
     let bucket = if arguments.has_bucket { " --offload" } else { "" };
     let queues = if arguments.has_queues { " --queues" } else { "" };
+    let jmap = if arguments.has_jmap { " --jmap" } else { "" };
     println!(
-        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues} --seeds 1 --from {seed} \
+        "seed {seed} failed with {count} violations; reproduce with{kind}{bucket}{queues}{jmap} --seeds 1 --from {seed} \
          --trace: {first}"
     );
 }
@@ -131,6 +135,7 @@ fn one(seed: u64, arguments: &Arguments) -> Outcome {
             mutation: arguments.mutation,
             has_bucket: arguments.has_bucket,
             has_queues: arguments.has_queues,
+            has_jmap: arguments.has_jmap,
             ..match arguments.script {
                 Some(script) => ClusterOptions::of_script(script, seed),
                 None if arguments.checks_service => ClusterOptions::of_service(seed),

@@ -73,6 +73,10 @@ pub enum Mutation {
     RenewQueueId,
     /// Only one node is asked for a body of another group.
     AskOneHolder,
+    /// A takeover renews UIDVALIDITY, but skips no counter.
+    NoSkipAhead,
+    /// Nothing waits for a standby before it relies on it.
+    NoBarrier,
 }
 
 /// The node state that mutations need.
@@ -85,7 +89,7 @@ pub(crate) struct MutatedNode {
 }
 
 impl Mutation {
-    /// All mutations.
+    /// All mutations that need no takeover.
     pub const ALL: [Self; 26] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
@@ -136,6 +140,8 @@ impl Mutation {
                 | Self::RetryBlindly
                 | Self::ServeFollowerReads
                 | Self::LastWriteByClock
+                | Self::NoSkipAhead
+                | Self::NoBarrier
                 | Self::MoveInTwoSteps),
             ) => Arc::new(MutatedReplication::new(inner, mutation, (node, wall_clock))),
             _ => inner,

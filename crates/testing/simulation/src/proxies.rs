@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
+use http_server::HttpServer;
 use imap_server::{Proxy, ProxyOptions};
 use listener::Security;
 use logins::LoginOptions;
@@ -27,6 +29,8 @@ pub struct Proxies {
 
 struct RunningProxy {
     proxy: Proxy,
+    /// Started by its first client, so that runs without one draw the same random numbers.
+    jmap: LazyLock<HttpServer, Box<dyn FnOnce() -> HttpServer + Send>>,
     connections: JoinSet<()>,
     process: CancellationToken,
 }
@@ -44,6 +48,30 @@ pub(crate) fn options(name: &str, public: Option<&str>) -> ProxyOptions {
     }
 }
 
+fn jmap_server((logins, router, environment): (LoginOptions, Router, Arc<SimEnvironment>)) -> HttpServer {
+    let options = jmap::JmapOptions {
+        url: None,
+        trusted_proxies: Vec::new(),
+        host_name: logins.name.to_string(),
+        message_bytes_max: 1 << 20,
+        memory_bytes_max: 256 << 20,
+        upload_age_max: Duration::from_hours(24),
+        reserved_names: vec![mailstore::namespace::OTHER_USERS.to_owned()],
+        connections: listener::ConnectionLimits::default(),
+        handshake_max: Duration::from_secs(10),
+        logins,
+    };
+    let router = Arc::new(router);
+    let parts = jmap::JmapParts {
+        authentication: router.clone(),
+        mail: router.clone(),
+        emails: router,
+        environment,
+        is_supported: Box::new(|| true),
+    };
+    jmap::server(options, parts, &opentelemetry::global::meter("simulation"))
+}
+
 impl Proxies {
     /// Starts a proxy. Killing it cancels `process`, and with it the router's in-flight calls.
     pub(crate) fn start(
@@ -54,9 +82,11 @@ impl Proxies {
         process: CancellationToken,
     ) {
         let name = options.logins.name.to_string();
+        let parts = (options.logins.clone(), router.clone(), Arc::clone(&environment));
         let proxy = Proxy::new(options, Arc::new(router.clone()), Arc::new(router), environment);
         let running = RunningProxy {
             proxy,
+            jmap: LazyLock::new(Box::new(move || jmap_server(parts))),
             connections: JoinSet::new(),
             process,
         };
@@ -88,6 +118,20 @@ impl Proxies {
         // Reap finished connections.
         while running.connections.try_join_next().is_some() {}
         Some((client, running.process.clone()))
+    }
+
+    /// Connects a JMAP client to a proxy, if that is running.
+    #[must_use]
+    pub fn connect_jmap(&self, name: &str) -> Option<DuplexStream> {
+        let mut all = self.running.lock();
+        let running = all.get_mut(name)?;
+        let ((client, server), jmap) = (tokio::io::duplex(WIRE_BYTES), running.jmap.clone());
+        let peer = listener::Peer::Network(Ipv4Addr::LOCALHOST.into());
+        running.connections.spawn(async move {
+            drop(jmap.serve(Box::new(server), peer, Security::Plain).await);
+        });
+        while running.connections.try_join_next().is_some() {}
+        Some(client)
     }
 
     /// Returns whether a proxy is running.

@@ -12,8 +12,13 @@ use mailstore::backend::BackendServer;
 use mailstore::border::SourceValues;
 use mailstore::command::{Command, Subject};
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
+use mailstore::emails::{
+    ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
+};
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
+use mailstore::forwarding::Vacation;
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
@@ -25,6 +30,7 @@ use mailstore::ports::{
     QueueScope, SaslExchange, ScriptDiagnostic, Scripts, SecretChange, SecretOwner, SessionInfo,
     SessionNotice, TextIndexStatus,
 };
+use mailstore::ports::{Emails, StoredBlob};
 use mailstore::query::{
     AccountInfo, ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef,
     MailboxSummary, MailboxTree, MessageParts, Quota,
@@ -199,6 +205,21 @@ forward! {
             })
         }
     }
+}
+
+forward! {
+    impl Emails;
+
+    fn snapshot(caller: &Caller, selection: &Selection) -> Snapshot = call;
+    fn object_changes(caller: &Caller, of: ObjectType, since: State, objects_max: u64) -> Option<ObjectChanges> = call;
+    fn query_emails(caller: &Caller, query: &EmailQuery, window: Window) -> EmailPage = call;
+    fn query_changes(caller: &Caller, query: &EmailQuery, since: State) -> Option<QueryChanges> = call;
+    fn submit_if(caller: &Caller, request: RequestId, command: Command, modseq: ModSeq) -> Reply = call;
+    fn profile(caller: &Caller) -> Profile = call;
+    fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes = call;
+    fn set_vacation(caller: &Caller, request: RequestId, vacation: Option<Vacation>) -> () = call;
+    fn may_send_as(caller: &Caller, address: String) -> bool = call;
+    fn send(caller: &Caller, request: RequestId, submission: &Submission) -> Option<SendRefusal> = call;
 }
 
 forward! {

@@ -198,6 +198,18 @@ pub const TABLE: &[Row] = &[
     ),
     row(
         4,
+        "emails",
+        &[
+            "account-store",
+            "mail-message",
+            "mailstore",
+            "mailstore-engine",
+            "replicas",
+            "topology",
+        ],
+    ),
+    row(
+        4,
         "offload",
         &[
             "account-store",
@@ -221,6 +233,7 @@ pub const TABLE: &[Row] = &[
             "backup-service",
             "consensus",
             "delivery",
+            "emails",
             "mailstore",
             "mailstore-engine",
             "offload",
@@ -270,6 +283,20 @@ pub const TABLE: &[Row] = &[
     ),
     row(3, "http-server", &["listener"]),
     row(3, "autoconfig", &["http-server", "listener"]),
+    row(
+        4,
+        "jmap",
+        &[
+            "audit",
+            "http-server",
+            "listener",
+            "logins",
+            "mail-message",
+            "mailstore",
+            "sasl",
+            "trace-context",
+        ],
+    ),
     row(3, "admin-access", &["audit", "mailstore", "topology"]),
     row(
         4,
@@ -354,6 +381,7 @@ pub const TABLE: &[Row] = &[
             "http-client",
             "http-server",
             "imap-server",
+            "jmap",
             "kv",
             "line-protocol",
             "listener",

@@ -46,7 +46,9 @@ pub(super) fn show(
     let behind = standby_site.zip(format_groups(&at_risk));
     let behind = behind.map(|(site, groups)| format!("site {site} is not filled, or is behind, in {groups}"));
     let exit = Exit::TemporaryFailure;
-    switching
+    let lost = Vec::from_iter(snapshot.topology.sites.reconciliation.lost.iter().copied());
+    let lost = format_groups(&lost).map(|groups| format!("the restore of {groups} has not finished"));
+    lost.or(switching)
         .or(behind)
         .map_or(Ok(()), |message| Err(CliError::Explained { message, exit }))
 }
@@ -142,6 +144,7 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
         "primary": topology.sites.primary,
         "standby": topology.sites.standby,
         "salvage_since": topology.sites.salvage_since.map(time),
+        "lost_groups": numbers(topology.sites.reconciliation.lost.iter().copied().collect()),
         "sites": Vec::from_iter(topology.site_names().into_iter().map(site)),
         "recovery_point": snapshot.recovery_point().map(|point| time(point.time)),
         "recovery_point_age_seconds": snapshot.recovery_point().map(|point| point.age().as_secs_f64()),

@@ -98,6 +98,13 @@ impl Backups for FakeBackups {
         Ok(stream::iter([Ok(begun), Ok(ended)]).boxed())
     }
 
+    async fn saved_accounts(
+        &self,
+        _: GroupId,
+    ) -> Result<mailstore::ports::backup::SavedAccounts, StoreError> {
+        Ok(Default::default())
+    }
+
     async fn backup_list(
         &self,
         from: Option<ClusterId>,

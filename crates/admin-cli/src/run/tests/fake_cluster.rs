@@ -213,7 +213,7 @@ impl FakeCluster {
 
 #[async_trait]
 impl ClusterService for FakeCluster {
-    async fn take_over(&self, _: &str) -> Result<(), StoreError> {
+    async fn take_over(&self, _: rpc::TakeoverRequest) -> Result<(), StoreError> {
         Err(StoreError::unavailable("this cluster has one site"))
     }
 

@@ -10,7 +10,7 @@ use import::{
 use mailstore::account::AccountState;
 use mailstore::import::ImportedMailbox;
 use mailstore::name::MailboxName;
-use mailstore::ports::{AccountExtras, MessageWithContent};
+use mailstore::ports::{AccountExtras, MessageWithContent, StoredBlob};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, ModSeq};
@@ -191,7 +191,12 @@ impl MailboxCopy<'_> {
                 self.report.balance.present += 1;
                 continue;
             }
-            match self.node.stored_content(self.account, *record).await {
+            let (blob, size) = (record.blob, record.size);
+            match self
+                .node
+                .stored_content(self.account, StoredBlob { blob, size })
+                .await
+            {
                 Ok(octets) => batch.push(MessageWithContent {
                     content: octets.into(),
                     flags: mailbox.named_flags(state.flags),

@@ -129,6 +129,7 @@ fn addresses(settings: &Settings) -> Addresses {
         imaps: listen.imaps.clone(),
         pop3s: listen.pop3s.clone(),
         managesieve: listen.managesieve.clone(),
+        jmaps: settings.jmap.https.clone(),
         lmtp: listen.lmtp.clone(),
         metrics: listen.metrics.clone(),
         ..Addresses::default()

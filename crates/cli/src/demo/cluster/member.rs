@@ -34,7 +34,7 @@ pub enum ProcessKind {
     Storage,
     /// Stores mail in the second site.
     SecondSite,
-    /// Serves IMAP, POP3, ManageSieve and LMTP.
+    /// Serves IMAP, POP3, JMAP, ManageSieve and LMTP.
     Proxy,
 }
 
@@ -177,7 +177,7 @@ impl Member {
     }
 
     fn proxy_settings(&self, nodes: &[SocketAddr], reserved: &mut ReservedPorts) -> io::Result<String> {
-        let [imap, imaps, pop3s, managesieve, lmtp, metrics] = reserved.pick(self.address())?;
+        let [imap, imaps, pop3s, managesieve, lmtp, metrics, jmap] = reserved.pick(self.address())?;
         let ports = [
             ("imap", imap),
             ("imaps", imaps),
@@ -188,6 +188,7 @@ impl Member {
         ];
         let listen: String = ports.map(|(what, port)| listen_own(self, what, port)).concat();
         let mut text = self.common_settings(&[Role::Proxy, Role::Lmtp], &listen, nodes);
+        let _ = write!(text, "\n[jmap]\n{}", listen_own(self, "https", jmap));
         let _ = write!(text, "\n[storage]\ngroups = {}\n", groups(nodes));
         Ok(text)
     }

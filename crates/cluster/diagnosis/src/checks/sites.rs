@@ -1,8 +1,10 @@
 //! A second site that would not have everything after a disaster, and nodes that are in neither site.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_state::Standby;
+use mailstore::GroupId;
 use topology::Topology;
 
 use crate::fix::{Fix, word};
@@ -12,6 +14,8 @@ use crate::verdict::Diagnosis;
 use crate::wording::span;
 
 const STATUS: &str = "facteur site status";
+const RESTORE_ADVICE: &str = "The restore runs by itself, and the group's node logs what delays it. If there is no backup, `facteur site finish` gives those \
+                              accounts up.";
 
 pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, topology) = (&cluster.state, &cluster.state.topology);
@@ -95,6 +99,30 @@ pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
 
 pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
     let topology = &cluster.state.topology;
+    let left = &topology.sites.reconciliation;
+    let groups = |groups: &BTreeSet<GroupId>| format_groups(&Vec::from_iter(groups.iter().copied()));
+    if let Some(groups) = groups(&left.lost) {
+        let text =
+            format!("the accounts of {groups} are closed until their restore from the backup has finished");
+        return vec![Problem::new(
+            Check::Site,
+            &text,
+            Fix::new(RESTORE_ADVICE, "facteur group list"),
+        )];
+    }
+    if let Some(groups) = groups(&left.unchecked) {
+        let text = format!(
+            "mail to unknown addresses is deferred until the accounts of {groups} are checked after the takeover"
+        );
+        return vec![Problem::new(
+            Check::Site,
+            &text,
+            Fix::new(
+                "It continues by itself while every group has a leader.",
+                "facteur group list",
+            ),
+        )];
+    }
     let unfinished = topology.sites.former.as_ref().zip(describe_salvage(topology));
     let problem = unfinished.map(|(site, advice)| {
         let text = format!("the last mail of site {site} has not been salvaged since the takeover");
@@ -106,6 +134,14 @@ pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
 /// Describes what is left to do after a takeover.
 #[must_use]
 pub fn describe_salvage(topology: &Topology) -> Option<String> {
+    // The time to salvage from depends on the backup.
+    if let Some(groups) = format_groups(&Vec::from_iter(
+        topology.sites.reconciliation.lost.iter().copied(),
+    )) {
+        return Some(format!(
+            "The accounts of {groups} are being restored from the backup; `{STATUS}` shows when that is done."
+        ));
+    }
     let (site, since) = (topology.sites.former.as_ref()?, topology.sites.salvage_since?);
     let since = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(since.seconds()));
     Some(format!(

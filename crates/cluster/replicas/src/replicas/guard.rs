@@ -58,6 +58,7 @@ impl Replicas {
             | Command::MarkDomainsIndexed
             | Command::MarkDomainsLinked
             | Command::MarkRolledBack
+            | Command::Reconcile(..)
             | Command::IssueApiToken(..)
             | Command::Recall(_)
             | Command::AddApiToken(_) => return self.change_topology(command).await,

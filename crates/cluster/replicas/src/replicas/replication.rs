@@ -82,7 +82,7 @@ impl Replication for Replicas {
     }
 
     fn leads(&self, group: GroupId) -> bool {
-        self.inner.groups.get(group).is_ok_and(|group| group.leads())
+        self.inner.groups.get(group).is_ok_and(|group| group.leads()) && !self.is_lost(group)
     }
 
     fn feature_level(&self) -> FeatureLevel {
@@ -100,7 +100,7 @@ impl Replication for Replicas {
     }
 
     async fn propose(&self, group: GroupId, entry: Entry) -> Result<Reply, StoreError> {
-        self.confirm_history(group).await?;
+        self.check_serves(group).await?;
         let group = self.group(group)?;
         let slot = entry.subject.slot();
         let committed = group.propose(group.machine().encode(&entry)).await;
@@ -124,7 +124,7 @@ impl Replication for Replicas {
     }
 
     async fn read_barrier(&self, group: GroupId) -> Result<(), StoreError> {
-        self.confirm_history(group).await?;
+        self.check_serves(group).await?;
         let barrier = self.group(group)?.read_barrier().await;
         barrier.map_err(|error| self.store_error(&error))?;
         // Otherwise the first requests to a new site would get the features of the first release.
@@ -298,7 +298,9 @@ impl Replication for Replicas {
 
     fn leadership(&self) -> Leadership {
         let groups = self.inner.groups.all().into_iter();
-        groups.map(|group| (group.id(), group.leadership())).collect()
+        let led = groups.map(|group| (group.id(), group.leadership()));
+        led.map(|(id, (term, leads))| (id, (term, leads && !self.is_lost(id))))
+            .collect()
     }
 
     fn status(&self) -> Vec<GroupStatus> {

@@ -220,8 +220,8 @@ impl ClusterAdmin for Reporter {
         Ok(reports)
     }
 
-    async fn take_over(&self, site: String) -> Result<(), StoreError> {
-        self.replicas.order_takeover(&site, self.report().await?).await
+    async fn take_over(&self, request: rpc::TakeoverRequest) -> Result<(), StoreError> {
+        self.replicas.order_takeover(&request, self.report().await?).await
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {

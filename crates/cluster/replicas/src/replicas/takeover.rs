@@ -5,6 +5,7 @@
 //! 3. Each node restarts, and executes the takeover before it serves anything. An interrupted execution is repeated at the next start.
 
 mod execution;
+mod lost_group;
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use futures::future::join_all;
 use mailstore::{StoreError, Takeover};
 use parking_lot::Mutex;
 use prost::Message;
-use rpc::NodeReport;
+use rpc::{NodeReport, TakeoverRequest};
 use topology::{Epoch, Topology, codec};
 
 use super::checksummed_file::ChecksummedFile;
@@ -77,7 +78,7 @@ impl Replicas {
     /// Prepares and commits the takeover by a site. `reports` are fresh.
     pub(super) async fn order_takeover(
         &self,
-        site: &str,
+        request: &TakeoverRequest,
         reports: Vec<NodeReport>,
     ) -> Result<(), StoreError> {
         let terms = reports
@@ -88,7 +89,7 @@ impl Replicas {
         let number = Takeover::after(highest, self.inner.content.steady_now());
         let controls = loop {
             let known = self.newest_topology().await?;
-            let plan = ClusterState::new(known.clone(), reports.clone()).plan_takeover(site);
+            let plan = ClusterState::new(known.clone(), reports.clone()).plan_takeover(request);
             let plan = plan.map_err(|refusal| StoreError::Unavailable(refusal.to_string().into()))?;
             let order = codec::encode_topology(&known.taken_over(&plan, number));
             let controls: Option<Vec<_>> = plan.nodes.iter().map(|node| self.control_of(*node)).collect();
@@ -108,7 +109,7 @@ impl Replicas {
             }
         };
         tracing::warn!(
-            site,
+            site = request.site,
             takeover = number.0,
             "taking over from the other site on an operator's order"
         );

@@ -32,7 +32,7 @@ impl Replicas {
     }
 
     /// Commits a command that does not depend on the time.
-    pub(super) async fn commit(
+    pub(crate) async fn commit(
         &self,
         group: &Group<MailMachine>,
         subject: Subject,

@@ -196,6 +196,8 @@ impl NodeAdmin for FakeNode {
 
 impl Scripts for FakeNode {}
 
+impl mailstore::ports::Emails for FakeNode {}
+
 impl NodeScriptAdmin for FakeNode {}
 
 impl mailstore::ports::NodeTenants for FakeNode {}

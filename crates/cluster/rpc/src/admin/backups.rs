@@ -6,11 +6,11 @@ use mailstore::address::Address;
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
     Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreOutlook, RestoreProgress,
-    RestoreRequest, RestoreSelection, RestoreStage, VerifyStep,
+    RestoreRequest, RestoreSelection, RestoreStage, SavedAccounts, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
-use mailstore::{ClusterId, DecodeError, Outage, StoreError};
+use mailstore::{ClusterId, DecodeError, GroupId, Outage, StoreError};
 use tokio::time::Instant;
 
 use super::AdminClient;
@@ -33,6 +33,8 @@ calls! {
         = backup::BACK_UP(BackUpRequest { account }) for Admin via backups;
     fn backup_list(cluster: Option<ClusterId>, account: Option<&AccountSelector>) -> BackupList
         = backup::LIST_BACKUPS(ListBackupsRequest { cluster, account }) for Admin via inspections;
+    fn saved_accounts(group: GroupId) -> SavedAccounts
+        = backup::LIST_SAVED_ACCOUNTS(ListSavedAccountsRequest { group }) for Admin via inspections;
     fn backup_show(query: &BackupQuery) -> BackedUpAccount
         = backup::SHOW_BACKUP(query) for Admin via inspections;
     fn backup_verify(cluster: Option<ClusterId>, groups: Option<u32>)
@@ -118,6 +120,7 @@ where
 messages! {
     BackupProgress => BackUpStep { is_done => done, accounts, bytes, failure };
     BackupList => ListBackupsResponse { cluster, others, groups };
+    SavedAccounts => ListSavedAccountsResponse { addresses, as_of };
     ClusterBackups => SavedCluster { cluster, saved };
     GroupBackups => SavedGroup { group, pitr_windows => moments, states, accounts, messages, bytes };
     (Timestamp, Timestamp) [(since, upto)] => TimeSpan { since, upto };

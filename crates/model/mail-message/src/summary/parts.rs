@@ -45,6 +45,11 @@ impl<'a> PartRef<'a> {
         }
     }
 
+    /// Returns the index of the first part after its subtree.
+    pub(crate) fn next(&self) -> usize {
+        self.next
+    }
+
     /// Returns what the part holds.
     pub fn kind(&self) -> PartKind {
         self.kind

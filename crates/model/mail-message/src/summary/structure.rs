@@ -76,7 +76,7 @@ fn holds_message(body: &[u8]) -> bool {
 }
 
 /// Iterates over the values of a list, starting after its opening parenthesis.
-struct Values<'a>(&'a [u8]);
+pub(crate) struct Values<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Iterator for Values<'a> {
     type Item = &'a [u8];

@@ -140,6 +140,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
             }
             forwarding::run(work, command)?;
         }
+        AccountCommand::UpdateIndex(update) => super::email_index::update(work, update)?,
         AccountCommand::Webhook(command) => webhook::run(work, *command)?,
     }
     let is_released = before.holds_outgoing() && !work.profile.holds_outgoing();

@@ -98,6 +98,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::DropShares(_)
         | AccountCommand::Pack(_)
         | AccountCommand::Forwarding(_)
+        | AccountCommand::UpdateIndex(_)
         | AccountCommand::Webhook(_)
         | AccountCommand::Border(
             BorderCommand::SetSuspended(_)

@@ -3,22 +3,28 @@
 use super::workspace::{WorkEvent, Workspace};
 use std::collections::BTreeSet;
 
-use super::{Abort, expunge, import, mailbox};
+use super::messages::Incoming;
+use super::{Abort, expunge, import, mailbox, outgoing, transfer, uidls};
 use crate::layout::key;
 use crate::layout::row::Counters;
 use crate::read;
 use mailstore::BlobId;
 use mailstore::account::QuotaLimits;
+use mailstore::border::AccountMarks;
 use mailstore::error::Rejection;
 use mailstore::ids::{MailboxId, ModSeq, Uid, UidValidity};
+use mailstore::limits::COMMAND_MESSAGES_MAX;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::numbering::{LOST_NUMBERS, Leap, NumberingCommand};
 use mailstore::time::Timestamp;
+use mailstore::uid_set::UidSet;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &NumberingCommand) -> Result<(), Abort> {
     match command {
         NumberingCommand::SkipAhead => skip_ahead(work),
+        NumberingCommand::TakeOver => take_over(work),
+        NumberingCommand::Renumber => renumber(work),
         NumberingCommand::Discard { saved_since, blobs } => {
             discard(work, *saved_since, &blobs.iter().copied().collect())
         }
@@ -69,6 +75,66 @@ fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
     Ok(())
 }
 
+fn take_over(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    skip_ahead(work)?;
+    let has_known_uids = work.counters.usage.messages > 0 && !is_being_restored(work);
+    work.profile
+        .marks
+        .set(AccountMarks::NEEDS_RENUMBERING, has_known_uids);
+    mailbox::renew_uid_validity(work)
+}
+
+fn renumber(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    if !work.profile.marks.has(AccountMarks::NEEDS_RENUMBERING) {
+        return Ok(());
+    }
+    work.profile.marks.set(AccountMarks::NEEDS_RENUMBERING, false);
+    // No mail has changed, so the webhook is only told to read the account again.
+    (work.is_discarding, work.journal.kinds) = (true, Default::default());
+    let (modseq, mut room) = (work.next_modseq()?, COMMAND_MESSAGES_MAX);
+    for id in mailbox::stored_mailboxes(work)? {
+        let mailbox = &work.mailbox(id)?.mailbox;
+        let count = mailbox.messages as usize;
+        if !mailbox.is_virtual && (1..=room).contains(&count) {
+            room -= count;
+            match renumber_mailbox(work, id, modseq) {
+                // Nothing has changed yet. This mailbox is left to its new UIDVALIDITY.
+                Err(Abort::Rejected(Rejection::UidsExhausted)) => {}
+                // A transfer rejects the whole entry, and the next login tries again.
+                renumbered => renumbered?,
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Moves the messages within their mailbox, with their save dates and POP3 unique-ids.
+fn renumber_mailbox(work: &mut Workspace<'_>, id: MailboxId, modseq: ModSeq) -> Result<(), Abort> {
+    let states = work.select_to_change(id, &UidSet::range(Uid::MIN, Uid::MAX))?;
+    transfer::check_not_in_transfer(work, id, &states)?;
+    let (records, old) = (
+        work.records(id, &states)?,
+        states.iter().map(|state| state.uid).collect(),
+    );
+    let mut stored = read::uidls(work.stored(), id, &old)?;
+    let recent = work.mailbox(id)?.mailbox.recent;
+    let (first, last) = work.allocate_uids(id, states.len())?;
+    let new = UidSet::range(first, last);
+    work.remove(id, &old, modseq)?;
+    work.mailbox_mut(id)?.mailbox.first_recent_uid = (last.get() - recent).checked_add(1).and_then(Uid::new);
+    let incoming = records.iter().zip(&states).map(|(record, state)| Incoming {
+        saved: Some(record.saved),
+        ..Incoming::from_record(record, state.flags)
+    });
+    work.add_with_uids(id, new.iter().zip(incoming), modseq)?;
+    let moved = old.iter().zip(new.iter());
+    uidls::record(
+        work,
+        id,
+        moved.filter_map(|(old, new)| Some((new, stored.remove(&old)?))),
+    )
+}
+
 fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<BlobId>) -> Result<(), Abort> {
     work.is_discarding = true;
     let found = read::messages_where(work.stored(), &|record| {
@@ -84,6 +150,11 @@ fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<Bl
     (work.counters.expunged_records, work.counters.expunged_oldest) = (0, None);
     for (mailbox, uids) in found {
         expunge::remove_messages(work, mailbox.id, &uids)?;
+    }
+    for queued in read::outgoing_after(work.stored(), None, usize::MAX)? {
+        if queued.created >= saved_since && queued.mail.blobs().any(|blob| blobs.contains(&blob)) {
+            outgoing::remove(work, &queued);
+        }
     }
     Ok(())
 }

@@ -125,7 +125,7 @@ fn put(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     );
 }
 
-fn remove(work: &mut Workspace<'_>, outgoing: &Outgoing) {
+pub(super) fn remove(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     work.counters.outgoing = work.counters.outgoing.saturating_sub(1);
     work.delete(key::outgoing(outgoing.number));
     work.delete(key::outgoing_due(

@@ -48,6 +48,28 @@ pub(crate) const LAST_LOGIN: &[u8] = &[kind::LAST_LOGIN];
 pub(crate) const FORWARDING: &[u8] = &[kind::FORWARDING];
 pub(crate) const BODY_KEYS: &[u8] = &[kind::BODY_KEYS];
 
+pub(crate) const EMAIL_INDEX: &[u8] = &[kind::EMAIL_INDEX];
+pub(crate) const INDEXED_MAILBOXES: &[u8] = &[kind::INDEXED_MAILBOXES];
+
+/// The indexed Emails whose IDs begin with this byte.
+pub(crate) fn indexed_emails(first: u8) -> Vec<u8> {
+    vec![kind::INDEXED_EMAILS, first]
+}
+
+pub(crate) fn all_indexed_emails() -> KeyRange {
+    of_kind(kind::INDEXED_EMAILS)
+}
+
+/// The changes of one update of the index, by the number of the last.
+pub(crate) fn email_changes(last: u64) -> Vec<u8> {
+    numbered(kind::EMAIL_CHANGES, last)
+}
+
+/// The rows with this change and the later ones.
+pub(crate) fn email_changes_from(number: u64) -> KeyRange {
+    email_changes(number)..of_kind(kind::EMAIL_CHANGES).end
+}
+
 /// All rows of a subject.
 pub(crate) fn everything() -> KeyRange {
     Vec::new()..vec![u8::MAX]

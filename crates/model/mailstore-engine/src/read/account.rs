@@ -203,3 +203,19 @@ pub fn check_append(
 pub fn changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time::Timestamp>, ReadError> {
     Ok(counters(rows)?.map(|counters| counters.log_time))
 }
+
+/// Returns whether the messages await their [new UIDs](mailstore::numbering::NumberingCommand::Renumber).
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn needs_renumbering(rows: &dyn ReadRows) -> Result<bool, ReadError> {
+    let profile = rows
+        .get(key::PROFILE)?
+        .map(|row| Profile::decode(&row))
+        .transpose()?;
+    Ok(profile.is_some_and(|profile| {
+        profile
+            .marks
+            .has(mailstore::border::AccountMarks::NEEDS_RENUMBERING)
+    }))
+}

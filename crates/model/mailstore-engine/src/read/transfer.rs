@@ -28,6 +28,19 @@ pub fn next_transfer(rows: &dyn ReadRows) -> Result<Option<Transfer>, ReadError>
     Ok(next)
 }
 
+/// Returns all queued transfers.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn transfers(rows: &dyn ReadRows) -> Result<Vec<Transfer>, ReadError> {
+    let mut all = Vec::new();
+    scan(rows, &key::all_transfers(), &mut |_, row| {
+        all.push(rows_of_transfers::decode(row)?);
+        Ok(true)
+    })?;
+    Ok(all)
+}
+
 /// Returns the state of a transfer; `None` if it is unknown or no longer retained.
 ///
 /// # Errors

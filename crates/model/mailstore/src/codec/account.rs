@@ -101,6 +101,8 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         }
         AccountCommand::Pack(command) => Kind::AccountPack(command.into()),
         AccountCommand::Numbering(NumberingCommand::SkipAhead) => Kind::AccountSkipAhead(proto::Unit {}),
+        AccountCommand::Numbering(NumberingCommand::TakeOver) => Kind::AccountTakeOver(proto::Unit {}),
+        AccountCommand::Numbering(NumberingCommand::Renumber) => Kind::AccountRenumber(proto::Unit {}),
         AccountCommand::Numbering(NumberingCommand::Discard { saved_since, blobs }) => {
             Kind::AccountDiscard(proto::Discard {
                 saved_since: saved_since.0,
@@ -129,6 +131,7 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
             })
         }
         AccountCommand::Forwarding(command) => Kind::AccountForwarding(command.into()),
+        AccountCommand::UpdateIndex(update) => Kind::AccountUpdateIndex(update.as_ref().into()),
         AccountCommand::Webhook(command) => Kind::AccountWebhook(command.into()),
         AccountCommand::Border(command) => Kind::AccountBorder(command.into()),
         AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),

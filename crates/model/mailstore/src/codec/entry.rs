@@ -228,10 +228,15 @@ impl TryFrom<Kind> for Command {
             Kind::AccountSkipAhead(_) => {
                 Self::Account(AccountCommand::Numbering(NumberingCommand::SkipAhead))
             }
+            Kind::AccountTakeOver(_) => Self::Account(AccountCommand::Numbering(NumberingCommand::TakeOver)),
+            Kind::AccountRenumber(_) => Self::Account(AccountCommand::Numbering(NumberingCommand::Renumber)),
             Kind::AccountFinishRestoration(finish) => Self::Account(finish.try_into()?),
             Kind::AccountDiscard(lost) => Self::Account(AccountCommand::Numbering(lost.try_into()?)),
             Kind::AccountRestoreIds(ids) => Self::Account(AccountCommand::Numbering(ids.try_into()?)),
             Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
+            Kind::AccountUpdateIndex(update) => {
+                Self::Account(AccountCommand::UpdateIndex(Box::new(update.try_into()?)))
+            }
             Kind::AccountWebhook(command) => Self::Account(AccountCommand::Webhook(command.try_into()?)),
             Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),
             Kind::AddressTakeOver(command) => Self::Address(command.try_into()?),

@@ -19,6 +19,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: policy.events.0,
+            expected_modseq: policy.expected_modseq.map(|modseq| modseq.0),
         }
     }
 }
@@ -39,6 +40,7 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: EventKinds(policy.events),
+            expected_modseq: policy.expected_modseq.map(crate::ids::ModSeq),
         })
     }
 }

@@ -25,6 +25,7 @@ fn protocol(text: &str) -> proto::Protocol {
     match text {
         IMAP => proto::Protocol::Imap,
         POP3 => proto::Protocol::Pop3,
+        Protocols::JMAP => proto::Protocol::Jmap,
         MANAGESIEVE => proto::Protocol::Managesieve,
         SUBMISSION => proto::Protocol::Submission,
         Protocols::SELF_SERVICE => proto::Protocol::SelfService,
@@ -38,6 +39,7 @@ fn protocol_text(protocol: proto::Protocol) -> Result<&'static str, DecodeError>
         proto::Protocol::Unspecified => Err(DecodeError::Unknown("protocol")),
         proto::Protocol::Imap => Ok(IMAP),
         proto::Protocol::Pop3 => Ok(POP3),
+        proto::Protocol::Jmap => Ok(Protocols::JMAP),
         proto::Protocol::Managesieve => Ok(MANAGESIEVE),
         proto::Protocol::Submission => Ok(SUBMISSION),
         proto::Protocol::SelfService => Ok(Protocols::SELF_SERVICE),

@@ -96,6 +96,7 @@ impl Command {
             | AccountCommand::DropShares(_)
             | AccountCommand::Border(_)
             | AccountCommand::Forwarding(_)
+            | AccountCommand::UpdateIndex(_)
             | AccountCommand::Webhook(_) => self.new_blobs(),
         }
     }

@@ -8,8 +8,8 @@ pub use super::{AccountSelector, BoxStream};
 use crate::address::Address;
 use crate::domain::DomainName;
 pub use crate::error::StoreError;
-pub use crate::ids::ClusterId;
-use crate::ids::{AccountId, GroupId, Uid};
+use crate::ids::{AccountId, Uid};
+pub use crate::ids::{ClusterId, GroupId};
 use crate::name::MailboxName;
 use crate::slots::SlotSet;
 use crate::time::{InternalDate, Timestamp};
@@ -73,6 +73,15 @@ pub struct GroupBackups {
     pub messages: u64,
     /// The size of the group's backup, in bytes.
     pub bytes: u64,
+}
+
+/// The accounts in the newest state of a group.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct SavedAccounts {
+    /// Their login addresses.
+    pub addresses: Vec<Address>,
+    /// The time of the last backed-up change; `None` if the backup has no state of the group.
+    pub as_of: Option<Timestamp>,
 }
 
 /// A query for the backed-up state of an account.
@@ -329,6 +338,12 @@ port! {
         /// # Errors
         /// As [`back_up`](Self::back_up).
         async fn backup_list(&self, from: Option<ClusterId>, account: Option<&AccountSelector>) -> Result<BackupList, StoreError>;
+
+        /// Lists the accounts in the backup of one of this cluster's groups, which need not be running.
+        ///
+        /// # Errors
+        /// As [`back_up`](Self::back_up).
+        async fn saved_accounts(&self, group: GroupId) -> Result<SavedAccounts, StoreError>;
 
         /// Returns the backed-up state of an account.
         ///

@@ -496,6 +496,8 @@ impl BlobUpload for Upload {
 
 impl Scripts for Replica {}
 
+impl mailstore::ports::Emails for Replica {}
+
 impl NodeScriptAdmin for Replica {}
 
 impl mailstore::ports::NodeTenants for Replica {}

@@ -1,4 +1,4 @@
-//! Records the logins of an account's owner, with at most one entry a day.
+//! Records the logins of an account's owner, with at most one entry a day, and renumbers its messages after a takeover.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::login::LoginChange;
+use mailstore::numbering::NumberingCommand;
 use mailstore::ports::{SaslExchange, SaslOutcome};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -40,17 +41,22 @@ impl SaslExchange for Recorded {
 
 async fn record(store: &AccountStore, account: AccountId) -> Result<(), StoreError> {
     let now = store.steady_now();
-    let is_due = store.read_account(account, move |rows| {
+    let due = store.read_account(account, move |rows| {
         // A user of a backend may have no account.
-        Ok(match read::last_login(rows)? {
+        let is_due = match read::last_login(rows)? {
             Some(last) => last.after(USE_INTERVAL) <= now,
             None => read::is_active(rows)?,
-        })
+        };
+        let renumber =
+            read::needs_renumbering(rows)?.then_some(AccountCommand::Numbering(NumberingCommand::Renumber));
+        Ok([
+            renumber,
+            is_due.then_some(AccountCommand::ChangeLogin(LoginChange::RecordLogin(now))),
+        ])
     });
-    if is_due.await? {
-        let command = Command::Account(AccountCommand::ChangeLogin(LoginChange::RecordLogin(now)));
+    for command in due.await?.into_iter().flatten() {
         store
-            .propose_for(Subject::Account(account), None, command)
+            .propose_for(Subject::Account(account), None, Command::Account(command))
             .await?;
     }
     Ok(())

@@ -28,6 +28,7 @@ mod forwards;
 mod hosting;
 mod imapsieve;
 mod imports;
+mod jmap;
 mod login;
 mod mailboxes;
 mod messages;

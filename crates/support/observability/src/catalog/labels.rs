@@ -80,6 +80,54 @@ pub(super) const API_RESULT: Label = Label {
     values: Values::Listed(&["ok", "invalid", "denied", "throttled", "failed"]),
 };
 
+pub(super) const JMAP_METHOD: Label = Label {
+    name: "method",
+    values: Values::Listed(&[
+        "Blob/copy",
+        "Core/echo",
+        "Email/changes",
+        "Email/copy",
+        "Email/get",
+        "Email/import",
+        "Email/parse",
+        "Email/query",
+        "Email/queryChanges",
+        "Email/set",
+        "EmailSubmission/changes",
+        "EmailSubmission/get",
+        "EmailSubmission/query",
+        "EmailSubmission/queryChanges",
+        "EmailSubmission/set",
+        "Identity/changes",
+        "Identity/get",
+        "Identity/set",
+        "Mailbox/changes",
+        "Mailbox/get",
+        "Mailbox/query",
+        "Mailbox/queryChanges",
+        "Mailbox/set",
+        "PushSubscription/get",
+        "PushSubscription/set",
+        "Quota/changes",
+        "Quota/get",
+        "Quota/query",
+        "Quota/queryChanges",
+        "SearchSnippet/get",
+        "Thread/changes",
+        "Thread/get",
+        "VacationResponse/get",
+        "VacationResponse/set",
+        "download",
+        "unknown",
+        "upload",
+    ]),
+};
+
+pub(super) const JMAP_RESULT: Label = Label {
+    name: "result",
+    values: Values::Listed(&["ok", "refused", "unavailable", "internal"]),
+};
+
 pub(super) const OUTCOME: Label = Label {
     name: "outcome",
     values: Values::Listed(&["ok", "no", "bad"]),
@@ -92,6 +140,7 @@ pub(super) const PROTOCOL: Label = Label {
         "autoconfig",
         "imap",
         "imaps",
+        "jmap",
         "lmtp",
         "lookup",
         "managesieve",
@@ -108,6 +157,7 @@ pub(super) const LOGIN_PROTOCOL: Label = Label {
         "api",
         "imap",
         "imaps",
+        "jmap",
         "managesieve",
         "passwd",
         "pop3",
@@ -245,6 +295,7 @@ pub(super) const ACCOUNT_LIMIT: Label = Label {
         "annotations",
         "script_cpu",
         "script_recipients",
+        "sent_recipients",
     ]),
 };
 

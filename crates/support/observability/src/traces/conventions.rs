@@ -32,6 +32,7 @@ pub fn kind_of(metadata: &Metadata<'_>) -> Option<SpanKind> {
     Some(match metadata.name() {
         "imap.command"
         | "pop3.command"
+        | "jmap.command"
         | "managesieve.command"
         | "lmtp.command"
         | "lmtp.transaction"

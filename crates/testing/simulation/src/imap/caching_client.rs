@@ -101,6 +101,37 @@ impl CachingClient {
         }
     }
 
+    /// Returns the account as [`JmapCache::copies`](crate::JmapCache::copies) does, and disconnects.
+    pub async fn list_account(&mut self) -> Option<BTreeMap<String, (BTreeSet<String>, bool)>> {
+        self.resynchronise().await?;
+        let (cache, mut all) = (
+            std::mem::take(&mut self.cache),
+            BTreeMap::<_, (BTreeSet<_>, bool)>::new(),
+        );
+        let listed = async {
+            for line in self.run("LIST \"\" *").await? {
+                let name = line.text.rsplit(' ').next()?.trim_matches('"');
+                if line.text.starts_with("* LIST ") && !line.text.contains("\\Noselect") {
+                    self.run(&format!("EXAMINE {name}")).await?;
+                    let messages = self.run("UID FETCH 1:* (EMAILID FLAGS)").await?;
+                    for message in messages
+                        .iter()
+                        .filter(|message| !message.text.contains("\\Deleted"))
+                    {
+                        let id = message.word_after("EMAILID")?.trim_start_matches('(');
+                        let (mailboxes, is_flagged) = all.entry(id.to_owned()).or_default();
+                        mailboxes.insert(name.rsplit('/').next()?.to_owned());
+                        *is_flagged |= message.text.contains("\\Flagged");
+                    }
+                }
+            }
+            Some(())
+        };
+        let listed = listed.await;
+        (self.cache, self.wire) = (cache, None);
+        listed.map(|()| all)
+    }
+
     async fn act(&mut self) -> Option<()> {
         let uids: Vec<u32> = self.cache.messages.keys().copied().collect();
         let uid = self.random.pick(&uids).copied().unwrap_or(1);

@@ -9,8 +9,9 @@ use async_trait::async_trait;
 use consensus::CallCost;
 use mailstore::account::QuotaUsage;
 use mailstore::address::AddressRecord;
-use mailstore::command::{Command, Entry, MailboxCommand, MessageCommand, Subject};
+use mailstore::command::{AccountCommand, Command, Entry, MailboxCommand, MessageCommand, Subject};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
+use mailstore::numbering::NumberingCommand;
 use mailstore::ports::GroupStatus;
 use mailstore::reply::Appended;
 use mailstore::slots::SlotSet;
@@ -189,6 +190,13 @@ impl Replication for MutatedReplication {
                 });
                 Ok(Reply::Done)
             }
+            Mutation::NoSkipAhead
+                if entry.command
+                    == Command::Account(AccountCommand::Numbering(NumberingCommand::TakeOver)) =>
+            {
+                let command = Command::Account(AccountCommand::RenewUidValidity);
+                self.inner.propose(group, Entry { command, ..entry }).await
+            }
             Mutation::ReuseUid if of_client && self.strikes() => {
                 self.inner.propose(group, entry).await.map(under_another_uid)
             }
@@ -293,7 +301,7 @@ impl Replication for MutatedReplication {
     }
 
     async fn is_on_standby(&self, group: GroupId) -> bool {
-        self.inner.is_on_standby(group).await
+        self.mutation == Mutation::NoBarrier || self.inner.is_on_standby(group).await
     }
 
     async fn remove_stray_content(&self) -> Result<(), StoreError> {

@@ -174,6 +174,24 @@ fn check_queues(moves: Moves, option: &str, seeds: &[u64]) {
 }
 
 #[test]
+fn jmap_clients_race_with_imap() {
+    for (moves, option, seed) in [
+        (Moves::Nothing, "", 0),
+        (Moves::ReplicasAndSlots, "--slots ", 1),
+        (Moves::Everything, "--operators ", 2),
+    ] {
+        let options = ClusterOptions {
+            has_jmap: true,
+            ..match moves {
+                Moves::Nothing => ClusterOptions::of_seed(seed),
+                _ => ClusterOptions::of_moves(moves, seed),
+            }
+        };
+        check_run(&options, &format!("{option}--jmap --seeds 1 --from {seed}"));
+    }
+}
+
+#[test]
 fn queues_meet_slot_moves() {
     check_queues(Moves::ReplicasAndSlots, "--slots", &[0, 1]);
 }

@@ -53,6 +53,7 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
             mutation: Some(mutation),
             ..ClusterOptions::of_service(seed)
         }),
+        Mutation::NoSkipAhead | Mutation::NoBarrier => unreachable!("the tests of the takeover play these"),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
         Mutation::LastWriteByClock => play_script(Script::WrongClocks, mutation, seed),

@@ -35,7 +35,9 @@ impl Replicas {
                     .get(id)
                     .is_some_and(|group| group.replicas.len() == 1)
             };
-            let forced = Vec::from_iter(placement.here().filter(|(id, _)| *id != TOPOLOGY && is_alone(id)));
+            let alone = placement.here().filter(|(id, _)| *id != TOPOLOGY && is_alone(id));
+            let (lost, forced): (Vec<_>, Vec<_>) =
+                alone.partition(|(id, _)| order.sites.reconciliation.lost.contains(id));
             for (group, replica) in forced.iter().copied() {
                 let forced = self.force_voter((group, replica), order.takeover.0).await;
                 forced.map_err(|source| StartError::Replica { group, source })?;
@@ -43,11 +45,18 @@ impl Replicas {
             self.persist_topology(&order).await?;
             let founder = placement.replica_here(TOPOLOGY);
             placement.groups.entry(TOPOLOGY).or_default().founder = founder;
+            for (group, replica) in &lost {
+                placement.groups.entry(*group).or_default().founder = Some(*replica);
+            }
             let adopting = self.inner.adopting.lock().await;
             let released = no_longer_here(&self.placement(), &placement)
                 .into_keys()
                 .collect();
             self.reconcile(&placement, &released).await?;
+            for replica in lost {
+                self.skip_terms(replica, order.takeover.0).await?;
+                self.reconcile(&placement, &released).await?;
+            }
             *self.inner.assigned.lock() = Some(Arc::new(placement));
             drop(adopting);
 
@@ -95,6 +104,28 @@ impl Replicas {
                 detail: "the standby that was to take over is empty".to_owned(),
             }),
         }
+    }
+
+    /// Stops a replica that has just bootstrapped its group, and raises its term, by which the backup tells its history from the lost one.
+    async fn skip_terms(
+        &self,
+        (group, replica): (GroupId, ReplicaId),
+        term_min: u64,
+    ) -> Result<(), StartError> {
+        self.await_leadership(group)
+            .await
+            .map_err(|error| failed(group, &error))?;
+        let skipped = async {
+            self.inner.groups.stop(group).await?;
+            self.inner
+                .groups
+                .force_single_voter(replica, term_min)
+                .await
+                .map(drop)
+        };
+        skipped
+            .await
+            .map_err(|source| StartError::Replica { group, source })
     }
 
     async fn await_leadership(&self, id: GroupId) -> Result<(), StoreError> {

@@ -7,7 +7,7 @@ use futures::{StreamExt, stream};
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
     Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreProgress, RestoreRequest,
-    RestoreSelection, VerifyStep,
+    RestoreSelection, SavedAccounts, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
@@ -126,6 +126,13 @@ impl Backups for Recorder {
         Ok(stream::iter(progress()).boxed())
     }
 
+    async fn saved_accounts(&self, group: mailstore::GroupId) -> Result<SavedAccounts, StoreError> {
+        Ok(SavedAccounts {
+            addresses: vec![saved().address],
+            as_of: Some(Timestamp(group.0.into())),
+        })
+    }
+
     async fn backup_list(
         &self,
         from: Option<ClusterId>,
@@ -178,6 +185,12 @@ async fn backup_calls_round_trip() {
         at: Some(PointInTime::At(Timestamp(5))),
         mailbox: Some(name("a/b")),
     };
+    let group = mailstore::GroupId(3);
+    let listed = client.saved_accounts(group).await.expect("a list");
+    assert_eq!(
+        (listed.addresses, listed.as_of),
+        (vec![saved().address], Some(Timestamp(3)))
+    );
     assert_eq!(client.backup_show(&query).await, Ok(saved()));
     served.assert_called(&format!("{query:?}")).await;
     let steps = client.backup_verify(None, Some(4)).await.expect("a stream");

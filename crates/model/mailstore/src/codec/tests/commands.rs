@@ -153,9 +153,12 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
                 blobs: vec![crate::BlobId::of(b"lost")]
             }
         )),
-        Just(AccountCommand::Numbering(
-            crate::numbering::NumberingCommand::SkipAhead
-        )),
+        proptest::sample::select(vec![
+            crate::numbering::NumberingCommand::SkipAhead,
+            crate::numbering::NumberingCommand::TakeOver,
+            crate::numbering::NumberingCommand::Renumber
+        ])
+        .prop_map(AccountCommand::Numbering),
         Just(AccountCommand::Numbering(
             crate::numbering::NumberingCommand::RestoreIds {
                 next: crate::MailboxId(9),

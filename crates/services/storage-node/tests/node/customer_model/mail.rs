@@ -361,6 +361,24 @@ impl Model<'_> {
             .filter(may_send)
             .map(|member| address(&member.address))
             .collect();
+        let users = self
+            .people
+            .values()
+            .filter(|person| person.state == State::Active && !person.is_team);
+        for user in users.take(2) {
+            let Ok(session) = self.site.world.session(&user.address, PASSWORD).await else {
+                continue;
+            };
+            let may_submit =
+                mailstore::ports::Emails::may_send_as(&*session.router, &session.caller, to.to_owned()).await;
+            if may_submit != Ok(expected.contains(&address(&user.address))) {
+                self.trace.push(format!(
+                    "BROKEN: {} may submit by JMAP: {may_submit:?}",
+                    user.address
+                ));
+                self.broken.insert(Broken::WrongSenders);
+            }
+        }
         let logins = self.site.router.sender_logins(&address(to).into()).await;
         if logins != Ok(Vec::from_iter(expected)) {
             self.trace.push(format!("BROKEN: {logins:?} may send"));

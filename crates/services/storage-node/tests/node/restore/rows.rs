@@ -74,6 +74,13 @@ fn rule(kind: &str) -> Rule {
         &["ACCESS_KEY", "BODY_KEYS"],
         // Offloaded mail is restored to the nodes.
         &["PACK_COUNTERS", "PACK"],
+        // Built again when JMAP is next used.
+        &[
+            "EMAIL_INDEX",
+            "INDEXED_EMAILS",
+            "INDEXED_MAILBOXES",
+            "EMAIL_CHANGES",
+        ],
         // Also records the progress of the restore.
         &["IMPORTED"],
     ];

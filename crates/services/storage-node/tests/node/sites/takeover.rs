@@ -3,24 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures::StreamExt;
 use mailstore::command::MessageCommand;
-use mailstore::ports::{Administration, TransferRequest};
+use mailstore::ports::{
+    Administration, Delivery, DeliveryOutcome, ForwardingAdministration, RecipientRefusal, TransferRequest,
+};
 use mailstore::time::Timestamp;
 use mailstore::transfer::TransferKind;
 use mailstore::{AccountId, GroupId, ModSeq, Takeover, Uid, UidValidity};
 use replicas::{Contradiction, Environment, Reporter};
-use rpc::{ClusterAdmin, GroupControl};
-use simulation::{Cut, Random, SECOND_SITE, SimBucket, World, WorldOptions};
+use rpc::{ClusterAdmin, GroupControl, TakeoverRequest};
+use simulation::{Cut, JmapCache, Mutation, Random, SECOND_SITE, SimBucket, World, WorldOptions};
 use tokio::time::{sleep, timeout};
 use topology::{Command, SiteChange, TakeoverPlan, codec};
 
 use super::{SECOND, change, six_machines};
 use crate::cluster_fixture::ClusterFixture;
+use crate::delivery::envelope;
 use crate::offload::{enable, noise};
 use crate::slots_fixture::{name, until};
-use crate::support::{self, PASSWORD, by_address, everything, inbox, no_flags, uids};
+use crate::support::{self, DEMO, PASSWORD, address, by_address, everything, inbox, no_flags, uids};
 
 const ACCOUNTS: usize = 4;
+const TEAM: &str = "team@example.org";
 const GROUPS: u32 = 3;
 const MAILBOXES: [&str; 2] = ["INBOX", "Sent"];
 
@@ -35,7 +40,10 @@ impl ClusterFixture {
 
     async fn order_takeover(&self) -> Result<(), String> {
         let ordered = Reporter::new(self.replicas(5))
-            .take_over(SECOND_SITE.to_owned())
+            .take_over(TakeoverRequest {
+                site: SECOND_SITE.to_owned(),
+                ..TakeoverRequest::default()
+            })
             .await;
         ordered.map_err(|error| error.to_string())
     }
@@ -55,6 +63,16 @@ impl ClusterFixture {
             self.world.cut_power(&name).await;
             self.world.boot(&name).await.expect("the takeover resumes");
         }
+    }
+
+    /// Checks that INBOX has what was written, in that order.
+    async fn assert_all_survived(&self) {
+        let session = until("a login", async || self.world.session(DEMO, PASSWORD).await.ok()).await;
+        let (found, mut bodies) = (everything(&session, "INBOX").await, Vec::new());
+        for state in &found.changed {
+            bodies.extend(session.content(found.mailbox.id, state.uid).await.expect("read"));
+        }
+        assert!(bodies == self.written);
     }
 
     fn now(&self) -> Timestamp {
@@ -81,7 +99,7 @@ struct Disaster {
 }
 
 impl Disaster {
-    async fn new(seed: u64) -> Self {
+    async fn new(seed: u64, mutation: Option<Mutation>) -> Self {
         let mut world = World::new(&WorldOptions {
             seed,
             has_slot_blocks: true,
@@ -89,6 +107,7 @@ impl Disaster {
         });
         let bucket = SimBucket::new(seed);
         for name in world.names().to_vec() {
+            world.machine_mut(&name).mutation = mutation;
             let options = &mut world.machine_mut(&name).options;
             options.node.undelete.retention = Some(Duration::from_hours(24));
             if seed.is_multiple_of(3) {
@@ -102,6 +121,12 @@ impl Disaster {
             let id = world.add_account(&address, PASSWORD).await.expect("an account");
             accounts.push((address, id));
         }
+        let members = accounts[..2].iter().map(|(member, _)| address(member));
+        world
+            .router()
+            .team_add(address(TEAM), members.collect())
+            .await
+            .expect("a team");
         let mut cluster = ClusterFixture {
             world,
             written: Vec::new(),
@@ -160,6 +185,7 @@ impl Disaster {
                     .await
                     .ok()?;
             }
+            3 => self.deliver_to_team().await?,
             kind => {
                 let message = noise(self.messages.len() as u64, if kind < 6 { 70_000 } else { 100 });
                 self.messages.insert(message.clone(), None);
@@ -178,6 +204,27 @@ impl Disaster {
                 },
             );
         }
+        Some(())
+    }
+
+    async fn deliver_to_team(&mut self) -> Option<()> {
+        let world = &self.cluster.world;
+        let number = self.messages.len();
+        let (router, message) = (world.router(), noise(number as u64, 100));
+        self.messages.insert(message.clone(), None);
+        let team = [router.resolve(&support::address(TEAM).into(), 0).await.ok()?];
+        let mut upload = Delivery::upload(&router, &team, message.len() as u64)
+            .await
+            .ok()?;
+        upload.push(message.clone().into()).await.ok()?;
+        let mut outcomes = upload
+            .deliver(envelope(world, u8::try_from(number).ok()?))
+            .await
+            .ok()?;
+        // Copies whose barrier has timed out leave the queue anyway, so only what is older than that is safe.
+        let is_done = outcomes.next().await?.1 == DeliveryOutcome::Done;
+        self.messages
+            .insert(message, is_done.then(|| self.cluster.now().after(3 * SECOND)));
         Some(())
     }
 
@@ -218,6 +265,8 @@ impl Disaster {
                 let now = &found.mailbox;
                 assert!(
                     now.uid_validity > seen.validity
+                        // A client that disregards UIDVALIDITY fetches only what follows the UIDs that it knows.
+                        && found.changed.iter().all(|state| Some(state.uid) >= seen.next)
                         && now.uid_next >= seen.next
                         && now.highest_modseq > seen.modseq,
                     "{now:?} after {seen:?}"
@@ -233,8 +282,8 @@ impl Disaster {
 }
 
 /// Returns how many acknowledged messages were lost, all of them after the recovery point.
-async fn check_disaster(seed: u64) -> usize {
-    let mut disaster = Disaster::new(seed).await;
+async fn check_disaster(seed: u64, mutation: Option<Mutation>) -> usize {
+    let mut disaster = Disaster::new(seed, mutation).await;
     disaster.run_into_it().await;
     let Disaster { cluster, random, .. } = &mut disaster;
     let points = (4..=6).flat_map(|node| cluster.replicas(node).recovery_points());
@@ -262,7 +311,7 @@ async fn check_disaster(seed: u64) -> usize {
         .filter_map(|(message, at)| Some((message, (*at)?)));
     let lost = Vec::from_iter(
         acknowledged
-            .filter(|(message, _)| !found.contains(*message))
+            .filter(|(message, _)| !found.iter().any(|body| body.ends_with(message)))
             .map(|(_, at)| at),
     );
     assert!(
@@ -272,29 +321,107 @@ async fn check_disaster(seed: u64) -> usize {
     lost.len()
 }
 
+/// Returns the result of [`check_disaster`], or the text of the check that has failed.
+fn run_disaster(seed: u64, mutation: Option<Mutation>) -> Result<usize, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    let run = move || {
+        runtime
+            .expect("a runtime")
+            .block_on(Box::pin(check_disaster(seed, mutation)))
+    };
+    let thread = std::thread::Builder::new()
+        .name(format!("seed {seed}"))
+        .spawn(run);
+    let ended = thread.expect("a thread").join();
+    ended.map_err(|panic| panic.downcast::<String>().map(|text| *text).unwrap_or_default())
+}
+
+#[test]
+fn the_checks_of_a_takeover_notice_a_missing_skip_or_barrier() {
+    for (mutation, sign) in [
+        (Mutation::NoSkipAhead, " after Seen "),
+        (Mutation::NoBarrier, ": lost ["),
+    ] {
+        let is_noticed = |seed| run_disaster(seed, Some(mutation)).is_err_and(|text| text.contains(sign));
+        assert!((0..60).any(is_noticed), "{mutation:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_account_that_has_survived_without_its_address_gets_it_back_before_mail_can_bounce() {
+    let mut fixture = ClusterFixture::with_two_sites().await;
+    let (router, topology) = (fixture.world.router(), fixture.topology());
+    let account = fixture.account().await;
+    let mut aliases = (0..).map(|number| address(&format!("alias-{number}@example.org")));
+    let alias = aliases
+        .find(|alias| router.group_at(alias.slot()) != fixture.group_of(account))
+        .expect("an alias");
+    let standby = topology.groups[&router.group_at(alias.slot())]
+        .standbys
+        .values()
+        .next()
+        .expect("a standby");
+    for primary in (1..=3).map(name) {
+        fixture.world.network.cut(&primary, &topology.nodes[standby].name);
+    }
+    router
+        .alias_add(&by_address(DEMO), alias.clone())
+        .await
+        .expect("added");
+    sleep(2 * SECOND).await;
+    fixture.lose_primary_site().await;
+    assert_eq!(fixture.order_takeover().await, Ok(()));
+    fixture.execute_takeover(|| u64::MAX).await;
+    let (router, mut deferred) = (fixture.world.router(), 0);
+    let found = until("the alias", async || {
+        let found = router.resolve(&alias.clone().into(), 0).await;
+        assert_ne!(found.as_ref().err(), Some(&RecipientRefusal::Unknown));
+        deferred += usize::from(found.is_err());
+        found.ok()
+    })
+    .await;
+    assert_eq!((found.account, deferred > 0), (account, true));
+    fixture.at_rest().await;
+    let unknown = fixture
+        .world
+        .router()
+        .resolve(&address("nobody@example.org").into(), 0)
+        .await;
+    assert_eq!(unknown.err(), Some(RecipientRefusal::Unknown));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_jmap_client_is_told_that_its_state_was_lost_and_an_earlier_one_goes_on() {
+    let mut fixture = ClusterFixture::with_two_sites().await;
+    let client = crate::jmap::User::start(&fixture.world).0;
+    let [mut early, mut late] = [1, 2].map(|seed| JmapCache::new(client.clone(), Random::new(seed)));
+    assert_eq!(Box::pin(early.converge()).await, Ok(()));
+    sleep(2 * SECOND).await;
+    fixture.world.cut_sites(Cut::Silent);
+    fixture.write("lost", 2).await;
+    assert_eq!(Box::pin(late.converge()).await, Ok(()));
+    fixture.lose_primary_site().await;
+    assert_eq!(fixture.order_takeover().await, Ok(()));
+    fixture.execute_takeover(|| u64::MAX).await;
+    fixture.at_rest().await;
+    crate::jmap::User::start(&fixture.world);
+    fixture.write("new", 3).await;
+    for (cache, has_lost_state) in [(&mut early, false), (&mut late, true)] {
+        assert_eq!(Box::pin(cache.converge()).await, Ok(()));
+        assert_eq!(cache.lost_states() > 0, has_lost_state);
+    }
+}
+
 /// `TAKEOVER_SEEDS=FIRST..END` runs a campaign.
 #[test]
 fn a_takeover_keeps_everything_before_the_recovery_point_and_reuses_no_number() {
     let seeds = std::env::var("TAKEOVER_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
     let (first, end) = seeds.split_once("..").expect("a range");
     let seeds = first.parse().expect("a number")..end.parse().expect("a number");
-    let check = |seed: u64| {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build();
-        let run = move || {
-            runtime
-                .expect("a runtime")
-                .block_on(Box::pin(check_disaster(seed)))
-        };
-        std::thread::Builder::new()
-            .name(format!("seed {seed}"))
-            .spawn(run)
-            .expect("a thread")
-            .join()
-    };
-    let outcomes = Vec::from_iter(seeds.map(|seed| (seed, check(seed).ok())));
+    let outcomes = Vec::from_iter(seeds.map(|seed| (seed, run_disaster(seed, None).ok())));
     let failed = Vec::from_iter(
         outcomes
             .iter()
@@ -346,7 +473,7 @@ async fn a_takeover_completes_a_switchover_at_any_stage() {
         assert_eq!(fixture.order_takeover().await, Ok(()), "after {millis} ms");
         fixture.execute_takeover(|| u64::MAX).await;
         fixture.at_rest().await;
-        fixture.assert_nothing_lost().await;
+        fixture.assert_all_survived().await;
     }
 }
 
@@ -365,6 +492,8 @@ async fn a_node_that_missed_the_commit_takes_over_when_it_meets_the_number() {
         nodes: known.nodes_in(SECOND_SITE).collect(),
         voters: standbys.collect(),
         recovery_point: None,
+        lost: BTreeSet::new(),
+        revoked_tokens: Vec::new(),
     };
     let order = codec::encode_topology(&known.taken_over(&plan, number));
     for replicas in (4..=6).map(|node| fixture.replicas(node)) {
@@ -386,5 +515,5 @@ async fn a_node_that_missed_the_commit_takes_over_when_it_meets_the_number() {
     (4..=6).for_each(|node| fixture.replicas(node).fence(Contradiction::Superseded(number)));
     fixture.execute_takeover(|| u64::MAX).await;
     fixture.at_rest().await;
-    fixture.assert_nothing_lost().await;
+    fixture.assert_all_survived().await;
 }

@@ -1,0 +1,219 @@
+//! A node's port for JMAP.
+
+use bytes::Bytes;
+use mailstore::command::Command;
+use mailstore::emails::query::{
+    Comparator, EmailPage, EmailQuery, Filter, KeywordScope, KeywordTest, QueryChanges, SortProperty, Window,
+};
+use mailstore::emails::{
+    CountedMailbox, Counts, Email, EmailCopy, ObjectChanges, ObjectId, ObjectType, Profile, Selection,
+    SendRefusal, Snapshot, State, States, Submission,
+};
+use mailstore::forwarding::Vacation;
+use mailstore::mailbox::SpecialUse;
+use mailstore::message::{EmailId, ThreadId};
+use mailstore::ports::{Caller, Emails, StoredBlob};
+use mailstore::search::SearchProgram;
+use mailstore::{DecodeError, ModSeq, Reply, RequestId, UidSet};
+use prost::Message;
+
+use super::NodeClient;
+use super::chunks::Chunks;
+use crate::call::calls;
+use crate::generated::node as proto;
+use crate::generated::node::{email_comparator::Property, email_filter::Kind};
+use crate::wire::{Wire, messages, required_fields, wrappers};
+
+calls! {
+    impl Emails for NodeClient, served by routes;
+
+    fn snapshot(caller: &Caller, selection: &Selection) -> Snapshot as Chunks
+        = emails::SNAPSHOT(SnapshotEmailsRequest { caller, selection }) for Session via untimed;
+    fn object_changes(caller: &Caller, of: ObjectType, since: State, objects_max: u64) -> Option<ObjectChanges> as Chunks
+        = emails::OBJECT_CHANGES(ObjectChangesRequest { caller, of => object_type, since, objects_max }) for Session via untimed;
+    fn query_emails(caller: &Caller, query: &EmailQuery, window: Window) -> EmailPage as Chunks
+        = emails::QUERY_EMAILS(QueryEmailsRequest { caller, query, window }) for Session via untimed;
+    fn query_changes(caller: &Caller, query: &EmailQuery, since: State) -> Option<QueryChanges> as Chunks
+        = emails::QUERY_CHANGES(QueryChangesRequest { caller, query, since }) for Session via untimed;
+    fn submit_if(caller: &Caller, id: RequestId, command: Command, modseq: ModSeq) -> Reply
+        = emails::SUBMIT_IF(SubmitIfRequest { caller, id => encoded_request_id, command => encoded_command, modseq })
+        for Session via slow;
+    fn profile(caller: &Caller) -> Profile
+        = emails::PROFILE(caller) for Session via untimed;
+    fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes as Chunks
+        = emails::READ_UPLOAD(ReadUploadRequest { caller, upload => encoded_upload, offset }) for Session via bulk;
+    fn set_vacation(caller: &Caller, id: RequestId, vacation: Option<Vacation>) -> ()
+        = emails::SET_VACATION(SetEmailVacationRequest { caller, id => encoded_request_id, vacation }) for Session via requests;
+    fn may_send_as(caller: &Caller, address: String) -> bool
+        = emails::MAY_SEND_AS(MaySendAsRequest { caller, address }) for Session via slow;
+    fn send(caller: &Caller, id: RequestId, submission: &Submission) -> Option<SendRefusal>
+        = emails::SEND_EMAIL(SendEmailRequest { caller, id => encoded_request_id, submission }) for Session via slow;
+}
+
+messages! {
+    Selection => EmailSelection { has_mailboxes, emails, threads, has_summaries, has_part_sizes, includes_removed };
+    Snapshot => EmailSnapshot { states, modseq, mailboxes, emails };
+    States => EmailStates { mailbox, thread, email, delivery };
+    CountedMailbox [Self {
+        id, name, parent, special_use, is_subscribed, sort_order, counts: Counts { emails, unread_emails, threads, unread_threads },
+    }] => CountedMailbox { id, name, parent, special_use, is_subscribed, sort_order, emails, unread_emails, threads, unread_threads };
+    Email => Email { id, thread, has_attachment, size, received, copies, summary, part_sizes };
+    EmailCopy => EmailCopy { mailbox, uid, keywords };
+    ObjectChanges => ObjectChanges { state, has_more, created, updated, destroyed, has_only_counts };
+    EmailQuery => EmailQuery { filter, sort, collapses_threads };
+    KeywordTest => KeywordTest { keyword, scope };
+    Comparator => EmailComparator { property, is_descending };
+    Window => EmailWindow { anchor, position, limit };
+    EmailPage => EmailPage { state, total, position, ids };
+    QueryChanges => QueryChanges { state, total, removed, added };
+    (u64, EmailId) [(index, id)] => AddedEmail { index, id };
+    Profile => EmailProfile { addresses, vacation, upload_key };
+    Vacation => EmailVacation { subject, text, start, end };
+    Submission => EmailSubmission { content => encoded_content, sender, authors, recipients };
+    () [()] => SetEmailVacationResponse {};
+}
+
+wrappers! {
+    ObjectChangesResponse { changes: Option<proto::ObjectChanges> };
+    QueryChangesResponse { changes: Option<proto::QueryChanges> };
+    EmailFilters { operands: Vec<proto::EmailFilter> };
+    MailboxIds { ids: Vec<u32> };
+    MaySendAsResponse { is_allowed: bool };
+    SendEmailResponse { refusal: Option<u32> };
+}
+
+required_fields! {
+    Selection => EmailSelection: "selection";
+    States => EmailStates: "states";
+    EmailQuery => EmailQuery: "query";
+    Filter => EmailFilter: "filter";
+    Window => EmailWindow: "window";
+    Submission => EmailSubmission: "submission";
+}
+
+/// Implements [`Wire`] by an expression for each direction.
+macro_rules! conversions {
+    ($($type:ty => $wire:ty, |$value:ident| $into:expr, |$read:ident| $from:expr;)+) => {$(
+        impl Wire<$wire> for $type {
+            fn into_wire(self) -> $wire {
+                let $value = self;
+                $into
+            }
+
+            fn from_wire($read: $wire) -> Result<Self, DecodeError> {
+                $from
+            }
+        }
+    )+};
+}
+
+const SCOPES: [KeywordScope; 3] = [
+    KeywordScope::Email,
+    KeywordScope::SomeInThread,
+    KeywordScope::AllInThread,
+];
+const FIELDS: [SortProperty; 6] = [
+    SortProperty::Received,
+    SortProperty::Size,
+    SortProperty::Sent,
+    SortProperty::From,
+    SortProperty::To,
+    SortProperty::Subject,
+];
+
+conversions! {
+    State => u64, |state| state.0, |wire| Ok(Self(wire));
+    SpecialUse => u32, |uses| uses.0.into(), |wire| u8::try_from(wire).map(Self).map_err(|_| DecodeError::Invalid("special use"));
+    EmailId => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| object_id(&wire).map(Self);
+    ThreadId => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| object_id(&wire).map(Self);
+    ObjectId => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| object_id(&wire).map(Self);
+    ObjectType => u32, |of| number(&ObjectType::ALL, &of), |wire| numbered(&Self::ALL, wire);
+    SendRefusal => u32, |refusal| number(&SendRefusal::ALL, &refusal), |wire| numbered(&Self::ALL, wire);
+    KeywordScope => u32, |scope| number(&SCOPES, &scope), |wire| numbered(&SCOPES, wire);
+    Snapshot => Bytes, |value| encoded::<_, proto::EmailSnapshot>(value), |wire| decoded::<_, proto::EmailSnapshot>(wire);
+    EmailPage => Bytes, |value| encoded::<_, proto::EmailPage>(value), |wire| decoded::<_, proto::EmailPage>(wire);
+    Option<ObjectChanges> => Bytes, |value| encoded::<_, proto::ObjectChangesResponse>(value),
+        |wire| decoded::<_, proto::ObjectChangesResponse>(wire);
+    Option<QueryChanges> => Bytes, |value| encoded::<_, proto::QueryChangesResponse>(value),
+        |wire| decoded::<_, proto::QueryChangesResponse>(wire);
+}
+
+fn object_id(wire: &[u8]) -> Result<[u8; 12], DecodeError> {
+    wire.try_into().map_err(|_| DecodeError::Invalid("object id"))
+}
+
+fn number<T: PartialEq>(all: &[T], value: &T) -> u32 {
+    all.iter()
+        .zip(0..)
+        .find_map(|(known, number)| (known == value).then_some(number))
+        .unwrap_or(u32::MAX)
+}
+
+fn numbered<T: Clone>(all: &[T], number: u32) -> Result<T, DecodeError> {
+    all.get(number as usize)
+        .cloned()
+        .ok_or(DecodeError::Unknown("number of a kind"))
+}
+
+fn encoded<T: Wire<P>, P: Message>(value: T) -> Bytes {
+    value.into_wire().encode_to_vec().into()
+}
+
+fn decoded<T: Wire<P>, P: Message + Default>(wire: Bytes) -> Result<T, DecodeError> {
+    T::from_wire(P::decode(wire).map_err(|_| DecodeError::Invalid("response"))?)
+}
+
+impl Wire<Option<Property>> for SortProperty {
+    fn into_wire(self) -> Option<Property> {
+        Some(match self {
+            Self::Keyword(test) => Property::Keyword(test.into_wire()),
+            field => Property::Field(number(&FIELDS, &field)),
+        })
+    }
+
+    fn from_wire(wire: Option<Property>) -> Result<Self, DecodeError> {
+        match wire.ok_or(DecodeError::Missing("sort property"))? {
+            Property::Keyword(test) => Wire::from_wire(test).map(Self::Keyword),
+            Property::Field(field) => numbered(&FIELDS, field),
+        }
+    }
+}
+
+impl Wire<proto::EmailFilter> for Filter {
+    fn into_wire(self) -> proto::EmailFilter {
+        let kind = match self {
+            Self::All(operands) => Kind::All(operands.into_wire()),
+            Self::Any(operands) => Kind::Any(operands.into_wire()),
+            Self::None(operands) => Kind::None(operands.into_wire()),
+            Self::InMailbox(mailbox) => Kind::InMailbox(mailbox.0),
+            Self::InOtherMailbox(mailboxes) => Kind::InOtherMailbox(mailboxes.into_wire()),
+            Self::ReceivedBefore(time) => Kind::ReceivedBefore(time),
+            Self::SmallerThan(size) => Kind::SmallerThan(size),
+            Self::Keyword(test) => Kind::Keyword(test.into_wire()),
+            Self::HasAttachment => Kind::HasAttachment(true),
+            Self::Found(key) => Kind::EncodedSearch(Wire::into_wire(SearchProgram {
+                key,
+                comparator: Default::default(),
+                within: UidSet::new(),
+                order: Vec::new(),
+                relevancy: false,
+            })),
+        };
+        proto::EmailFilter { kind: Some(kind) }
+    }
+
+    fn from_wire(wire: proto::EmailFilter) -> Result<Self, DecodeError> {
+        Ok(match wire.kind.ok_or(DecodeError::Missing("filter"))? {
+            Kind::All(operands) => Self::All(Wire::from_wire(operands)?),
+            Kind::Any(operands) => Self::Any(Wire::from_wire(operands)?),
+            Kind::None(operands) => Self::None(Wire::from_wire(operands)?),
+            Kind::InMailbox(mailbox) => Self::InMailbox(Wire::from_wire(mailbox)?),
+            Kind::InOtherMailbox(mailboxes) => Self::InOtherMailbox(Wire::from_wire(mailboxes)?),
+            Kind::ReceivedBefore(time) => Self::ReceivedBefore(time),
+            Kind::SmallerThan(size) => Self::SmallerThan(size),
+            Kind::Keyword(test) => Self::Keyword(Wire::from_wire(test)?),
+            Kind::HasAttachment(_) => Self::HasAttachment,
+            Kind::EncodedSearch(program) => Self::Found(SearchProgram::from_wire(program)?.key),
+        })
+    }
+}

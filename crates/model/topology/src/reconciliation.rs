@@ -1,0 +1,70 @@
+//! What is left to do after a takeover. The groups have stopped at different moments, so an account may have survived without the
+//! records that lead to it, and a group without a standby has not survived at all.
+
+use std::collections::BTreeSet;
+
+use mailstore::GroupId;
+use mailstore::time::Timestamp;
+
+use crate::model::Topology;
+use crate::takeover::COMMIT_TIME_MAX;
+
+/// The groups that are not yet in step with the others.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Reconciliation {
+    /// Groups that serve nothing until they are restored from the backup.
+    pub lost: BTreeSet<GroupId>,
+    /// Groups that may lack the record of an address that an account has.
+    pub incomplete: BTreeSet<GroupId>,
+    /// Groups whose accounts have yet to be given their records. `incomplete` is cleared with the last of them.
+    pub unchecked: BTreeSet<GroupId>,
+}
+
+/// The progress of one group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReconciliationStep {
+    /// A lost group has its state of this time again.
+    Restored(Timestamp),
+    /// Its accounts have their records, except in this number of lost groups.
+    Checked(u32),
+}
+
+impl Reconciliation {
+    /// Returns whether nothing is left.
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.lost.is_empty() && self.unchecked.is_empty()
+    }
+
+    /// Returns the step that ends a check which begins now.
+    #[must_use]
+    pub fn check(&self) -> ReconciliationStep {
+        ReconciliationStep::Checked(u32::try_from(self.lost.len()).unwrap_or(u32::MAX))
+    }
+}
+
+impl Topology {
+    pub(crate) fn reconcile(&mut self, group: GroupId, step: ReconciliationStep) {
+        let left = &mut self.sites.reconciliation;
+        match step {
+            ReconciliationStep::Restored(as_of) if left.lost.remove(&group) => {
+                left.incomplete.insert(group);
+                let served = self
+                    .groups
+                    .keys()
+                    .filter(|id| id.0 != 0 && !left.lost.contains(id));
+                left.unchecked = served.copied().collect();
+                let since = &mut self.sites.salvage_since;
+                *since = since.map(|since| since.min(as_of.before(COMMIT_TIME_MAX)));
+            }
+            // A check that began before a restore has left out that group.
+            ReconciliationStep::Checked(_) if step == left.check() => {
+                left.unchecked.remove(&group);
+                if left.unchecked.is_empty() {
+                    left.incomplete.clear();
+                }
+            }
+            ReconciliationStep::Restored(_) | ReconciliationStep::Checked(_) => {}
+        }
+    }
+}

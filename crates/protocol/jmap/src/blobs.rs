@@ -1,0 +1,316 @@
+//! Blobs: messages, uploads, and the decoded parts of either (RFC 8620 §6).
+//!
+//! No ID shows the storage's name of a stored message, which is the same in every account.
+
+use std::fmt;
+
+use bytes::Bytes;
+use futures::stream::{self, try_unfold};
+use futures::{StreamExt, TryStreamExt};
+use mail_message::{PartKind, Span, Summary, SummaryRef, TransferDecoder, TransferEncoding};
+use mailstore::emails::{Email, Selection};
+use mailstore::message::EmailId;
+use mailstore::ports::{BoxStream, StoredBlob, store_content};
+use mailstore::query::ContentRange;
+use mailstore::{BlobId, StoreError};
+use std::sync::Arc;
+
+use crate::error::MethodError;
+use crate::ids;
+use crate::login::{Session, User};
+use crate::memory::Reservation;
+
+/// The bytes of an upload's ID: the storage's name, its size, its time, and a MAC of those.
+const UPLOAD_FIELDS_BYTES: usize = 32 + 4 + 8;
+const UPLOAD_ID_BYTES: usize = UPLOAD_FIELDS_BYTES + 16;
+/// Maximum number of messages that enclose a part.
+const NESTING_MAX: usize = 16;
+const GONE: StoreError = StoreError::unavailable("the message was removed while it was read");
+
+pub(crate) type Pieces = BoxStream<Result<Bytes, StoreError>>;
+
+/// The ID of a blob.
+#[derive(Clone)]
+pub(crate) struct BlobName {
+    root: Root,
+    /// The index of a part of the root, then of one of the message that this part is, and so on.
+    parts: Vec<usize>,
+}
+
+#[derive(Clone, Copy)]
+enum Root {
+    Email(EmailId),
+    Upload([u8; UPLOAD_ID_BYTES]),
+}
+
+impl BlobName {
+    pub(crate) fn of_email(id: EmailId) -> Self {
+        let (root, parts) = (Root::Email(id), Vec::new());
+        Self { root, parts }
+    }
+
+    pub(crate) fn part(&self, index: usize) -> Self {
+        let parts = [&self.parts[..], &[index]].concat();
+        Self {
+            root: self.root,
+            parts,
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut pieces = text.split('-');
+        let root = pieces.next()?;
+        let email = ids::parse_hex("B", root).map(EmailId).map(Root::Email);
+        let name = Self {
+            root: email.or_else(|| ids::parse_hex("U", root).map(Root::Upload))?,
+            parts: pieces
+                .take(NESTING_MAX)
+                .map(|index| index.parse().ok())
+                .collect::<Option<_>>()?,
+        };
+        (name.to_string() == text).then_some(name)
+    }
+}
+
+impl fmt::Display for BlobName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&match self.root {
+            Root::Email(id) => ids::hex("B", &id.0),
+            Root::Upload(id) => ids::hex("U", &id),
+        })?;
+        self.parts
+            .iter()
+            .try_for_each(|index| write!(formatter, "-{index}"))
+    }
+}
+
+/// A blob that is being read.
+pub(crate) struct Blob {
+    /// Its size, unless that is only known at its end.
+    pub(crate) size: Option<u64>,
+    /// Its maximum size.
+    bytes_max: usize,
+    pub(crate) pieces: Pieces,
+}
+
+impl Blob {
+    fn exact(size: usize, pieces: Pieces) -> Self {
+        Self {
+            size: Some(size as u64),
+            bytes_max: size,
+            pieces,
+        }
+    }
+
+    /// Reads all of it. The result holds its memory.
+    pub(crate) async fn read(mut self, memory: &Reservation) -> Result<Bytes, MethodError> {
+        let (reserved, mut data) = (
+            memory.sibling(self.bytes_max)?,
+            Vec::with_capacity(self.bytes_max),
+        );
+        while let Some(piece) = self.pieces.try_next().await? {
+            data.extend_from_slice(&piece);
+        }
+        Ok(reserved.attach(data))
+    }
+
+    fn decoded(self, encoding: TransferEncoding) -> Self {
+        if matches!(encoding, TransferEncoding::Identity | TransferEncoding::Unknown) {
+            return self;
+        }
+        let pieces = try_unfold(
+            (self.pieces, Some(TransferDecoder::new(encoding))),
+            |(mut pieces, decoder)| async move {
+                let (Some(mut decoder), mut decoded) = (decoder, Vec::new()) else {
+                    return Ok(None);
+                };
+                let Some(piece) = pieces.try_next().await? else {
+                    decoder.finish(&mut decoded);
+                    return Ok(Some((decoded.into(), (pieces, None))));
+                };
+                decoder.push(&piece, &mut decoded);
+                Ok(Some((decoded.into(), (pieces, Some(decoder)))))
+            },
+        );
+        Self {
+            size: None,
+            bytes_max: self.bytes_max,
+            pieces: pieces.boxed(),
+        }
+    }
+}
+
+impl User {
+    /// Opens a blob; `None` if the account has no such blob.
+    pub(crate) async fn open_blob(
+        &self,
+        name: &BlobName,
+        memory: &Reservation,
+    ) -> Result<Option<Blob>, MethodError> {
+        let (opened, rest) = match (name.root, name.parts.split_first()) {
+            (Root::Email(id), Some((part, rest))) => (self.open_email(id, Some(*part)).await?, rest),
+            (Root::Email(id), None) => (self.open_email(id, None).await?, &[][..]),
+            (Root::Upload(id), _) => (self.open_upload(&id).await?, &name.parts[..]),
+        };
+        let Some(mut blob) = opened else { return Ok(None) };
+        for index in rest {
+            let message = blob.read(memory).await?;
+            let summary = Summary::of(&message).ok();
+            let Some((body, encoding)) = summary.and_then(|summary| leaf(&summary.view(), *index)) else {
+                return Ok(None);
+            };
+            let body = message.slice_ref(body.of(&message));
+            blob = Blob::exact(body.len(), stream::iter([Ok(body)]).boxed()).decoded(encoding);
+        }
+        Ok(Some(blob))
+    }
+
+    /// Reads a blob into memory; `None` if the account has no such blob.
+    pub(crate) async fn read_blob(
+        &self,
+        id: &str,
+        memory: &Reservation,
+    ) -> Result<Option<Bytes>, MethodError> {
+        let Some(name) = BlobName::parse(id) else {
+            return Ok(None);
+        };
+        match Box::pin(self.open_blob(&name, memory)).await? {
+            Some(blob) => blob.read(memory).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// A draft that has just been destroyed still has its parts, which a client may attach to its successor.
+    async fn open_email(&self, id: EmailId, part: Option<usize>) -> Result<Option<Blob>, MethodError> {
+        let selection = Selection {
+            emails: vec![id],
+            has_summaries: part.is_some(),
+            includes_removed: true,
+            ..Selection::default()
+        };
+        let Some(email) = self.snapshot(selection).await?.emails.pop() else {
+            return Ok(None);
+        };
+        let found = match part {
+            Some(index) => SummaryRef::parse(&email.summary)
+                .ok()
+                .and_then(|summary| leaf(&summary, index)),
+            None => Some((Span::new(0, email.size), TransferEncoding::Identity)),
+        };
+        let Some((body, encoding)) = found else {
+            return Ok(None);
+        };
+        let chunks = self.content(&email, &[body]).await?;
+        Ok(Some(
+            Blob::exact(body.len() as usize, chunks.map_ok(|(_, bytes)| bytes).boxed()).decoded(encoding),
+        ))
+    }
+
+    /// Returns ranges of a message in pieces, each with the index of its range.
+    pub(crate) async fn content(
+        &self,
+        email: &Email,
+        spans: &[Span],
+    ) -> Result<BoxStream<Result<(usize, Bytes), StoreError>>, StoreError> {
+        let (copy, mail) = (email.copies.first().ok_or(GONE)?, &self.service.parts.mail);
+        let range = |span: &Span| ContentRange {
+            uid: copy.uid,
+            offset: span.start(),
+            length: span.len(),
+        };
+        let chunks = self.call("content", |caller| async move {
+            mail.content(&caller, copy.mailbox, spans.iter().map(range).collect())
+                .await
+        });
+        // The stream keeps the session, and with it its token, alive.
+        let session = Arc::clone(&self.session);
+        let pieces = chunks.await?.map(move |chunk| {
+            let (_alive, chunk) = (&session, chunk?);
+            (!chunk.missing)
+                .then_some((chunk.range as usize, chunk.bytes))
+                .ok_or(GONE)
+        });
+        Ok(pieces.boxed())
+    }
+
+    async fn open_upload(&self, id: &[u8; UPLOAD_ID_BYTES]) -> Result<Option<Blob>, MethodError> {
+        let upload = StoredBlob {
+            blob: BlobId(std::array::from_fn(|index| id[index])),
+            size: u32::from_be_bytes(std::array::from_fn(|index| id[32 + index])),
+        };
+        let time = i64::from_be_bytes(std::array::from_fn(|index| id[36 + index]));
+        let age_max = self.service.options.upload_age_max.as_secs().cast_signed();
+        // Hashes are compared in constant time.
+        let is_authentic =
+            blake3::hash(&upload_id(&self.profile().await?.upload_key, upload, time)) == blake3::hash(id);
+        if !is_authentic || self.service.now().saturating_sub(time) > age_max {
+            return Ok(None);
+        }
+        let (session, emails): (Arc<Session>, _) =
+            (Arc::clone(&self.session), Arc::clone(&self.service.parts.emails));
+        let pieces = try_unfold(0, move |offset: u32| {
+            let (session, emails) = (Arc::clone(&session), Arc::clone(&emails));
+            async move {
+                if offset >= upload.size {
+                    return Ok(None);
+                }
+                let emails = &emails;
+                let piece = session
+                    .storage
+                    .call("read_upload", |caller| async move {
+                        emails.read_upload(&caller, upload, offset).await
+                    })
+                    .await?;
+                let length = u32::try_from(piece.len())
+                    .ok()
+                    .filter(|length| *length > 0)
+                    .ok_or(StoreError::ContentUnavailable)?;
+                Ok(Some((piece, offset.saturating_add(length))))
+            }
+        });
+        Ok(Some(Blob::exact(upload.size as usize, pieces.boxed())))
+    }
+
+    /// Makes content durable on a majority. It is collected unless a message comes to reference it.
+    pub(crate) async fn store(&self, content: Bytes) -> Result<StoredBlob, StoreError> {
+        let (mail, content) = (&self.service.parts.mail, &content);
+        self.call("upload", |caller| async move {
+            store_content(mail.upload(&caller, content.len() as u64).await?, content.clone()).await
+        })
+        .await
+    }
+
+    /// Returns the ID of an upload, which only this account can use.
+    pub(crate) fn name_upload(&self, key: &[u8], upload: StoredBlob) -> BlobName {
+        let (root, parts) = (
+            Root::Upload(upload_id(key, upload, self.service.now())),
+            Vec::new(),
+        );
+        BlobName { root, parts }
+    }
+}
+
+fn upload_id(key: &[u8], upload: StoredBlob, time: i64) -> [u8; UPLOAD_ID_BYTES] {
+    let fields = [
+        &upload.blob.0[..],
+        &upload.size.to_be_bytes(),
+        &time.to_be_bytes(),
+    ]
+    .concat();
+    let mac = blake3::keyed_hash(blake3::hash(key).as_bytes(), &fields);
+    std::array::from_fn(|index| {
+        fields
+            .get(index)
+            .copied()
+            .unwrap_or_else(|| mac.as_bytes()[index - UPLOAD_FIELDS_BYTES])
+    })
+}
+
+/// Returns the body of a part that is not a multipart.
+fn leaf(summary: &SummaryRef<'_>, index: usize) -> Option<(Span, TransferEncoding)> {
+    let part = summary
+        .parts()
+        .get(index)
+        .filter(|part| part.kind() != PartKind::Multipart)?;
+    Some((part.body(), part.encoding()))
+}

@@ -1,0 +1,215 @@
+//! What a method call works with.
+
+use std::collections::BTreeMap;
+
+use mailstore::annotation::{
+    Annotate, AnnotationChange, AnnotationQuery, AnnotationScope, EntryDepth, EntryName,
+};
+use mailstore::command::{Command, MailboxCommand};
+use mailstore::emails::{Profile, Selection, Snapshot};
+use mailstore::name::MailboxName;
+use mailstore::{ModSeq, Reply, RequestId, StoreError};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use crate::error::{Failure, MethodError};
+use crate::login::User;
+use crate::memory::Reservation;
+
+pub(crate) type Arguments = Map<String, Value>;
+pub(crate) type MethodResult = Result<Value, MethodError>;
+
+/// The state of a request, and of its current call.
+pub(crate) struct Call<'a> {
+    pub(crate) user: &'a User,
+    /// Holds the request and its responses.
+    pub(crate) memory: Reservation,
+    pub(crate) using: Vec<String>,
+    /// The IDs of the records that the request has created, by their creation IDs.
+    pub(crate) created_ids: BTreeMap<String, String>,
+    /// Whether the current call may have changed something.
+    pub(crate) may_have_changed: bool,
+    /// By how much the commands of the request have raised the account's modification sequence.
+    pub(crate) own_steps: u64,
+    /// The response of a call that the current one has made.
+    pub(crate) implicit_response: Option<(&'static str, Value)>,
+}
+
+impl<'a> Call<'a> {
+    pub(crate) fn new(
+        user: &'a User,
+        memory: Reservation,
+        using: Vec<String>,
+        created_ids: BTreeMap<String, String>,
+    ) -> Self {
+        Self {
+            user,
+            memory,
+            using,
+            created_ids,
+            may_have_changed: false,
+            own_steps: 0,
+            implicit_response: None,
+        }
+    }
+
+    /// Begins the next call, and returns the memory that is in use before it.
+    pub(crate) fn begin(&mut self) -> usize {
+        (self.may_have_changed, self.implicit_response) = (false, None);
+        self.memory.bytes()
+    }
+
+    /// Checks `accountId`, and parses the other arguments.
+    pub(crate) fn parse<T: DeserializeOwned>(&self, mut arguments: Arguments) -> Result<T, MethodError> {
+        match arguments.remove("accountId") {
+            Some(Value::String(id)) if id == self.user.account_id() => {}
+            Some(Value::String(_)) => return Err(MethodError::bare("accountNotFound")),
+            _ => return Err(MethodError::arguments("accountId must be a string")),
+        }
+        // Clients send null for any argument that they do not use.
+        arguments.retain(|_, value| !value.is_null());
+        serde_json::from_value(Value::Object(arguments))
+            .map_err(|error| MethodError::arguments(format!("{:.300}", error.to_string())))
+    }
+
+    /// Returns the ID itself, or that of the record which a creation ID with `#` names.
+    pub(crate) fn id<'b>(&'b self, given: &'b str) -> &'b str {
+        let created = given
+            .strip_prefix('#')
+            .and_then(|name| self.created_ids.get(name));
+        created.map_or(given, String::as_str)
+    }
+
+    pub(crate) fn next_request(&self) -> RequestId {
+        self.user
+            .session
+            .storage
+            .next_request(self.user.service.parts.environment.steady_now())
+    }
+
+    /// Awaits a change. Unless it is refused, it may have taken effect, also if this is cancelled.
+    pub(crate) async fn changing<T>(
+        &mut self,
+        change: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, Failure> {
+        let before = std::mem::replace(&mut self.may_have_changed, true);
+        let result = change.await;
+        if matches!(
+            result,
+            Err(StoreError::Rejected(_) | StoreError::Limit(_) | StoreError::NoSpace)
+        ) {
+            self.may_have_changed = before;
+        }
+        Ok(result?)
+    }
+
+    /// Commits a command; with a modification sequence, only if the account still has it.
+    pub(crate) async fn submit(
+        &mut self,
+        command: Command,
+        modseq: Option<ModSeq>,
+        context: logins::ChangeContext,
+    ) -> Result<Reply, Failure> {
+        let (user, request, sent) = (self.user, self.next_request(), &command);
+        let parts = &user.service.parts;
+        let submitted = user.call("submit", |caller| async move {
+            match modseq {
+                Some(modseq) => {
+                    parts
+                        .emails
+                        .submit_if(&caller, request, sent.clone(), modseq)
+                        .await
+                }
+                None => parts.mail.submit(&caller, request, sent.clone()).await,
+            }
+        });
+        let reply = self.changing(submitted).await?;
+        self.own_steps += u64::from(matches!(command, Command::Mailbox(_)) || own_modseq(&reply).is_some());
+        user.session
+            .storage
+            .log_change(user.account(), &command, &reply, context);
+        Ok(reply)
+    }
+
+    /// Sets or removes a private annotation of a mailbox, or of the account.
+    pub(crate) async fn annotate(
+        &mut self,
+        mailbox: Option<MailboxName>,
+        (entry, value): (&str, Option<String>),
+        modseq: Option<ModSeq>,
+    ) -> Result<(), Failure> {
+        let value = value.map(Into::into);
+        let annotate = Annotate {
+            mailbox,
+            user: self.user.account(),
+            changes: EntryName::parse(entry)
+                .map(|entry| AnnotationChange { entry, value })
+                .into_iter()
+                .collect(),
+            special_use: None,
+            search: None,
+        };
+        self.submit(
+            Command::Mailbox(MailboxCommand::Annotate(annotate)),
+            modseq,
+            Default::default(),
+        )
+        .await
+        .map(drop)
+    }
+}
+
+/// Returns the modification sequence of a change of messages; `None` if nothing has changed, and it may be somebody else's.
+pub(crate) fn own_modseq(reply: &Reply) -> Option<ModSeq> {
+    match reply {
+        Reply::Appended(appended) => Some(appended.modseq),
+        Reply::Copied(copied) => Some(copied.modseq),
+        Reply::Stored(stored) if !stored.changed.is_empty() => Some(stored.modseq),
+        Reply::Expunged(expunged) if !expunged.uids.is_empty() => Some(expunged.modseq),
+        _ => None,
+    }
+}
+
+impl User {
+    pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {
+        let (emails, selection) = (&self.service.parts.emails, &selection);
+        Ok(self
+            .call("snapshot", |caller| async move {
+                emails.snapshot(&caller, selection).await
+            })
+            .await?)
+    }
+
+    pub(crate) async fn mailboxes(&self) -> Result<Snapshot, MethodError> {
+        self.snapshot(Selection {
+            has_mailboxes: true,
+            ..Selection::default()
+        })
+        .await
+    }
+
+    pub(crate) async fn profile(&self) -> Result<Profile, MethodError> {
+        let emails = &self.service.parts.emails;
+        Ok(self
+            .call("profile", |caller| async move { emails.profile(&caller).await })
+            .await?)
+    }
+
+    /// Returns a private annotation of the account. IMAP can write it too, so an invalid one counts as absent.
+    pub(crate) async fn stored<T: DeserializeOwned>(&self, entry: &str) -> Result<Option<T>, MethodError> {
+        let query = &AnnotationQuery {
+            scope: AnnotationScope::Server,
+            entries: EntryName::parse(entry).into_iter().collect(),
+            depth: EntryDepth::Entry,
+        };
+        let mail = &self.service.parts.mail;
+        let found = self
+            .call("annotations", |caller| async move {
+                mail.annotations(&caller, query).await
+            })
+            .await?;
+        Ok(found
+            .first()
+            .and_then(|found| serde_json::from_slice(&found.value).ok()))
+    }
+}

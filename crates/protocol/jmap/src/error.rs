@@ -1,0 +1,273 @@
+//! The three levels of errors: of a request, of a method call and of one record (RFC 8620 §3.6, §5.3).
+
+use std::borrow::Cow;
+
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use mailstore::{ErrorKind, Rejection, StoreError};
+use serde_json::{Value, json};
+
+pub(crate) type Text = Cow<'static, str>;
+
+const UNAVAILABLE: &str = "serverUnavailable";
+const TOO_LARGE: &str = "requestTooLarge";
+
+/// The failure of a whole request (RFC 9457).
+#[derive(Debug)]
+pub(crate) struct Problem {
+    pub(crate) status: StatusCode,
+    /// The last part of its type, for those that RFC 8620 §3.6.1 defines.
+    kind: Option<&'static str>,
+    limit: Option<&'static str>,
+    pub(crate) detail: Text,
+}
+
+impl Problem {
+    pub(crate) fn new(status: StatusCode, detail: impl Into<Text>) -> Self {
+        Self {
+            status,
+            kind: None,
+            limit: None,
+            detail: detail.into(),
+        }
+    }
+
+    pub(crate) fn invalid(kind: &'static str, detail: impl Into<Text>) -> Self {
+        Self {
+            kind: Some(kind),
+            ..Self::new(StatusCode::BAD_REQUEST, detail)
+        }
+    }
+
+    pub(crate) fn limit(limit: &'static str) -> Self {
+        Self {
+            limit: Some(limit),
+            ..Self::invalid("limit", format!("the request exceeds {limit}"))
+        }
+    }
+
+    pub(crate) fn unavailable(detail: impl Into<Text>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, detail)
+    }
+
+    pub(crate) fn not_found() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "there is no such resource")
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let kind = self.kind.map_or_else(
+            || "about:blank".to_owned(),
+            |kind| format!("urn:ietf:params:jmap:error:{kind}"),
+        );
+        let mut body = json!({ "type": kind, "status": self.status.as_u16(), "detail": self.detail });
+        if let Some(limit) = self.limit {
+            body["limit"] = limit.into();
+        }
+        let mut response = (
+            self.status,
+            [(CONTENT_TYPE, "application/problem+json")],
+            body.to_string(),
+        )
+            .into_response();
+        let headers = response.headers_mut();
+        match self.status {
+            StatusCode::UNAUTHORIZED => {
+                headers.append(
+                    WWW_AUTHENTICATE,
+                    HeaderValue::from_static("Basic realm=\"mail\", charset=\"UTF-8\""),
+                );
+                headers.append(
+                    WWW_AUTHENTICATE,
+                    HeaderValue::from_static("Bearer realm=\"mail\""),
+                );
+            }
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
+                drop(headers.insert(RETRY_AFTER, HeaderValue::from(5)))
+            }
+            _ => {}
+        }
+        response
+    }
+}
+
+impl From<MethodError> for Problem {
+    fn from(error: MethodError) -> Self {
+        let status = match error.kind {
+            UNAVAILABLE => StatusCode::SERVICE_UNAVAILABLE,
+            TOO_LARGE => StatusCode::PAYLOAD_TOO_LARGE,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, error.description.unwrap_or_default())
+    }
+}
+
+impl From<StoreError> for Problem {
+    fn from(error: StoreError) -> Self {
+        MethodError::from(error).into()
+    }
+}
+
+/// The failure of a method call.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct MethodError {
+    pub(crate) kind: &'static str,
+    description: Option<Text>,
+}
+
+impl MethodError {
+    pub(crate) const fn bare(kind: &'static str) -> Self {
+        Self {
+            kind,
+            description: None,
+        }
+    }
+
+    pub(crate) fn new(kind: &'static str, description: impl Into<Text>) -> Self {
+        let description = Some(description.into());
+        Self { kind, description }
+    }
+
+    pub(crate) fn arguments(description: impl Into<Text>) -> Self {
+        Self::new("invalidArguments", description)
+    }
+
+    pub(crate) fn unavailable(description: impl Into<Text>) -> Self {
+        Self::new(UNAVAILABLE, description)
+    }
+
+    pub(crate) fn too_large(description: impl Into<Text>) -> Self {
+        Self::new(TOO_LARGE, description)
+    }
+
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.kind == TOO_LARGE
+    }
+
+    /// Returns the `error.type` of its span, unless the client has caused it.
+    pub(crate) fn fault(&self) -> Option<&'static str> {
+        match self.kind {
+            UNAVAILABLE | "serverPartialFail" => Some("unavailable"),
+            "serverFail" => Some("internal"),
+            _ => None,
+        }
+    }
+
+    /// Every other error promises that nothing has changed.
+    pub(crate) fn after_changes(self) -> Self {
+        Self {
+            kind: "serverPartialFail",
+            ..self
+        }
+    }
+
+    pub(crate) fn into_value(self) -> Value {
+        described(self.kind, self.description)
+    }
+}
+
+impl From<StoreError> for MethodError {
+    fn from(error: StoreError) -> Self {
+        logins::log_error(&error);
+        match error {
+            StoreError::Limit(limit) => Self::too_large(limit.to_string()),
+            error if error.kind() == ErrorKind::Internal => {
+                Self::new("serverFail", "an internal error has occurred")
+            }
+            // Even a session that has ended says nothing about the mail, or about the next login.
+            _ => Self::unavailable("the mail is temporarily unavailable"),
+        }
+    }
+}
+
+/// The failure of one record.
+#[derive(Debug, Clone)]
+pub(crate) struct SetError(Value);
+
+impl SetError {
+    pub(crate) fn bare(kind: &'static str) -> Self {
+        Self(described(kind, None))
+    }
+
+    pub(crate) fn new(kind: &'static str, description: impl Into<Text>) -> Self {
+        Self(described(kind, Some(description.into())))
+    }
+
+    pub(crate) fn not_found() -> Self {
+        Self::bare("notFound")
+    }
+
+    pub(crate) fn property(name: &str, description: impl Into<Text>) -> Self {
+        Self::new("invalidProperties", description).with("properties", json!([name]))
+    }
+
+    pub(crate) fn with(mut self, name: &str, value: Value) -> Self {
+        self.0[name] = value;
+        self
+    }
+
+    pub(crate) fn into_value(self) -> Value {
+        self.0
+    }
+}
+
+fn described(kind: &str, description: Option<Text>) -> Value {
+    match description {
+        Some(description) => json!({ "type": kind, "description": description }),
+        None => json!({ "type": kind }),
+    }
+}
+
+/// Why a record was not changed.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// It alone is refused.
+    Record(SetError),
+    /// The account has changed since the change was planned.
+    Conflict,
+    /// The call cannot go on.
+    Call(MethodError),
+}
+
+impl From<SetError> for Failure {
+    fn from(error: SetError) -> Self {
+        Self::Record(error)
+    }
+}
+
+impl From<MethodError> for Failure {
+    fn from(error: MethodError) -> Self {
+        Self::Call(error)
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        let text = error.to_string();
+        Self::Record(match &error {
+            StoreError::Rejected(rejection) => match rejection {
+                Rejection::DecisionConflict => return Self::Conflict,
+                Rejection::OutcomeUnknown => return Self::Call(MethodError::from(error).after_changes()),
+                Rejection::OverQuota
+                | Rejection::ImpliedMessageLimit
+                | Rejection::TooManyMailboxes
+                | Rejection::TooManyAnnotations => SetError::new("overQuota", text),
+                Rejection::MessageTooLarge | Rejection::AnnotationTooLarge => SetError::new("tooLarge", text),
+                Rejection::TooManyKeywords => SetError::new("tooManyKeywords", text),
+                Rejection::MailboxExists | Rejection::Name(_) => SetError::property("name", text),
+                Rejection::RenameBelowItself => SetError::property("parentId", text),
+                Rejection::SpecialUseTaken => SetError::property("role", text),
+                Rejection::OutgoingQueueFull
+                | Rejection::ImapSieveQueueFull
+                | Rejection::MessagesInTransfer => SetError::new("rateLimit", text),
+                _ if error.kind() == ErrorKind::Client => SetError::new("forbidden", text),
+                _ => return Self::Call(error.into()),
+            },
+            StoreError::Limit(_) => SetError::new("overQuota", text),
+            StoreError::OutcomeUnknown => return Self::Call(MethodError::from(error).after_changes()),
+            _ => return Self::Call(error.into()),
+        })
+    }
+}

@@ -1,0 +1,72 @@
+//! The text of IDs and states. Those of mailboxes, Emails and threads are IMAP's (RFC 8474).
+
+use std::fmt::Write;
+
+use mailstore::emails::{ObjectId, ObjectType, State};
+use mailstore::message::{EmailId, ThreadId};
+use mailstore::{AccountId, MailboxId};
+use serde_json::Value;
+
+pub(crate) fn hex(prefix: &str, bytes: &[u8]) -> String {
+    bytes.iter().fold(prefix.to_owned(), |mut text, byte| {
+        // Writing to a string cannot fail.
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+/// The inverse of [`hex`]. Each value has one text.
+pub(crate) fn parse_hex<const N: usize>(prefix: &str, text: &str) -> Option<[u8; N]> {
+    let digits = text.strip_prefix(prefix).filter(|digits| digits.len() == 2 * N)?;
+    let mut bytes = [0; N];
+    for (index, byte) in bytes.iter_mut().enumerate() {
+        *byte = u8::from_str_radix(digits.get(2 * index..2 * index + 2)?, 16).ok()?;
+    }
+    (hex(prefix, &bytes) == text).then_some(bytes)
+}
+
+pub(crate) fn account(id: AccountId) -> String {
+    hex("A", &id.0)
+}
+
+pub(crate) fn email(id: EmailId) -> String {
+    hex("M", &id.0)
+}
+
+pub(crate) fn parse_email(text: &str) -> Option<EmailId> {
+    parse_hex("M", text).map(EmailId)
+}
+
+pub(crate) fn thread(id: ThreadId) -> String {
+    hex("T", &id.0)
+}
+
+pub(crate) fn parse_thread(text: &str) -> Option<ThreadId> {
+    parse_hex("T", text).map(ThreadId)
+}
+
+pub(crate) fn parse_mailbox(text: &str) -> Option<MailboxId> {
+    let id = MailboxId(text.strip_prefix('F')?.parse().ok()?);
+    (id.object_id() == text).then_some(id)
+}
+
+pub(crate) fn object(of: ObjectType, id: ObjectId) -> String {
+    match of {
+        ObjectType::Mailbox => id.mailbox().object_id(),
+        ObjectType::Thread => thread(ThreadId(id.0)),
+        ObjectType::Email => email(EmailId(id.0)),
+    }
+}
+
+pub(crate) fn state(state: State) -> String {
+    hex("S", &state.0.to_be_bytes())
+}
+
+pub(crate) fn parse_state(text: &str) -> Option<State> {
+    parse_hex("S", text).map(u64::from_be_bytes).map(State)
+}
+
+/// Returns the state of objects that have no log.
+pub(crate) fn digest(value: &Value) -> String {
+    hex("H", &blake3::hash(value.to_string().as_bytes()).as_bytes()[..8])
+}

@@ -1,0 +1,28 @@
+//! JMAP (RFC 8620), with mail, submission and vacation replies (RFC 8621) and quotas (RFC 9425).
+//!
+//! A proxy keeps only a short-lived cache of logins. It reads through the `Emails` port, and changes mail with IMAP's commands, each on
+//! the condition that the account is still as it was read. Quotas, undelete, IMAPSIEVE and webhooks therefore need no knowledge of JMAP.
+//!
+//! Out of scope: the index of Emails and its log, which the account's leader keeps.
+//!
+//! Start reading in `server.rs`, then `request.rs` and `methods.rs`.
+#![deny(missing_docs)]
+
+mod blobs;
+mod call;
+mod dates;
+mod error;
+mod events;
+mod ids;
+mod limits;
+mod login;
+mod memory;
+mod methods;
+mod references;
+mod request;
+mod server;
+mod session;
+mod transfers;
+
+pub use request::check_request;
+pub use server::{JmapOptions, JmapParts, server};

@@ -1,0 +1,150 @@
+//! Bounds the memory of requests: that of each, of an account's, and of all.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use serde_json::Value;
+
+use crate::error::MethodError;
+
+/// The memory of a JSON value without its text, and that of an object's node.
+const VALUE_BYTES: usize = 40;
+const OBJECT_BYTES: usize = 640;
+/// This share of the process's budget is only for accounts that use little, so that a few large requests cannot stop all others.
+pub(crate) const SPARED_SHARES: usize = 4;
+const MODEST_BYTES_MAX: usize = 4 << 20;
+
+/// A number of bytes that reservations share.
+pub(crate) struct Budget {
+    used: AtomicUsize,
+    pub(crate) bytes_max: usize,
+}
+
+impl Budget {
+    pub(crate) fn new(bytes_max: usize) -> Arc<Self> {
+        let used = AtomicUsize::new(0);
+        Arc::new(Self { used, bytes_max })
+    }
+
+    /// Takes bytes, unless fewer than `spared` would be left.
+    fn take(&self, bytes: usize, spared: usize) -> bool {
+        let within = |used: usize| {
+            used.checked_add(bytes)
+                .filter(|sum| *sum <= self.bytes_max - spared)
+        };
+        self.used
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, within)
+            .is_ok()
+    }
+
+    fn release(&self, bytes: usize) {
+        self.used.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+/// Memory in use, which is released when this is dropped.
+pub(crate) struct Reservation {
+    account: Arc<Budget>,
+    process: Arc<Budget>,
+    bytes: usize,
+}
+
+impl Reservation {
+    pub(crate) fn new(account: &Arc<Budget>, process: &Arc<Budget>) -> Self {
+        Self {
+            account: Arc::clone(account),
+            process: Arc::clone(process),
+            bytes: 0,
+        }
+    }
+
+    /// Returns another one in the same budgets.
+    pub(crate) fn sibling(&self, bytes: usize) -> Result<Self, MethodError> {
+        let mut sibling = Self::new(&self.account, &self.process);
+        sibling.grow(bytes).map(|()| sibling)
+    }
+
+    /// Fails for good if one request asks for more than an account may have, and for now if others have it.
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), MethodError> {
+        if self.bytes.saturating_add(bytes) > self.account.bytes_max {
+            return Err(MethodError::too_large(
+                "the request needs too much memory; ask for less at once",
+            ));
+        }
+        let is_modest = self.account.used.load(Ordering::Relaxed).saturating_add(bytes) <= MODEST_BYTES_MAX;
+        let spared = if is_modest {
+            0
+        } else {
+            self.process.bytes_max / SPARED_SHARES
+        };
+        let is_taken = self.account.take(bytes, 0)
+            && (self.process.take(bytes, spared) || {
+                self.account.release(bytes);
+                false
+            });
+        if !is_taken {
+            return Err(MethodError::unavailable(
+                "other requests use the memory that this one needs",
+            ));
+        }
+        self.bytes += bytes;
+        Ok(())
+    }
+
+    /// Reserves the memory of a value that stays until the response, and of its text there.
+    pub(crate) fn keep(&mut self, value: &Value) -> Result<(), MethodError> {
+        self.grow(weight(value))
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        let freed = self.bytes.saturating_sub(bytes);
+        self.account.release(freed);
+        self.process.release(freed);
+        self.bytes -= freed;
+    }
+
+    /// Returns the data, which keeps its share of the reservation for as long as it lives.
+    pub(crate) fn attach(mut self, data: Vec<u8>) -> Bytes {
+        self.shrink_to(data.capacity());
+        Bytes::from_owner(Reserved { data, _memory: self })
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.shrink_to(0);
+    }
+}
+
+struct Reserved {
+    data: Vec<u8>,
+    _memory: Reservation,
+}
+
+impl AsRef<[u8]> for Reserved {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+fn weight(value: &Value) -> usize {
+    let inner = match value {
+        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+        // The escape of a control character has six bytes.
+        Value::String(text) => 2 * text.len() + 5 * text.bytes().filter(u8::is_ascii_control).count(),
+        Value::Array(values) => values.iter().map(weight).sum(),
+        Value::Object(members) => {
+            OBJECT_BYTES
+                + members
+                    .iter()
+                    .map(|(name, value)| VALUE_BYTES + 2 * name.len() + weight(value))
+                    .sum::<usize>()
+        }
+    };
+    VALUE_BYTES + inner
+}

@@ -1,0 +1,30 @@
+//! Emails (RFC 8621 §4).
+
+mod compose;
+mod edit;
+mod headers;
+mod plan;
+mod properties;
+mod query;
+mod read;
+mod set;
+
+use mailstore::emails::ObjectType;
+
+use super::standard;
+use crate::call::{Arguments, Call, MethodResult};
+pub(super) use headers::Address;
+pub(crate) use query::SORTS;
+pub(super) use query::{all, parse_filter, query, query_changes};
+pub(super) use read::{Source, get, parse};
+pub(super) use set::{import, run_set, set};
+
+pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
+    Ok(standard::changes(call, ObjectType::Email, arguments).await?.0)
+}
+
+/// Returns a keyword in lower case, if it is valid (RFC 8621 §4.1.1).
+fn keyword(text: &str) -> Option<String> {
+    let is_valid = |byte: u8| byte.is_ascii_graphic() && !b"(){]%*\"\\".contains(&byte);
+    ((1..=255).contains(&text.len()) && text.bytes().all(is_valid)).then(|| text.to_ascii_lowercase())
+}

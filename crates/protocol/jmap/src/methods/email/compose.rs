@@ -1,0 +1,424 @@
+//! Builds a message from the properties of a new Email (RFC 8621 §4.6).
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use mail_builder::headers::HeaderType;
+use mail_builder::headers::content_type::ContentType;
+use mail_builder::headers::raw::Raw;
+use mail_builder::mime::{BodyPart, MimePart};
+use mail_message::SentDate;
+use mail_message::limits::PARTS_MAX;
+use serde_json::{Value, json};
+
+use super::headers::{HeaderProperty, is_word, one_line};
+use crate::call::Call;
+use crate::error::{Failure, MethodError, SetError};
+use crate::memory::Reservation;
+use crate::methods::standard::{Object, property};
+use crate::server::Service;
+use crate::{dates, ids};
+
+const BODY_PROPERTIES: [&str; 5] = [
+    "bodyStructure",
+    "textBody",
+    "htmlBody",
+    "attachments",
+    "bodyValues",
+];
+const PART_PROPERTIES: [&str; 11] = [
+    "partId",
+    "blobId",
+    "size",
+    "name",
+    "type",
+    "charset",
+    "disposition",
+    "cid",
+    "language",
+    "location",
+    "subParts",
+];
+/// The fields that other properties of a part decide.
+const DERIVED_FIELDS: [&str; 2] = ["content-type", "content-transfer-encoding"];
+
+type Fields<'a> = Vec<(Cow<'a, str>, HeaderType<'a>)>;
+
+/// Returns the message, which holds its memory.
+pub(super) async fn compose(call: &Call<'_>, record: &Object) -> Result<Bytes, Failure> {
+    let (service, structure) = (&call.user.service, structure(record)?);
+    let mut fields = message_fields(record, service)?;
+    let (blobs, bytes) = read_blobs(call, &structure, record.get("bodyValues")).await?;
+    // Quoted-printable can take three times the bytes, but is only chosen while it is shorter than Base64.
+    let memory = call.memory.sibling(2 * bytes).map_err(as_too_large)?;
+    let builder = Builder {
+        values: record.get("bodyValues").unwrap_or(&Value::Null),
+        blobs: &blobs,
+        service,
+    };
+    let mut root = builder
+        .part(&structure)
+        .map_err(|description| SetError::property(body_property(record), description))?;
+    if let Some((name, _)) = root
+        .headers
+        .iter()
+        .find(|(name, _)| fields.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)))
+    {
+        return Err(
+            SetError::property("bodyStructure", format!("the Email has a field {name} already")).into(),
+        );
+    }
+    fields.append(&mut root.headers);
+    let mut message = Vec::with_capacity(bytes / 2 * 3);
+    MimePart {
+        headers: fields,
+        contents: root.contents,
+    }
+    .write_part(&mut message);
+    Ok(memory.attach(message))
+}
+
+fn as_too_large(error: MethodError) -> Failure {
+    if error.is_too_large() {
+        SetError::bare("tooLarge").into()
+    } else {
+        error.into()
+    }
+}
+
+fn body_property(record: &Object) -> &'static str {
+    BODY_PROPERTIES
+        .into_iter()
+        .find(|name| record.get(*name).is_some_and(|value| !value.is_null()))
+        .unwrap_or("bodyStructure")
+}
+
+fn message_fields(record: &Object, service: &Service) -> Result<Fields<'static>, SetError> {
+    let (mut fields, mut names) = (Fields::new(), BTreeSet::new());
+    for (name, value) in record
+        .iter()
+        .filter(|(name, value)| !BODY_PROPERTIES.contains(&name.as_str()) && !value.is_null())
+    {
+        let header = HeaderProperty::of_email(name)
+            .ok_or_else(|| SetError::property(name, "the property is unknown, or cannot be set"))?;
+        let lower = header.field.to_ascii_lowercase();
+        if lower.starts_with("content-") || !names.insert(lower) {
+            return Err(SetError::property(
+                name,
+                "the field belongs to a part, or is given twice",
+            ));
+        }
+        let values = header
+            .write(value)
+            .ok_or_else(|| SetError::property(name, "the value is invalid"))?;
+        fields.extend(
+            values
+                .into_iter()
+                .map(|value| (header.field.clone().into(), value)),
+        );
+    }
+    let now = SentDate {
+        unix_seconds: service.now(),
+        offset_minutes: 0,
+    };
+    let id = format!(
+        "<{}@{}>",
+        ids::hex("", &service.random::<16>()),
+        service.options.host_name
+    );
+    for (name, value) in [
+        ("Date", dates::in_header(now)),
+        ("Message-ID", id),
+        ("MIME-Version", "1.0".to_owned()),
+    ] {
+        if !fields.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)) {
+            fields.push((name.into(), Raw::new(value).into()));
+        }
+    }
+    Ok(fields)
+}
+
+/// Returns the tree of parts, which a client gives either itself or as lists.
+fn structure(record: &Object) -> Result<Value, SetError> {
+    let given = |name: &str| record.get(name).filter(|value| !value.is_null());
+    let list = |name: &'static str| match given(name).map(Value::as_array) {
+        Some(Some(parts)) if parts.iter().all(Value::is_object) => Ok(parts.clone()),
+        Some(_) => Err(SetError::property(name, "it is a list of parts")),
+        None => Ok(Vec::new()),
+    };
+    let (text, html, attachments) = (list("textBody")?, list("htmlBody")?, list("attachments")?);
+    if let Some(structure) = given("bodyStructure") {
+        let is_alone = text.is_empty() && html.is_empty() && attachments.is_empty();
+        return is_alone
+            .then(|| structure.clone())
+            .ok_or_else(|| SetError::property("bodyStructure", "it excludes the lists of parts"));
+    }
+    let single = |name, mut parts: Vec<Value>, media_type: &str| match &mut parts[..] {
+        [] => Ok(None),
+        [part]
+            if part["type"]
+                .as_str()
+                .is_none_or(|own| own.eq_ignore_ascii_case(media_type)) =>
+        {
+            part["type"] = media_type.into();
+            Ok(parts.pop())
+        }
+        _ => Err(SetError::property(
+            name,
+            format!("it has one part, of the type {media_type}"),
+        )),
+    };
+    let (text, html) = (
+        single("textBody", text, "text/plain")?,
+        single("htmlBody", html, "text/html")?,
+    );
+    let is_embedded =
+        |part: &Value| html.is_some() && part["cid"].is_string() && part["disposition"] != "attachment";
+    let (embedded, mut attached): (Vec<_>, Vec<_>) = attachments.into_iter().partition(is_embedded);
+    attached
+        .iter_mut()
+        .filter(|part| part["disposition"].is_null())
+        .for_each(|part| part["disposition"] = "attachment".into());
+    let html = multipart("related", html.into_iter().chain(embedded));
+    let body = multipart("alternative", text.into_iter().chain(html));
+    let body = body.or_else(|| {
+        attached
+            .is_empty()
+            .then(|| json!({ "type": "text/plain", "partId": null }))
+    });
+    Ok(multipart("mixed", body.into_iter().chain(attached)).unwrap_or_default())
+}
+
+/// Returns a multipart of several parts, a single part itself, or nothing.
+fn multipart(subtype: &str, parts: impl Iterator<Item = Value>) -> Option<Value> {
+    let mut parts = Vec::from_iter(parts);
+    match parts.len() {
+        0 | 1 => parts.pop(),
+        _ => Some(Value::from_iter([
+            ("type", format!("multipart/{subtype}").into()),
+            ("subParts", Value::from(parts)),
+        ])),
+    }
+}
+
+/// Reads the blobs of all parts. Also returns the size of all their content, in which a blob may occur more than once.
+async fn read_blobs(
+    call: &Call<'_>,
+    structure: &Value,
+    values: Option<&Value>,
+) -> Result<(BTreeMap<String, Bytes>, usize), Failure> {
+    let (mut blobs, mut missing, mut open) =
+        (BTreeMap::<String, Bytes>::new(), BTreeSet::new(), vec![structure]);
+    let (mut bytes, mut count) = (0, 0);
+    while let Some(part) = open.pop() {
+        open.extend(part["subParts"].as_array().into_iter().flatten());
+        if let Some(id) = part["blobId"]
+            .as_str()
+            .filter(|id| !blobs.contains_key(*id) && !missing.contains(id))
+        {
+            match call
+                .user
+                .read_blob(id, &call.memory)
+                .await
+                .map_err(as_too_large)?
+            {
+                Some(content) => drop(blobs.insert(id.to_owned(), content)),
+                None => drop(missing.insert(id)),
+            }
+        }
+        let text = part["partId"]
+            .as_str()
+            .and_then(|id| values?[id]["value"].as_str())
+            .map(str::len);
+        bytes += part["blobId"]
+            .as_str()
+            .and_then(|id| blobs.get(id))
+            .map(Bytes::len)
+            .or(text)
+            .unwrap_or(0);
+        count += 1;
+        if bytes > call.user.service.options.message_bytes_max || count > PARTS_MAX {
+            return Err(SetError::bare("tooLarge").into());
+        }
+    }
+    match missing.is_empty() {
+        true => Ok((blobs, bytes)),
+        false => Err(SetError::bare("blobNotFound")
+            .with("notFound", json!(missing))
+            .into()),
+    }
+}
+
+struct Builder<'a> {
+    values: &'a Value,
+    blobs: &'a BTreeMap<String, Bytes>,
+    service: &'a Service,
+}
+
+impl<'a> Builder<'a> {
+    /// Returns a part, or what is wrong with it.
+    fn part(&self, part: &Value) -> Result<MimePart<'a>, &'static str> {
+        let members = part.as_object().ok_or("a part is an object")?;
+        let text =
+            |name| property::<Option<String>>(part, name).map_err(|_| "a property of a part is not a string");
+        let (given, name) = (
+            text("type")?.map(|given| given.to_ascii_lowercase()),
+            text("name")?.as_deref().map(one_line),
+        );
+        let (default, contents) = self.contents(part)?;
+        let media_type = given.unwrap_or_else(|| default.to_owned());
+        let is_valid = media_type
+            .split_once('/')
+            .is_some_and(|(main, sub)| is_token(main) && is_token(sub));
+        if !is_valid || media_type.starts_with("multipart/") != matches!(contents, BodyPart::Multipart(_)) {
+            return Err("the type of a part is invalid, or does not fit its content");
+        }
+        // An encapsulated message must not be encoded (RFC 2046 §5.2.1).
+        let is_message = media_type == "message/rfc822"
+            && matches!(&contents, BodyPart::Binary(message) if is_plain_message(message));
+        let mut content_type = ContentType::new(media_type);
+        let parameter = match (&contents, text("charset")?) {
+            (BodyPart::Multipart(_), _) => Some(("boundary", ids::hex("=_", &self.service.random::<12>()))),
+            (BodyPart::Text(_), _) => Some(("charset", "utf-8".to_owned())),
+            (BodyPart::Binary(_), charset) => charset
+                .filter(|charset| is_token(charset))
+                .map(|charset| ("charset", charset)),
+        };
+        for (attribute, value) in parameter
+            .into_iter()
+            .chain(name.clone().map(|name| ("name", name)))
+        {
+            content_type = content_type.attribute(attribute, value);
+        }
+        let mut headers: Fields<'a> = vec![("Content-Type".into(), content_type.into())];
+        headers.extend(is_message.then(|| ("Content-Transfer-Encoding".into(), Raw::new("8bit").into())));
+        headers.extend(
+            describing_fields(part, name)
+                .ok_or("the disposition, cid, language or location of a part is invalid")?,
+        );
+        for (property, value) in members
+            .iter()
+            .filter(|(name, value)| !PART_PROPERTIES.contains(&name.as_str()) && !value.is_null())
+        {
+            let header =
+                HeaderProperty::parse(property).ok_or("a property of a part is unknown, or cannot be set")?;
+            let is_same = |name: &str| name.eq_ignore_ascii_case(&header.field);
+            if headers.iter().any(|(name, _)| is_same(name)) || DERIVED_FIELDS.into_iter().any(is_same) {
+                return Err("a field of a part is given twice, or follows from its other properties");
+            }
+            let values = header
+                .write(value)
+                .ok_or("the value of a part's field is invalid")?;
+            headers.extend(
+                values
+                    .into_iter()
+                    .map(|value| (header.field.clone().into(), value)),
+            );
+        }
+        Ok(MimePart { headers, contents })
+    }
+
+    /// Returns the content of a part, and the type that it has by default.
+    fn contents(&self, part: &Value) -> Result<(&'static str, BodyPart<'a>), &'static str> {
+        let children = part["subParts"]
+            .as_array()
+            .filter(|children| !children.is_empty());
+        Ok(
+            match (part["partId"].as_str(), part["blobId"].as_str(), children) {
+                (None, None, Some(children)) => {
+                    let parts = children
+                        .iter()
+                        .map(|child| self.part(child))
+                        .collect::<Result<_, _>>()?;
+                    ("multipart/mixed", BodyPart::Multipart(parts))
+                }
+                (None, Some(id), None) => (
+                    "application/octet-stream",
+                    BodyPart::Binary(self.blobs.get(id).map_or(&[][..], |blob| blob).into()),
+                ),
+                (Some(id), None, None) => {
+                    let value = &self.values[id];
+                    let text = value["value"]
+                        .as_str()
+                        .filter(|_| value["isEncodingProblem"] != true && value["isTruncated"] != true);
+                    (
+                        "text/plain",
+                        BodyPart::Text(text.ok_or("bodyValues lacks the whole value of a part")?.into()),
+                    )
+                }
+                (None, None, None) if part["type"] == "text/plain" => {
+                    ("text/plain", BodyPart::Text("".into()))
+                }
+                _ => return Err("a part has one of partId, blobId and subParts"),
+            },
+        )
+    }
+}
+
+fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'static>> {
+    let (text, mut fields) = (|name| property::<Option<String>>(part, name).ok(), Fields::new());
+    if let Some(kind) = text("disposition")? {
+        let disposition = ContentType::new(Some(kind).filter(|kind| is_token(kind))?.to_ascii_lowercase());
+        fields.push((
+            "Content-Disposition".into(),
+            name.into_iter()
+                .fold(disposition, |field, name| field.attribute("filename", name))
+                .into(),
+        ));
+    }
+    let languages = Some(property::<Vec<String>>(part, "language").ok()?)
+        .filter(|all| all.iter().all(|tag| is_token(tag)))?;
+    let cid = text("cid")?.map(|cid| cid.trim_matches(['<', '>']).to_owned());
+    let location = text("location")?;
+    if !cid.iter().chain(&location).all(|word| is_word(word)) {
+        return None;
+    }
+    let languages = (!languages.is_empty()).then(|| languages.join(", "));
+    let raw = [
+        ("Content-ID", cid.map(|cid| format!("<{cid}>"))),
+        ("Content-Language", languages),
+        ("Content-Location", location),
+    ];
+    fields.extend(
+        raw.into_iter()
+            .filter_map(|(name, value)| Some((name.into(), Raw::new(value?).into()))),
+    );
+    Some(fields)
+}
+
+/// `token` (RFC 2045 §5.1).
+fn is_token(text: &str) -> bool {
+    (1..=200).contains(&text.len())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?=".contains(&byte))
+}
+
+/// Returns whether a message can be carried as it is (RFC 2045 §2.8).
+fn is_plain_message(message: &[u8]) -> bool {
+    let is_plain = |line: &[u8]| {
+        line.len() <= 1_000 && !line.contains(&0) && (line.ends_with(b"\r\n") || !line.ends_with(b"\n"))
+    };
+    message.split_inclusive(|byte| *byte == b'\n').all(is_plain)
+}
+
+/// Gives a file with the line ends of Unix those of a message. One whose header has CRLF is left as it is.
+pub(super) fn with_crlf(content: Bytes, memory: &Reservation) -> Result<Bytes, Failure> {
+    let lines = || content.split_inclusive(|byte| *byte == b'\n');
+    if lines().next().is_none_or(|first| first.ends_with(b"\r\n")) {
+        return Ok(content);
+    }
+    let size = content.len() + lines().count();
+    let (reserved, mut converted) = (
+        memory.sibling(size).map_err(as_too_large)?,
+        Vec::with_capacity(size),
+    );
+    for line in lines() {
+        match line.strip_suffix(b"\n").filter(|text| !text.ends_with(b"\r")) {
+            Some(text) => converted.extend(text.iter().chain(b"\r\n")),
+            None => converted.extend_from_slice(line),
+        }
+    }
+    Ok(reserved.attach(converted))
+}

@@ -1,0 +1,293 @@
+//! Header fields as properties, in both directions (RFC 8621 §4.1.2, §4.1.3).
+
+use mail_builder::headers::HeaderType;
+use mail_builder::headers::address::Address as Written;
+use mail_builder::headers::message_id::MessageId;
+use mail_builder::headers::raw::Raw;
+use mail_builder::headers::text::Text;
+use mail_builder::headers::url::URL;
+use mail_message::email::EmailAddress;
+use mail_message::entity::{HeaderField, fields_named, header_fields};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::dates;
+use crate::limits::{FIELDS_MAX, HEADER_BYTES_MAX};
+
+const NAME_BYTES_MAX: usize = 200;
+/// The longest piece of a field that cannot be folded (RFC 5322 §2.1.1).
+const WORD_BYTES_MAX: usize = 780;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Raw,
+    Text,
+    Addresses,
+    GroupedAddresses,
+    MessageIds,
+    Date,
+    Urls,
+}
+
+const FORMS: [(&str, Form); 7] = [
+    ("asRaw", Form::Raw),
+    ("asText", Form::Text),
+    ("asAddresses", Form::Addresses),
+    ("asGroupedAddresses", Form::GroupedAddresses),
+    ("asMessageIds", Form::MessageIds),
+    ("asDate", Form::Date),
+    ("asURLs", Form::Urls),
+];
+
+/// The fields of RFC 5322 and RFC 2369, by the parsed form that they have. Any other field has all forms.
+const DEFINED: [(Form, &[&str]); 6] = [
+    (Form::Raw, &["received", "return-path"]),
+    (Form::Text, &["subject", "comments", "keywords"]),
+    (
+        Form::Addresses,
+        &[
+            "from",
+            "sender",
+            "reply-to",
+            "to",
+            "cc",
+            "bcc",
+            "resent-from",
+            "resent-sender",
+            "resent-reply-to",
+            "resent-to",
+            "resent-cc",
+            "resent-bcc",
+        ],
+    ),
+    (
+        Form::MessageIds,
+        &["message-id", "in-reply-to", "references", "resent-message-id"],
+    ),
+    (Form::Date, &["date", "resent-date"]),
+    (
+        Form::Urls,
+        &[
+            "list-help",
+            "list-unsubscribe",
+            "list-subscribe",
+            "list-post",
+            "list-owner",
+            "list-archive",
+        ],
+    ),
+];
+
+/// The properties of an Email that stand for a field.
+const CONVENIENT: [(&str, &str, Form); 11] = [
+    ("messageId", "Message-ID", Form::MessageIds),
+    ("inReplyTo", "In-Reply-To", Form::MessageIds),
+    ("references", "References", Form::MessageIds),
+    ("sender", "Sender", Form::Addresses),
+    ("from", "From", Form::Addresses),
+    ("to", "To", Form::Addresses),
+    ("cc", "Cc", Form::Addresses),
+    ("bcc", "Bcc", Form::Addresses),
+    ("replyTo", "Reply-To", Form::Addresses),
+    ("subject", "Subject", Form::Text),
+    ("sentAt", "Date", Form::Date),
+];
+
+/// An `EmailAddress` from a client.
+#[derive(Deserialize, Serialize, Clone, PartialEq, Eq)]
+pub(in crate::methods) struct Address {
+    name: Option<String>,
+    email: String,
+}
+
+#[derive(Deserialize)]
+struct Group {
+    name: Option<String>,
+    addresses: Vec<Address>,
+}
+
+#[derive(Clone)]
+pub(super) struct HeaderProperty {
+    pub(super) field: String,
+    form: Form,
+    is_all: bool,
+}
+
+pub(super) fn is_field_name(name: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':')
+}
+
+impl HeaderProperty {
+    /// Parses `header:NAME[:asFORM][:all]`. Returns `None` also for a form that the field does not have.
+    pub(super) fn parse(property: &str) -> Option<Self> {
+        let mut pieces = property.strip_prefix("header:")?.split(':').peekable();
+        let field = pieces.next().filter(|name| is_field_name(name))?;
+        let form = pieces
+            .peek()
+            .and_then(|name| FORMS.iter().find(|(known, _)| known == name))
+            .map(|(_, form)| *form);
+        let form = form.inspect(|_| _ = pieces.next()).unwrap_or(Form::Raw);
+        let is_all = pieces.next_if_eq(&"all").is_some();
+        let defined = DEFINED
+            .iter()
+            .find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(field)));
+        let family = if form == Form::GroupedAddresses {
+            Form::Addresses
+        } else {
+            form
+        };
+        let has_form = form == Form::Raw || defined.is_none_or(|(own, _)| *own == family);
+        (has_form && pieces.next().is_none()).then(|| Self {
+            field: field.to_owned(),
+            form,
+            is_all,
+        })
+    }
+
+    /// As [`parse`](Self::parse), but also takes the properties that only a whole Email has.
+    pub(super) fn of_email(property: &str) -> Option<Self> {
+        let convenient = CONVENIENT.iter().find(|(name, _, _)| *name == property);
+        convenient
+            .map(|(_, field, form)| Self {
+                field: (*field).to_owned(),
+                form: *form,
+                is_all: false,
+            })
+            .or_else(|| Self::parse(property))
+    }
+
+    pub(super) fn read(&self, header: &[u8]) -> Value {
+        let fields = fields_named(header, &self.field);
+        match self.is_all {
+            true => bounded(fields).map(|field| self.value(&field)).collect(),
+            false => fields.last().map_or(Value::Null, |field| self.value(&field)),
+        }
+    }
+
+    fn value(&self, field: &HeaderField<'_>) -> Value {
+        let addresses = |list: Vec<EmailAddress>| {
+            Value::from_iter(
+                list.into_iter()
+                    .map(|one| json!({ "name": one.name, "email": one.email })),
+            )
+        };
+        match self.form {
+            Form::Raw => field.as_raw().into(),
+            Form::Text => field.as_text().into(),
+            Form::Addresses => addresses(field.as_addresses()),
+            Form::GroupedAddresses => field
+                .as_groups()
+                .into_iter()
+                .map(|group| json!({ "name": group.name, "addresses": addresses(group.addresses) }))
+                .collect(),
+            Form::MessageIds => field.as_message_ids().into(),
+            Form::Date => field.as_date().map(dates::local).into(),
+            Form::Urls => field.as_urls().into(),
+        }
+    }
+
+    /// Returns the fields for a client's value; `None` if that is invalid. No text can end its field.
+    pub(super) fn write(&self, value: &Value) -> Option<Vec<HeaderType<'static>>> {
+        let values = if self.is_all && !value.is_null() {
+            value.as_array()?
+        } else {
+            std::slice::from_ref(value)
+        };
+        let is_present =
+            |value: &&Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
+        values
+            .iter()
+            .filter(is_present)
+            .map(|value| self.field_for(value))
+            .collect()
+    }
+
+    fn field_for(&self, value: &Value) -> Option<HeaderType<'static>> {
+        let words = || {
+            Vec::<String>::deserialize(value)
+                .ok()
+                .filter(|words| words.iter().all(|word| is_word(word)))
+        };
+        Some(match self.form {
+            Form::Raw => Raw::new(
+                value
+                    .as_str()
+                    .filter(|raw| is_one_field(raw))?
+                    .trim_start()
+                    .to_owned(),
+            )
+            .into(),
+            Form::Text => Text::new(one_line(value.as_str()?)).into(),
+            Form::Addresses => Written::new_list(written(Vec::deserialize(value).ok()?)?).into(),
+            Form::GroupedAddresses => {
+                let mut list = Vec::new();
+                for group in Vec::<Group>::deserialize(value).ok()? {
+                    match (group.name, written(group.addresses)?) {
+                        (Some(name), addresses) => {
+                            list.push(Written::new_group(Some(one_line(&name)), addresses))
+                        }
+                        (None, addresses) => list.extend(addresses),
+                    }
+                }
+                Written::new_list(list).into()
+            }
+            Form::MessageIds => MessageId::new_list(words()?.into_iter()).into(),
+            Form::Date => Raw::new(dates::in_header(dates::parse(value.as_str()?)?)).into(),
+            Form::Urls => URL::new_list(words()?.into_iter()).into(),
+        })
+    }
+}
+
+/// Returns the `headers` property.
+pub(super) fn list(header: &[u8]) -> Value {
+    bounded(header_fields(header))
+        .map(|field| json!({ "name": String::from_utf8_lossy(field.name()), "value": field.as_raw() }))
+        .collect()
+}
+
+/// Leaves out the fields beyond the limits. An error would let any sender keep a user from listing a mailbox.
+fn bounded<'a>(fields: impl Iterator<Item = HeaderField<'a>>) -> impl Iterator<Item = HeaderField<'a>> {
+    let mut bytes = 0;
+    fields.take(FIELDS_MAX).take_while(move |field| {
+        bytes += field.raw().len();
+        bytes <= HEADER_BYTES_MAX
+    })
+}
+
+fn written(addresses: Vec<Address>) -> Option<Vec<Written<'static>>> {
+    let written = addresses.into_iter().map(|Address { name, email }| {
+        // A draft may have an unfinished address, but none that would close its brackets.
+        let is_safe = email.len() <= WORD_BYTES_MAX
+            && !email.contains(|character: char| character.is_control() || "<>".contains(character));
+        is_safe.then(|| {
+            Written::new_address(
+                name.as_deref().map(one_line).filter(|name| !name.is_empty()),
+                email,
+            )
+        })
+    });
+    written.collect()
+}
+
+/// Replaces the characters that could end a field.
+pub(super) fn one_line(text: &str) -> String {
+    text.replace("\r\n", " ")
+        .replace(|character: char| character.is_control() && character != '\t', " ")
+}
+
+/// Returns whether a text can stand in angle brackets.
+pub(super) fn is_word(text: &str) -> bool {
+    let is_special =
+        |character: char| character.is_control() || character.is_whitespace() || "<>".contains(character);
+    (1..=WORD_BYTES_MAX).contains(&text.len()) && !text.contains(is_special)
+}
+
+/// Returns whether every line break in a raw value is a fold.
+fn is_one_field(raw: &str) -> bool {
+    let mut lines = raw.split("\r\n").enumerate();
+    lines.all(|(index, line)| {
+        let continues = line.starts_with([' ', '\t']) && !line.trim().is_empty();
+        (index == 0 || continues) && !line.contains(['\r', '\n', '\0'])
+    })
+}

@@ -1,0 +1,284 @@
+//! `Email/query` and `Email/queryChanges` (RFC 8621 §4.4, §4.5).
+
+use mailstore::MailboxId;
+use mailstore::emails::query::{
+    Comparator, EmailPage, EmailQuery, Filter, KeywordScope, KeywordTest, SortProperty, Window,
+};
+use mailstore::message::EmailId;
+use mailstore::search::SearchKey;
+use serde_json::Value;
+
+use crate::call::{Arguments, Call, MethodResult};
+use crate::error::MethodError;
+use crate::limits::{CONDITIONS_MAX, OBJECTS_MAX, SEARCHES_MAX};
+use crate::methods::standard::{
+    self, CANNOT_CALCULATE, FilterBuilder, Operator, Query, QueryChanges, build_filter, check_count,
+    check_sort, kept, operand, take, unsupported_filter,
+};
+use crate::{dates, ids};
+
+pub(crate) const SORTS: [&str; 9] = [
+    "receivedAt",
+    "size",
+    "from",
+    "to",
+    "subject",
+    "sentAt",
+    "hasKeyword",
+    "allInThreadHaveKeyword",
+    "someInThreadHaveKeyword",
+];
+/// Maximum size of the text of one condition.
+const TEXT_BYTES_MAX: usize = 1_000;
+/// No mailbox has this ID.
+const NO_MAILBOX: MailboxId = MailboxId(0);
+
+pub(in crate::methods) async fn query(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
+    let collapses_threads = take(&mut arguments, "collapseThreads")?;
+    let request: Query = call.parse(arguments)?;
+    let query = parse_query(call, (&request.filter, &request.sort), collapses_threads)?;
+    let missing = || MethodError::bare("anchorNotFound");
+    let anchor = request
+        .anchor
+        .as_ref()
+        .map(|id| ids::parse_email(call.id(id)).ok_or_else(missing))
+        .transpose()?;
+    let window = Window {
+        anchor,
+        position: if anchor.is_some() {
+            request.anchor_offset
+        } else {
+            request.position
+        },
+        limit: request.limit,
+    };
+    let page = run(call, &query, window).await?;
+    let (position, found) = (
+        page.position.ok_or_else(missing)?,
+        page.ids.into_iter().map(ids::email).collect(),
+    );
+    let mut response = request.respond(&ids::state(page.state), (position, page.total), found);
+    response["collapseThreads"] = collapses_threads.into();
+    kept(call, response)
+}
+
+pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
+    let collapses_threads = take(&mut arguments, "collapseThreads")?;
+    let request: QueryChanges = call.parse(arguments)?;
+    let query = &parse_query(call, (&request.filter, &request.sort), collapses_threads)?;
+    let (since, emails) = (
+        ids::parse_state(&request.since_query_state).ok_or(CANNOT_CALCULATE)?,
+        &call.user.service.parts.emails,
+    );
+    let changes = call.user.call("query_changes", |caller| async move {
+        emails.query_changes(&caller, query, since).await
+    });
+    let changes = changes.await?.ok_or(CANNOT_CALCULATE)?;
+    let removed = changes.removed.into_iter().map(ids::email).collect();
+    let added = changes
+        .added
+        .into_iter()
+        .map(|(index, id)| (index, ids::email(id)))
+        .collect();
+    let mut response = request.respond((&ids::state(changes.state), changes.total), removed, added)?;
+    response["collapseThreads"] = collapses_threads.into();
+    kept(call, response)
+}
+
+/// Returns all Emails, or one of each thread, if one /get may have so many.
+pub(in crate::methods) async fn all(
+    call: &mut Call<'_>,
+    collapses_threads: bool,
+) -> Result<Vec<EmailId>, MethodError> {
+    let window = Window {
+        limit: Some(OBJECTS_MAX as u64 + 1),
+        ..Window::default()
+    };
+    let query = parse_query(call, (&Value::Null, &[]), collapses_threads)?;
+    let found = run(call, &query, window).await?.ids;
+    check_count(found.len()).map(|()| found)
+}
+
+async fn run(call: &mut Call<'_>, query: &EmailQuery, window: Window) -> Result<EmailPage, MethodError> {
+    let emails = &call.user.service.parts.emails;
+    Ok(call
+        .user
+        .call("query_emails", |caller| async move {
+            emails.query_emails(&caller, query, window).await
+        })
+        .await?)
+}
+
+fn parse_query(
+    call: &Call<'_>,
+    (filter, sort): (&Value, &[standard::Comparator]),
+    collapses_threads: bool,
+) -> Result<EmailQuery, MethodError> {
+    check_sort(sort, &SORTS)?;
+    let sort = sort.iter().map(|comparator| {
+        let test = |scope| {
+            keyword_test(comparator.keyword.as_deref().unwrap_or_default(), scope).map(SortProperty::Keyword)
+        };
+        let property = match comparator.property.as_str() {
+            "size" => SortProperty::Size,
+            "from" => SortProperty::From,
+            "to" => SortProperty::To,
+            "subject" => SortProperty::Subject,
+            "sentAt" => SortProperty::Sent,
+            "hasKeyword" => test(KeywordScope::Email)?,
+            "allInThreadHaveKeyword" => test(KeywordScope::AllInThread)?,
+            "someInThreadHaveKeyword" => test(KeywordScope::SomeInThread)?,
+            _ => SortProperty::Received,
+        };
+        let is_descending = comparator.is_descending();
+        Ok(Comparator {
+            property,
+            is_descending,
+        })
+    });
+    Ok(EmailQuery {
+        filter: parse_filter(filter, &|id| call.id(id).to_owned())?,
+        sort: sort.collect::<Result<_, MethodError>>()?,
+        collapses_threads,
+    })
+}
+
+/// Parses a filter, given a function that resolves creation IDs.
+pub(in crate::methods) fn parse_filter(
+    filter: &Value,
+    resolve: &dyn Fn(&str) -> String,
+) -> Result<Filter, MethodError> {
+    build_filter(filter, &mut Builder { resolve, searches: 0 })
+}
+
+fn keyword_test(text: &str, scope: KeywordScope) -> Result<KeywordTest, MethodError> {
+    let keyword =
+        super::keyword(text).ok_or_else(|| MethodError::arguments("a keyword is missing or invalid"))?;
+    Ok(KeywordTest { keyword, scope })
+}
+
+struct Builder<'a> {
+    resolve: &'a dyn Fn(&str) -> String,
+    searches: usize,
+}
+
+impl Builder<'_> {
+    fn mailbox(&self, id: &str) -> MailboxId {
+        ids::parse_mailbox(&(self.resolve)(id)).unwrap_or(NO_MAILBOX)
+    }
+
+    /// Returns the condition that each word and quoted phrase of a text is found.
+    fn search(&mut self, text: &str, key: impl Fn(String) -> SearchKey) -> Result<Filter, MethodError> {
+        let mut keys = Vec::from_iter(terms(text).into_iter().map(&key));
+        // An empty text still asks for the field.
+        keys.extend(keys.is_empty().then(|| key(String::new())));
+        self.searches += keys.len();
+        match text.len() <= TEXT_BYTES_MAX && self.searches <= SEARCHES_MAX {
+            true => Ok(Filter::Found(SearchKey::And(keys))),
+            false => Err(unsupported_filter("the filter has too much text")),
+        }
+    }
+
+    fn in_field(&mut self, name: &str, text: &str) -> Result<Filter, MethodError> {
+        self.search(text, |value| SearchKey::Header {
+            name: name.to_owned(),
+            value,
+        })
+    }
+}
+
+impl FilterBuilder for Builder<'_> {
+    type Filter = Filter;
+
+    fn condition(&mut self, property: &str, value: &Value) -> Result<Filter, MethodError> {
+        let (text, not) = (
+            || operand::<String>(property, value),
+            |filter| Filter::None(vec![filter]),
+        );
+        let keyword = |scope| keyword_test(&text()?, scope).map(Filter::Keyword);
+        let before = || {
+            let date = dates::parse(&text()?)
+                .ok_or_else(|| MethodError::arguments(format!("{property} is not a date")))?;
+            Ok::<_, MethodError>(Filter::ReceivedBefore(date.unix_seconds))
+        };
+        Ok(match property {
+            // Clients send null for the conditions that they do not use.
+            _ if value.is_null() => Filter::All(Vec::new()),
+            "inMailbox" => Filter::InMailbox(self.mailbox(&text()?)),
+            "inMailboxOtherThan" => {
+                let ids =
+                    Some(operand::<Vec<String>>(property, value)?).filter(|ids| ids.len() <= CONDITIONS_MAX);
+                Filter::InOtherMailbox(
+                    ids.ok_or_else(|| unsupported_filter("the filter is too large"))?
+                        .iter()
+                        .map(|id| self.mailbox(id))
+                        .collect(),
+                )
+            }
+            "before" => before()?,
+            "after" => not(before()?),
+            "maxSize" => Filter::SmallerThan(operand(property, value)?),
+            "minSize" => not(Filter::SmallerThan(operand(property, value)?)),
+            "hasKeyword" => keyword(KeywordScope::Email)?,
+            "notKeyword" => not(keyword(KeywordScope::Email)?),
+            "allInThreadHaveKeyword" => keyword(KeywordScope::AllInThread)?,
+            "someInThreadHaveKeyword" => keyword(KeywordScope::SomeInThread)?,
+            "noneInThreadHaveKeyword" => not(keyword(KeywordScope::SomeInThread)?),
+            "hasAttachment" if operand(property, value)? => Filter::HasAttachment,
+            "hasAttachment" => not(Filter::HasAttachment),
+            "text" => self.search(&text()?, SearchKey::Text)?,
+            "body" => self.search(&text()?, SearchKey::Body)?,
+            "from" | "to" | "cc" | "bcc" | "subject" => self.in_field(property, &text()?)?,
+            "header" => match &operand::<Vec<String>>(property, value)?[..] {
+                [name] if super::headers::is_field_name(name) => self.in_field(name, "")?,
+                [name, text] if super::headers::is_field_name(name) => self.in_field(name, text)?,
+                _ => {
+                    return Err(MethodError::arguments(
+                        "header has the name of a field, and may have a text",
+                    ));
+                }
+            },
+            _ => {
+                return Err(unsupported_filter(format!(
+                    "Emails have no condition {property:.100}"
+                )));
+            }
+        })
+    }
+
+    fn combine(&mut self, operator: Operator, mut operands: Vec<Filter>) -> Filter {
+        match operator {
+            Operator::And | Operator::Or if operands.len() == 1 => operands.remove(0),
+            Operator::And => Filter::All(operands),
+            Operator::Or => Filter::Any(operands),
+            Operator::Not => Filter::None(operands),
+        }
+    }
+}
+
+/// Splits a text into words, and phrases in matching quotes (RFC 8621 §4.4.1).
+fn terms(text: &str) -> Vec<String> {
+    let (mut terms, mut rest) = (Vec::new(), text.trim_start());
+    while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
+        let (term, after) = phrase(rest, first).unwrap_or_else(|| {
+            let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+            (word.to_owned(), after)
+        });
+        terms.extend(Some(term).filter(|term| !term.is_empty()));
+        rest = after.trim_start();
+    }
+    terms
+}
+
+/// Returns the phrase at the start of a text, and what follows it.
+fn phrase(text: &str, quote: char) -> Option<(String, &str)> {
+    let mut characters = text.strip_prefix(['"', '\''])?.chars();
+    let mut phrase = String::new();
+    loop {
+        match characters.next()? {
+            '\\' => phrase.push(characters.next()?),
+            character if character == quote => return Some((phrase, characters.as_str())),
+            character => phrase.push(character),
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! `Email/get` and `Email/parse` (RFC 8621 §4.2, §4.9).
+
+use std::collections::{BTreeMap, HashSet};
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+use mail_message::email::BodyPart;
+use mail_message::entity::{header_fields, html_text};
+use mail_message::{PartKind, Span, Summary, SummaryRef, TransferDecoder};
+use mailstore::emails::{Email, Selection};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::properties::{Described, Wanted, decode_text};
+use crate::blobs::BlobName;
+use crate::call::{Arguments, Call, MethodResult};
+use crate::error::MethodError;
+use crate::ids;
+use crate::login::User;
+use crate::memory::Reservation;
+use crate::methods::standard::{Get, check_count, object, or_null};
+
+/// Number of summaries that one storage call returns.
+const BATCH_EMAILS: usize = 100;
+/// Number of ranges that one storage call reads.
+const BATCH_SPANS: usize = 256;
+
+pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
+    let wanted = Wanted::take(&mut arguments, true)?;
+    let given = match Get::parse(call, arguments)?.ids {
+        Some(given) => given,
+        None => super::all(call, false)
+            .await?
+            .into_iter()
+            .map(ids::email)
+            .collect(),
+    };
+    let valid = Vec::from_iter(given.iter().filter_map(|id| ids::parse_email(id)));
+    let batch_size = if wanted.needs_summary() {
+        BATCH_EMAILS
+    } else {
+        valid.len().max(1)
+    };
+    let (mut list, mut found, mut state) = (Vec::new(), HashSet::new(), None);
+    for batch in valid
+        .chunks(batch_size)
+        .chain(valid.is_empty().then_some(&[][..]))
+    {
+        let selection = Selection {
+            emails: batch.to_vec(),
+            has_summaries: wanted.needs_summary(),
+            has_part_sizes: wanted.needs_part_sizes(),
+            ..Selection::default()
+        };
+        let snapshot = call.user.snapshot(selection).await?;
+        // With the oldest state, the client learns of whatever has changed between the batches.
+        state.get_or_insert(snapshot.states.email);
+        for email in &snapshot.emails {
+            let mut message = describe(email, wanted.needs_summary())?;
+            if let Some((summary, root)) = &message.summary {
+                message.content =
+                    read_spans(call.user, email, &wanted.spans(summary, root), &call.memory).await?;
+            }
+            list.push(wanted.render(&message, &mut call.memory)?);
+            found.insert(ids::email(email.id));
+        }
+        tokio::task::yield_now().await;
+    }
+    let not_found = given.into_iter().filter(|id| !found.contains(id)).collect();
+    Ok(object([
+        ("state", state.map(ids::state).into()),
+        ("list", list.into()),
+        ("notFound", not_found),
+    ]))
+}
+
+fn describe(email: &Email, has_summary: bool) -> Result<Described<'_>, MethodError> {
+    let summary = has_summary.then(|| {
+        let parsed = SummaryRef::parse(&email.summary)
+            .ok()
+            .and_then(|summary| Some((summary, BodyPart::of(&summary)?)));
+        // A storage node of another version may have written it.
+        parsed.ok_or_else(|| MethodError::unavailable("the summary of a message cannot be read"))
+    });
+    Ok(Described {
+        blob: BlobName::of_email(email.id),
+        email: Some(email),
+        summary: summary.transpose()?,
+        part_sizes: &email.part_sizes,
+        content: BTreeMap::new(),
+    })
+}
+
+async fn read_spans(
+    user: &User,
+    email: &Email,
+    spans: &[Span],
+    memory: &Reservation,
+) -> Result<BTreeMap<(u32, u32), Bytes>, MethodError> {
+    let mut content = BTreeMap::new();
+    for spans in spans.chunks(BATCH_SPANS) {
+        let reserved = spans.iter().map(|span| {
+            Ok((
+                memory.sibling(span.len() as usize)?,
+                Vec::with_capacity(span.len() as usize),
+            ))
+        });
+        let mut buffers = reserved.collect::<Result<Vec<_>, MethodError>>()?;
+        let mut pieces = user.content(email, spans).await?;
+        while let Some((index, piece)) = pieces.try_next().await? {
+            buffers
+                .get_mut(index)
+                .into_iter()
+                .for_each(|(_, data)| data.extend_from_slice(&piece));
+        }
+        content.extend(
+            spans
+                .iter()
+                .zip(buffers)
+                .map(|(span, (reserved, data))| ((span.start(), span.end()), reserved.attach(data))),
+        );
+    }
+    Ok(content)
+}
+
+/// The texts of an Email that a search looks at.
+pub(in crate::methods) struct Source {
+    pub(in crate::methods) subject: Option<String>,
+    pub(in crate::methods) text: String,
+}
+
+impl Source {
+    /// Reads the subject of an Email with a summary, and up to so many bytes of what its parts show.
+    pub(in crate::methods) async fn read(
+        user: &User,
+        email: &Email,
+        mut bytes_max: u32,
+        memory: &Reservation,
+    ) -> Result<Self, MethodError> {
+        let mut message = describe(email, true)?;
+        let Some((summary, root)) = message.summary.take() else {
+            return Err(MethodError::unavailable(
+                "the summary of a message cannot be read",
+            ));
+        };
+        let parts = root
+            .all()
+            .into_iter()
+            .filter(|part| part.media_type.starts_with("text/"))
+            .map(|part| {
+                let span = part.body.partial(0, bytes_max);
+                bytes_max -= span.len();
+                (part, span)
+            });
+        let parts = Vec::from_iter(parts.filter(|(_, span)| !span.is_empty()));
+        let spans = Vec::from_iter(
+            parts
+                .iter()
+                .map(|(_, span)| *span)
+                .chain(summary.header().is_none().then_some(root.header)),
+        );
+        message.content = read_spans(user, email, &spans, memory).await?;
+        let texts = parts.iter().map(|(part, span)| {
+            let (text, _) = decode_text(part, message.bytes(*span), *span == part.body);
+            if part.media_type == "text/html" {
+                html_text(&text)
+            } else {
+                text
+            }
+        });
+        let header = summary.header().unwrap_or_else(|| message.bytes(root.header));
+        Ok(Self {
+            subject: mail_message::entity::fields_named(header, "Subject")
+                .last()
+                .map(|field| field.as_text()),
+            text: Vec::from_iter(texts).join(" "),
+        })
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct Parse {
+    blob_ids: Vec<String>,
+}
+
+pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
+    let wanted = Wanted::take(&mut arguments, false)?;
+    let mut request: Parse = call.parse(arguments)?;
+    check_count(request.blob_ids.len())?;
+    request.blob_ids.sort_unstable();
+    request.blob_ids.dedup();
+    let (mut parsed, mut not_parsable, mut not_found) = (Map::new(), Vec::new(), Vec::new());
+    for id in request.blob_ids {
+        let Some((content, blob)) = call
+            .user
+            .read_blob(&id, &call.memory)
+            .await?
+            .zip(BlobName::parse(&id))
+        else {
+            not_found.push(id);
+            continue;
+        };
+        let summary = Summary::of(&content).ok().filter(|_| is_message(&content));
+        let Some((summary, root)) = summary
+            .as_ref()
+            .and_then(|summary| Some((summary.view(), BodyPart::of(&summary.view())?)))
+        else {
+            not_parsable.push(id);
+            continue;
+        };
+        let spans = wanted.spans(&summary, &root).into_iter();
+        let message = Described {
+            blob,
+            email: None,
+            part_sizes: &if wanted.needs_part_sizes() {
+                part_sizes(&summary, &content)
+            } else {
+                Vec::new()
+            },
+            content: spans
+                .map(|span| ((span.start(), span.end()), content.slice_ref(span.of(&content))))
+                .collect(),
+            summary: Some((summary, root)),
+        };
+        parsed.insert(id, wanted.render(&message, &mut call.memory)?);
+    }
+    let list = |ids: Vec<String>| Value::from(Some(ids).filter(|ids| !ids.is_empty()));
+    Ok(object([
+        ("parsed", or_null(parsed)),
+        ("notParsable", list(not_parsable)),
+        ("notFound", list(not_found)),
+    ]))
+}
+
+/// Returns whether content begins with a header.
+pub(super) fn is_message(content: &[u8]) -> bool {
+    let is_field = |name: &[u8]| std::str::from_utf8(name).is_ok_and(super::headers::is_field_name);
+    // The line of an mbox may precede the first.
+    header_fields(content)
+        .take(2)
+        .any(|field| is_field(field.name()) && field.raw().contains(&b':'))
+}
+
+fn part_sizes(summary: &SummaryRef<'_>, content: &[u8]) -> Vec<u32> {
+    let sizes = summary.parts().iter().map(|part| {
+        if part.kind() != PartKind::Leaf {
+            return part.body().len();
+        }
+        let (mut decoder, mut decoded) = (TransferDecoder::new(part.encoding()), Vec::new());
+        decoder.push(part.body().of(content), &mut decoded);
+        decoder.finish(&mut decoded);
+        u32::try_from(decoded.len()).unwrap_or(u32::MAX)
+    });
+    sizes.collect()
+}

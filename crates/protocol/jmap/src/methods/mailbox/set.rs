@@ -1,0 +1,351 @@
+//! `Mailbox/set` (RFC 8621 §2.5). IMAP's commands name mailboxes, so each is made on the condition that the account is unchanged.
+
+use std::collections::BTreeMap;
+
+use logins::ChangeContext;
+use mailstore::annotation::Annotate;
+use mailstore::command::{Command, MailboxCommand};
+use mailstore::emails::{CountedMailbox, SORT_ORDER_ENTRY};
+use mailstore::mailbox::SpecialUse;
+use mailstore::name::{MailboxName, SEPARATOR, normal_form};
+use mailstore::{MailboxId, ModSeq, Reply};
+use serde_json::{Value, json};
+
+use super::{Tree, role};
+use crate::call::{Arguments, Call, MethodResult};
+use crate::error::{Failure, MethodError, SetError};
+use crate::ids;
+use crate::methods::standard::{
+    Object, Set, SetResponse, differences, of_record, patched, property, take, without_conflict,
+};
+
+const SETTABLE: [&str; 5] = ["name", "parentId", "role", "sortOrder", "isSubscribed"];
+
+/// What a mailbox is to be.
+struct Wanted {
+    name: MailboxName,
+    /// `None` to keep its special uses, of which its role shows only one.
+    special_use: Option<SpecialUse>,
+    sort_order: u32,
+    is_subscribed: bool,
+}
+
+/// One call's changes.
+struct Editor<'a, 'b> {
+    call: &'a mut Call<'b>,
+    response: SetResponse,
+}
+
+pub(in crate::methods) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
+    let removes_emails: bool = take(&mut arguments, "onDestroyRemoveEmails")?;
+    let request = Set::parse(call, arguments)?;
+    let mut editor = Editor {
+        response: SetResponse::new(request.if_in_state),
+        call,
+    };
+    let (tree, modseq) = editor.read().await?;
+    editor.response.begin_at(editor.call, modseq);
+    for (name, record) in parents_first(request.create) {
+        let created = Box::pin(editor.create(&record)).await;
+        editor.response.record_creation(editor.call, name, created)?;
+    }
+    for (id, patch) in request.update {
+        let id = editor.call.id(&id).to_owned();
+        let updated = Box::pin(editor.update(&id, &patch)).await;
+        editor.response.record_update(id, updated)?;
+    }
+    let mut destroyed = Vec::from_iter(request.destroy.iter().map(|id| editor.call.id(id).to_owned()));
+    destroyed.sort_by_key(|id| {
+        std::cmp::Reverse(
+            tree.find(id)
+                .map_or(usize::MAX, |mailbox| mailbox.name.as_str().len()),
+        )
+    });
+    for id in destroyed {
+        let outcome = without_conflict!(editor.destroy(&id, removes_emails).await);
+        editor.response.record_destruction(id, outcome)?;
+    }
+    let now = editor.call.user.snapshot(Default::default()).await?;
+    Ok(editor
+        .response
+        .finish_at(editor.call, ids::state(now.states.mailbox), now.modseq))
+}
+
+/// Orders creations so that each follows the one that it names as its parent. Those in a cycle come last, and fail.
+fn parents_first(creations: BTreeMap<String, Object>) -> Vec<(String, Object)> {
+    let depth = |name: &String| {
+        let ancestors = std::iter::successors(Some(name.as_str()), |name| {
+            creations.get(*name)?.get("parentId")?.as_str()?.strip_prefix('#')
+        });
+        ancestors.take(mailstore::name::NAME_DEPTH_MAX + 1).count()
+    };
+    let depths = Vec::from_iter(creations.keys().map(depth));
+    let mut ordered = Vec::from_iter(depths.into_iter().zip(creations));
+    ordered.sort_by_key(|(depth, _)| *depth);
+    ordered.into_iter().map(|(_, creation)| creation).collect()
+}
+
+impl Editor<'_, '_> {
+    async fn read(&mut self) -> Result<(Tree, ModSeq), MethodError> {
+        let snapshot = self.call.user.mailboxes().await?;
+        self.response
+            .observe(self.call, ids::state(snapshot.states.mailbox))?;
+        Ok((Tree::of(snapshot.mailboxes), snapshot.modseq))
+    }
+
+    async fn submit(
+        &mut self,
+        command: MailboxCommand,
+        modseq: Option<ModSeq>,
+        mailbox: Option<MailboxId>,
+    ) -> Result<Reply, Failure> {
+        self.call
+            .submit(
+                Command::Mailbox(command),
+                modseq,
+                ChangeContext {
+                    mailbox,
+                    target: None,
+                },
+            )
+            .await
+    }
+
+    /// Checks the settable properties of a record, which describes a new mailbox or this one.
+    fn wanted(
+        &self,
+        tree: &Tree,
+        record: &Value,
+        current: Option<&CountedMailbox>,
+    ) -> Result<Wanted, SetError> {
+        let (own, role_name): (String, Option<String>) =
+            (property(record, "name")?, property(record, "role")?);
+        let parent = property::<Option<String>>(record, "parentId")?.map(|id| tree.find(self.call.id(&id)));
+        let parent = parent
+            .map(|found| found.ok_or_else(|| SetError::property("parentId", "there is no such mailbox")))
+            .transpose()?;
+        let keeps_name = current.is_some_and(|current| tree.own_name(current) == own);
+        if !keeps_name && (own.trim().is_empty() || own.contains([SEPARATOR, '%', '*'])) {
+            return Err(SetError::property(
+                "name",
+                "a name is not empty, and has no /, % or *",
+            ));
+        }
+        let own = if keeps_name {
+            own.as_str().into()
+        } else {
+            normal_form(&own)
+        };
+        let name = parent.map_or_else(
+            || own.to_string(),
+            |parent| format!("{}{SEPARATOR}{own}", parent.name),
+        );
+        let name =
+            MailboxName::parse(&name).map_err(|error| SetError::property("name", error.to_string()))?;
+        if current.is_none_or(|current| current.name != name) {
+            self.check_new_name(tree, &name, current)?;
+        }
+        let special_use = match &role_name {
+            name if current.is_some_and(|current| role(current) == *name) => None,
+            _ if current.is_some_and(|current| current.name.is_inbox()) => {
+                return Err(SetError::property("role", "INBOX keeps its role"));
+            }
+            Some(name) => {
+                let special_use = SpecialUse::named(&format!("\\{name}"));
+                let is_free = |special_use: &SpecialUse| {
+                    tree.0
+                        .values()
+                        .all(|other| !other.special_use.contains(*special_use) || Some(other) == current)
+                };
+                Some(special_use.filter(is_free).ok_or_else(|| {
+                    SetError::property("role", "the role is unknown, or another mailbox has it")
+                })?)
+            }
+            None => Some(SpecialUse::NONE),
+        };
+        let sort_order = Some(property::<u32>(record, "sortOrder")?).filter(|order| *order < 1 << 31);
+        Ok(Wanted {
+            name,
+            special_use,
+            sort_order: sort_order.ok_or_else(|| SetError::property("sortOrder", "it must be below 2^31"))?,
+            is_subscribed: property::<Option<bool>>(record, "isSubscribed")?.unwrap_or(true),
+        })
+    }
+
+    fn check_new_name(
+        &self,
+        tree: &Tree,
+        name: &MailboxName,
+        current: Option<&CountedMailbox>,
+    ) -> Result<(), SetError> {
+        if current.is_some_and(|current| current.name.is_inbox()) {
+            return Err(SetError::new("forbidden", "INBOX cannot be renamed or moved"));
+        }
+        if current.is_some_and(|current| name.is_below(&current.name)) {
+            return Err(SetError::property("parentId", "a mailbox cannot be below itself"));
+        }
+        if let Some(other) = tree.0.values().find(|other| other.name == *name) {
+            return Err(
+                SetError::property("name", "its parent has a mailbox of this name")
+                    .with("existingId", other.id.object_id().into()),
+            );
+        }
+        match self
+            .call
+            .user
+            .service
+            .options
+            .reserved_names
+            .iter()
+            .any(|reserved| reserved == name.as_str())
+        {
+            true => Err(SetError::property(
+                "name",
+                "the name is reserved for shared mailboxes",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    async fn create(&mut self, record: &Object) -> Result<Value, Failure> {
+        let blank =
+            json!({ "name": null, "parentId": null, "role": null, "sortOrder": 0, "isSubscribed": true });
+        let requested = patched(blank, record, &SETTABLE)?;
+        let (id, wanted) = without_conflict!(self.make(&requested).await)?;
+        let (tree, _) = self.converge(id, &wanted).await?;
+        let created = tree.0.get(&id).ok_or_else(SetError::not_found)?;
+        Ok(differences(&tree.object(created), &Value::Object(record.clone())))
+    }
+
+    async fn make(&mut self, record: &Value) -> Result<(MailboxId, Wanted), Failure> {
+        let (tree, modseq) = self.read().await?;
+        let mut wanted = self.wanted(&tree, record, None)?;
+        let (name, special_use) = (wanted.name.clone(), wanted.special_use.take().unwrap_or_default());
+        match self
+            .submit(MailboxCommand::Create { name, special_use }, Some(modseq), None)
+            .await?
+        {
+            Reply::Created { mailbox } => Ok((mailbox, wanted)),
+            _ => Err(MethodError::new("serverFail", "the storage has not named the new mailbox").into()),
+        }
+    }
+
+    async fn update(&mut self, id: &str, patch: &Object) -> Result<Value, Failure> {
+        let (id, wanted, requested) = without_conflict!(self.rename(id, patch).await)?;
+        let (tree, _) = self.converge(id, &wanted).await?;
+        let actual = tree
+            .0
+            .get(&id)
+            .map(|mailbox| tree.object(mailbox))
+            .ok_or_else(SetError::not_found)?;
+        Ok(differences(&actual, &requested))
+    }
+
+    /// Checks a patch, and gives the mailbox its name. Subscriptions are those of names, so they have to follow.
+    async fn rename(&mut self, id: &str, patch: &Object) -> Result<(MailboxId, Wanted, Value), Failure> {
+        let (tree, modseq) = self.read().await?;
+        let current = tree.find(id).ok_or_else(SetError::not_found)?;
+        let requested = patched(tree.object(current), patch, &SETTABLE)?;
+        let wanted = self.wanted(&tree, &requested, Some(current))?;
+        if wanted.name != current.name {
+            let (from, to) = (current.name.clone(), wanted.name.clone());
+            self.submit(
+                MailboxCommand::Rename { from, to },
+                Some(modseq),
+                Some(current.id),
+            )
+            .await?;
+            let moved = tree
+                .0
+                .values()
+                .filter(|mailbox| mailbox.id == current.id || mailbox.name.is_below(&current.name));
+            for old in moved
+                .filter(|mailbox| mailbox.is_subscribed)
+                .map(|mailbox| &mailbox.name)
+            {
+                let new = old
+                    .rebased(&current.name, &wanted.name)
+                    .unwrap_or_else(|| wanted.name.clone());
+                for (name, subscribed) in [(old.clone(), false), (new, true)] {
+                    self.submit(MailboxCommand::Subscribe { name, subscribed }, None, None)
+                        .await?;
+                }
+            }
+        }
+        Ok((current.id, wanted, requested))
+    }
+
+    /// Gives a mailbox its other properties, and returns the account as it is then.
+    async fn converge(&mut self, id: MailboxId, wanted: &Wanted) -> Result<(Tree, ModSeq), Failure> {
+        for property in ["role", "sortOrder", "isSubscribed"] {
+            // The mailbox may have been created or renamed already, so a refusal is reported as another value of the property.
+            drop(of_record(without_conflict!(
+                self.change(id, wanted, property).await
+            ))?);
+        }
+        Ok(self.read().await?)
+    }
+
+    async fn change(&mut self, id: MailboxId, wanted: &Wanted, property: &str) -> Result<(), Failure> {
+        let (tree, modseq) = self.read().await?;
+        let current = tree.0.get(&id).ok_or_else(SetError::not_found)?;
+        let name = current.name.clone();
+        let command = match property {
+            "role" if wanted.special_use.is_some_and(|uses| uses != current.special_use) => {
+                MailboxCommand::Annotate(Annotate {
+                    mailbox: Some(name),
+                    user: self.call.user.account(),
+                    changes: Vec::new(),
+                    special_use: wanted.special_use,
+                    search: None,
+                })
+            }
+            "sortOrder" if wanted.sort_order != current.sort_order => {
+                let order = (wanted.sort_order > 0).then(|| wanted.sort_order.to_string());
+                return self
+                    .call
+                    .annotate(Some(name), (SORT_ORDER_ENTRY, order), Some(modseq))
+                    .await;
+            }
+            "isSubscribed" if wanted.is_subscribed != current.is_subscribed => MailboxCommand::Subscribe {
+                name,
+                subscribed: wanted.is_subscribed,
+            },
+            _ => return Ok(()),
+        };
+        self.submit(command, Some(modseq), Some(id)).await.map(drop)
+    }
+
+    async fn destroy(&mut self, id: &str, removes_emails: bool) -> Result<(), Failure> {
+        let (tree, modseq) = self.read().await?;
+        let mailbox = tree.find(id).ok_or_else(SetError::not_found)?;
+        if mailbox.name.is_inbox() {
+            return Err(SetError::new("forbidden", "INBOX cannot be destroyed").into());
+        }
+        if tree.0.values().any(|other| other.parent == Some(mailbox.id)) {
+            return Err(SetError::bare("mailboxHasChild").into());
+        }
+        if mailbox.counts.emails > 0 && !removes_emails {
+            return Err(SetError::bare("mailboxHasEmail").into());
+        }
+        let name = mailbox.name.clone();
+        self.submit(
+            MailboxCommand::Delete { name: name.clone() },
+            Some(modseq),
+            Some(mailbox.id),
+        )
+        .await?;
+        if mailbox.is_subscribed {
+            self.submit(
+                MailboxCommand::Subscribe {
+                    name,
+                    subscribed: false,
+                },
+                None,
+                None,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,374 @@
+//! Sending (RFC 8621 §7). A submission is final once it is queued, and no record of it is kept.
+
+use std::collections::{BTreeMap, HashSet};
+use std::future::ready;
+
+use bytes::Bytes;
+use mail_message::SentDate;
+use mail_message::entity::{fields_named, header_fields};
+use mailstore::emails::{Selection, SendRefusal, Submission};
+use mailstore::envelope_address::EnvelopeAddress;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::standard::{Changes, Get, Object, Query, QueryChanges, Set, SetResponse, patched, property, take};
+use super::{email, identity};
+use crate::blobs::BlobName;
+use crate::call::{Arguments, Call, MethodResult};
+use crate::error::{Failure, MethodError, SetError};
+use crate::limits::HEADER_BYTES_MAX;
+use crate::{dates, ids};
+
+/// The state of the objects, of which there are none.
+const STATE: &str = "none";
+const PROPERTIES: [&str; 10] = [
+    "id",
+    "identityId",
+    "emailId",
+    "threadId",
+    "envelope",
+    "sendAt",
+    "undoStatus",
+    "deliveryStatus",
+    "dsnBlobIds",
+    "mdnBlobIds",
+];
+const RECIPIENTS_MAX: usize = 100;
+const AUTHOR_FIELDS: [&str; 4] = ["From", "Sender", "Resent-From", "Resent-Sender"];
+const AUTHORS_MAX: usize = 10;
+const ADDRESS_BYTES_MAX: usize = 254;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Envelope {
+    /// aerc writes it in lower case.
+    #[serde(alias = "mailfrom")]
+    mail_from: Path,
+    rcpt_to: Vec<Path>,
+}
+
+#[derive(Deserialize)]
+struct Path {
+    email: String,
+    parameters: Option<Object>,
+}
+
+pub(super) fn get(call: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
+    ready(
+        Get::parse(call, arguments).and_then(|request| request.respond(call, STATE, &PROPERTIES, Vec::new())),
+    )
+}
+
+pub(super) fn changes(
+    call: &mut Call<'_>,
+    arguments: Arguments,
+) -> impl Future<Output = MethodResult> + use<> {
+    ready(
+        call.parse(arguments)
+            .and_then(|request: Changes| request.unless_changed(STATE)),
+    )
+}
+
+pub(super) fn query(call: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = MethodResult> + use<> {
+    ready(
+        call.parse(arguments)
+            .and_then(|request: Query| request.page(call, STATE, Vec::new())),
+    )
+}
+
+pub(super) fn query_changes(
+    call: &mut Call<'_>,
+    arguments: Arguments,
+) -> impl Future<Output = MethodResult> + use<> {
+    ready(
+        call.parse(arguments)
+            .and_then(|request: QueryChanges| match request.since_query_state == STATE {
+                true => request.respond((STATE, 0), Vec::new(), Vec::new()),
+                false => Err(super::standard::CANNOT_CALCULATE),
+            }),
+    )
+}
+
+pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
+    let mut patches: BTreeMap<String, Object> = take(&mut arguments, "onSuccessUpdateEmail")?;
+    let destroyed: HashSet<String> = take(&mut arguments, "onSuccessDestroyEmail")?;
+    let (request, has_edits) = (
+        Set::parse(call, arguments)?,
+        !patches.is_empty() || !destroyed.is_empty(),
+    );
+    let (mut response, mut afterwards) = (SetResponse::new(request.if_in_state), Set::default());
+    response.observe(call, STATE.to_owned())?;
+    for (name, record) in request.create {
+        let sent = Box::pin(send(call, &record)).await;
+        if let (Ok(_), Some(email)) = (&sent, record.get("emailId").and_then(Value::as_str)) {
+            let (reference, email) = (format!("#{name}"), call.id(email).to_owned());
+            afterwards
+                .update
+                .extend(patches.remove(&reference).map(|patch| (email.clone(), patch)));
+            afterwards
+                .destroy
+                .extend(destroyed.contains(&reference).then_some(email));
+        }
+        response.record_creation(call, name, sent)?;
+    }
+    for id in request.update.into_keys() {
+        response.record_update(id, Err(SetError::not_found().into()))?;
+    }
+    for id in request.destroy {
+        response.record_destruction(id, Err(SetError::not_found().into()))?;
+    }
+    if has_edits {
+        // The mail has left whatever becomes of these edits, and the client must not send it again.
+        call.implicit_response = Some(match Box::pin(email::run_set(call, afterwards)).await {
+            Ok(mut edited) => {
+                edited["accountId"] = call.user.account_id().into();
+                ("Email/set", edited)
+            }
+            Err(error) => ("error", error.after_changes().into_value()),
+        });
+    }
+    Ok(response.finish(STATE.to_owned()))
+}
+
+async fn send(call: &mut Call<'_>, record: &Object) -> Result<Value, Failure> {
+    let settable = ["identityId", "emailId", "envelope"];
+    let record = patched(
+        json!({ "identityId": null, "emailId": null, "envelope": null, "undoStatus": "pending" }),
+        record,
+        &settable,
+    )?;
+    let (user, envelope) = (call.user, property::<Option<Envelope>>(&record, "envelope")?);
+    let identity = identity::address(user, call.id(&property::<String>(&record, "identityId")?)).await?;
+    let identity = identity.ok_or_else(|| SetError::property("identityId", "there is no such identity"))?;
+    let missing = || SetError::property("emailId", "there is no such Email");
+    let id = ids::parse_email(call.id(&property::<String>(&record, "emailId")?)).ok_or_else(missing)?;
+    let email = user
+        .snapshot(Selection {
+            emails: vec![id],
+            ..Selection::default()
+        })
+        .await?
+        .emails
+        .pop()
+        .ok_or_else(missing)?;
+    let stored = user
+        .read_blob(&BlobName::of_email(id).to_string(), &call.memory)
+        .await?
+        .ok_or_else(missing)?;
+    let authors = authors(&stored)?;
+    let (sender, recipients) = route(&stored, envelope, identity)?;
+    if !user.may_submit().await.map_err(MethodError::from)? {
+        return Err(refusal(SendRefusal::SwitchedOff).into());
+    }
+    let content = user.store(outgoing(call, &stored)?).await?;
+    let submission = &Submission {
+        content,
+        sender,
+        authors,
+        recipients,
+    };
+    let (emails, request, before) = (
+        &user.service.parts.emails,
+        call.next_request(),
+        call.may_have_changed,
+    );
+    let sent = user.call("send", |caller| async move {
+        emails.send(&caller, request, submission).await
+    });
+    if let Some(refused) = call.changing(sent).await? {
+        call.may_have_changed = before;
+        return Err(refusal(refused).into());
+    }
+    tracing::info!(
+        target: "facteur::mail_log",
+        event = "submitted", account = %user.account(), user = user.session.storage.address(), client = %user.client.address,
+        sender = submission.sender, recipients = submission.recipients.join(","), protocol = "jmap", "mail event"
+    );
+    Ok(json!({
+        "id": ids::hex("E", &user.service.random::<12>()), "threadId": ids::thread(email.thread), "sendAt": dates::utc(user.service.now()),
+        "undoStatus": "final", "deliveryStatus": null, "dsnBlobIds": [], "mdnBlobIds": [],
+    }))
+}
+
+/// Returns whether an address can stand in an SMTP command (RFC 5321 §4.1.2).
+pub(super) fn is_address(address: &str) -> bool {
+    let Some((local, domain)) = address.rsplit_once('@') else {
+        return false;
+    };
+    let is_atom = |text: &str| {
+        !text.is_empty()
+            && !text
+                .contains(|character: char| character.is_whitespace() || "()<>[]:;@\\,\"".contains(character))
+    };
+    let quoted = local.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let is_local = quoted.map_or_else(
+        || local.split('.').all(is_atom),
+        |inner| !inner.contains(['"', '\\', '<', '>']),
+    );
+    let is_plain = address.len() <= ADDRESS_BYTES_MAX && !address.contains(char::is_control);
+    is_plain && is_local && domain.split('.').all(is_atom) && EnvelopeAddress::parse(address).is_some()
+}
+
+fn addresses(message: &[u8], field: &str) -> Vec<String> {
+    fields_named(message, field)
+        .flat_map(|field| field.as_addresses())
+        .map(|address| address.email)
+        .collect()
+}
+
+/// Returns everybody whom the message names as its author. A recipient must not be able to see another one.
+fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
+    let invalid =
+        |description| SetError::new("invalidEmail", description).with("properties", json!(["from"]));
+    if header_fields(message)
+        .map(|field| field.raw().len())
+        .sum::<usize>()
+        > HEADER_BYTES_MAX
+    {
+        return Err(SetError::new("invalidEmail", "the header is too large"));
+    }
+    // Other parsers may end a field where ours does not.
+    let has_stray_end = |raw: &[u8]| {
+        raw.split_inclusive(|byte| *byte == b'\r')
+            .skip(1)
+            .any(|rest| !rest.starts_with(b"\n"))
+    };
+    if header_fields(message).any(|field| has_stray_end(field.raw())) {
+        return Err(invalid("a header field has a carriage return that ends no line"));
+    }
+    let mut fields = AUTHOR_FIELDS.iter().flat_map(|name| fields_named(message, name));
+    if fields.any(|field| count_authors(&field.as_raw()) != Some(field.as_addresses().len())) {
+        return Err(invalid(
+            "From or Sender has text that is neither a name nor an address",
+        ));
+    }
+    let authors = AUTHOR_FIELDS.map(|field| addresses(message, field));
+    if fields_named(message, "From").count() != 1
+        || authors[0].is_empty()
+        || authors.iter().map(Vec::len).sum::<usize>() > AUTHORS_MAX
+    {
+        return Err(invalid(
+            "a message has exactly one From field, with at least one address and at most ten",
+        ));
+    }
+    Ok(authors.concat())
+}
+
+/// Returns how many addresses the most lenient reader finds in a field; `None` if readers could disagree. Ours skips what follows one.
+fn count_authors(value: &str) -> Option<usize> {
+    let (mut characters, mut is_quoted, mut depth) = (value.chars(), false, 0_usize);
+    let (mut signs, mut brackets) = (0, 0);
+    while let Some(character) = characters.next() {
+        match (is_quoted, depth, character) {
+            (true, _, '\\') | (_, 1.., '\\') => _ = characters.next()?,
+            (_, 0, '"') => is_quoted = !is_quoted,
+            (false, _, '(') => depth += 1,
+            (false, _, ')') => depth = depth.checked_sub(1)?,
+            (false, 0, '@') => signs += 1,
+            (false, 0, '<') => brackets += 1,
+            (false, 0, ';' | ':' | '\\') => return None,
+            _ => {}
+        }
+    }
+    (!is_quoted && depth == 0 && brackets <= signs).then_some(signs)
+}
+
+/// Returns the sender and the recipients of the envelope, which follow from the header unless the client gives them.
+fn route(
+    message: &[u8],
+    envelope: Option<Envelope>,
+    identity: String,
+) -> Result<(String, Vec<String>), SetError> {
+    let (sender, mut recipients) = match envelope {
+        Some(Envelope { mail_from, rcpt_to }) => {
+            if rcpt_to
+                .iter()
+                .chain([&mail_from])
+                .any(|path| path.parameters.as_ref().is_some_and(|all| !all.is_empty()))
+            {
+                return Err(SetError::property("envelope", "no SMTP parameter is supported"));
+            }
+            (
+                mail_from.email,
+                rcpt_to.into_iter().map(|path| path.email).collect(),
+            )
+        }
+        None => (
+            identity,
+            ["To", "Cc", "Bcc"]
+                .map(|field| addresses(message, field))
+                .concat(),
+        ),
+    };
+    let mut seen = HashSet::new();
+    recipients.retain(|address| seen.insert(address.to_lowercase()));
+    let invalid = Vec::from_iter(recipients.iter().filter(|address| !is_address(address)));
+    match recipients.len() {
+        0 => Err(SetError::bare("noRecipients")),
+        count if count > RECIPIENTS_MAX => {
+            Err(SetError::bare("tooManyRecipients").with("maxRecipients", RECIPIENTS_MAX.into()))
+        }
+        _ if !invalid.is_empty() => {
+            Err(SetError::bare("invalidRecipients").with("invalidRecipients", json!(invalid)))
+        }
+        _ if !is_address(&sender) => Err(refusal(SendRefusal::Sender)),
+        _ => Ok((sender, recipients)),
+    }
+}
+
+/// Returns the message as it leaves: with a Received field, and without Bcc.
+fn outgoing(call: &Call<'_>, stored: &[u8]) -> Result<Bytes, Failure> {
+    let service = &call.user.service;
+    let now = dates::in_header(SentDate {
+        unix_seconds: service.now(),
+        offset_minutes: 0,
+    });
+    // The client's address is in the mail log, and is not the recipients' business.
+    let mut message =
+        format!("Received: by {} with HTTPS; {now}\r\n", service.options.host_name).into_bytes();
+    let memory = call.memory.sibling(stored.len() + message.len())?;
+    message.reserve_exact(stored.len());
+    let mut copied = 0;
+    for field in header_fields(stored) {
+        if ["bcc", "resent-bcc"]
+            .iter()
+            .any(|name| field.name().eq_ignore_ascii_case(name.as_bytes()))
+        {
+            let start = field.raw().as_ptr().addr() - stored.as_ptr().addr();
+            message.extend_from_slice(&stored[copied..start]);
+            copied = start + field.raw().len();
+        }
+    }
+    message.extend_from_slice(&stored[copied..]);
+    match message.len() > service.options.message_bytes_max {
+        true => Err(SetError::bare("tooLarge")
+            .with("maxSize", service.options.message_bytes_max.into())
+            .into()),
+        false => Ok(memory.attach(message)),
+    }
+}
+
+fn refusal(refusal: SendRefusal) -> SetError {
+    match refusal {
+        SendRefusal::NoSmarthost => {
+            SetError::new("forbiddenToSend", "this server is not set up to send mail")
+        }
+        SendRefusal::SwitchedOff => SetError::new(
+            "forbiddenToSend",
+            "sending is switched off for this account or password",
+        ),
+        SendRefusal::Sender => SetError::new("forbiddenMailFrom", "the user may not send as this address"),
+        SendRefusal::Author => SetError::new(
+            "forbiddenFrom",
+            "the user may not send as an address in From or Sender",
+        ),
+        SendRefusal::Budget => SetError::new(
+            "rateLimit",
+            "the account has sent to too many recipients in the last hour",
+        ),
+        SendRefusal::TooManyRecipients => SetError::new(
+            "forbiddenToSend",
+            "the account may not send to so many recipients in an hour",
+        ),
+    }
+}

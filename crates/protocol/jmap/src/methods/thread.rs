@@ -1,0 +1,56 @@
+//! Threads (RFC 8621 §3).
+
+use std::collections::BTreeMap;
+
+use mailstore::emails::{ObjectType, Selection};
+use serde_json::json;
+
+use super::email;
+use super::standard::{self, Get};
+use crate::call::{Arguments, Call, MethodResult};
+use crate::ids;
+
+pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
+    let request = Get::parse(call, arguments)?;
+    let threads = match &request.ids {
+        Some(given) => given.iter().filter_map(|id| ids::parse_thread(id)).collect(),
+        None => {
+            let emails = email::all(call, true).await?;
+            let found = call
+                .user
+                .snapshot(Selection {
+                    emails,
+                    ..Selection::default()
+                })
+                .await?;
+            found.emails.iter().map(|email| email.thread).collect()
+        }
+    };
+    let snapshot = call
+        .user
+        .snapshot(Selection {
+            threads,
+            ..Selection::default()
+        })
+        .await?;
+    let mut members = BTreeMap::<_, Vec<String>>::new();
+    for email in &snapshot.emails {
+        members
+            .entry(email.thread)
+            .or_default()
+            .push(ids::email(email.id));
+    }
+    let threads = members
+        .into_iter()
+        .map(|(id, emails)| json!({ "id": ids::thread(id), "emailIds": emails }));
+    request.respond(
+        call,
+        &ids::state(snapshot.states.thread),
+        &["id", "emailIds"],
+        threads.collect(),
+    )
+}
+
+pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
+    Ok(standard::changes(call, ObjectType::Thread, arguments).await?.0)
+}

@@ -1,0 +1,100 @@
+//! The session resource (RFC 8620 §2).
+
+use axum::Extension;
+use axum::Json;
+use axum::http::header::HOST;
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, StatusCode};
+use http_server::Origin;
+use mailstore::name::{NAME_BYTES_MAX, NAME_DEPTH_MAX};
+use serde_json::{Map, Value, json};
+
+use crate::error::Problem;
+use crate::limits::{
+    CALLS_MAX, CONCURRENT_REQUESTS_MAX, MAILBOXES_PER_EMAIL_MAX, OBJECTS_MAX, REQUEST_BYTES_MAX,
+};
+use crate::login::User;
+use crate::{events, ids, methods, request};
+
+pub(crate) const PATH: &str = "/jmap/session";
+
+pub(crate) const CORE: &str = "urn:ietf:params:jmap:core";
+pub(crate) const MAIL: &str = "urn:ietf:params:jmap:mail";
+pub(crate) const SUBMISSION: &str = "urn:ietf:params:jmap:submission";
+pub(crate) const VACATION: &str = "urn:ietf:params:jmap:vacationresponse";
+pub(crate) const QUOTA: &str = "urn:ietf:params:jmap:quota";
+pub(crate) const CAPABILITIES: [&str; 5] = [CORE, MAIL, SUBMISSION, VACATION, QUOTA];
+
+/// The one collation (RFC 5051).
+pub(crate) const COLLATION: &str = "i;unicode-casemap";
+
+pub(crate) async fn serve(
+    user: User,
+    Extension(origin): Extension<Origin>,
+    headers: HeaderMap,
+) -> Result<Json<Value>, Problem> {
+    let base = match &user.service.options.url {
+        Some(url) => url.clone(),
+        None => requested_url(&origin, &headers)
+            .ok_or_else(|| Problem::new(StatusCode::BAD_REQUEST, "the request has no valid Host"))?,
+    };
+    let (account, address) = (user.account_id(), user.session.storage.address());
+    let message_bytes_max = user.service.options.message_bytes_max;
+    let mut capabilities = Map::from_iter(CAPABILITIES.map(|name| (name.to_owned(), json!({}))));
+    let mut of_account = capabilities.clone();
+    capabilities[CORE] = json!({
+        "maxSizeUpload": message_bytes_max,
+        "maxConcurrentUpload": CONCURRENT_REQUESTS_MAX,
+        "maxSizeRequest": REQUEST_BYTES_MAX,
+        "maxConcurrentRequests": CONCURRENT_REQUESTS_MAX,
+        "maxCallsInRequest": CALLS_MAX,
+        "maxObjectsInGet": OBJECTS_MAX,
+        "maxObjectsInSet": OBJECTS_MAX,
+        "collationAlgorithms": [COLLATION],
+    });
+    of_account[MAIL] = json!({
+        "maxMailboxesPerEmail": MAILBOXES_PER_EMAIL_MAX,
+        "maxMailboxDepth": NAME_DEPTH_MAX,
+        "maxSizeMailboxName": NAME_BYTES_MAX,
+        // Base64 and its line ends add 37 %.
+        "maxSizeAttachmentsPerEmail": message_bytes_max / 10 * 7,
+        "emailQuerySortOptions": methods::EMAIL_SORTS,
+        "mayCreateTopLevelMailbox": true,
+    });
+    of_account[SUBMISSION] = json!({ "maxDelayedSend": 0, "submissionExtensions": {} });
+    Ok(Json(json!({
+        "capabilities": capabilities,
+        "accounts": { &account: { "name": address, "isPersonal": true, "isReadOnly": false, "accountCapabilities": of_account } },
+        "primaryAccounts": Map::from_iter(CAPABILITIES.map(|name| (name.to_owned(), account.as_str().into()))),
+        "username": address,
+        "apiUrl": format!("{base}{}", request::PATH),
+        "downloadUrl": format!("{base}/jmap/download/{{accountId}}/{{blobId}}/{{name}}?type={{type}}"),
+        "uploadUrl": format!("{base}/jmap/upload/{{accountId}}"),
+        "eventSourceUrl": format!("{base}{}?types={{types}}&closeafter={{closeafter}}&ping={{ping}}", events::PATH),
+        "state": state(&user),
+    })))
+}
+
+pub(crate) fn state(user: &User) -> String {
+    let options = &user.service.options;
+    ids::digest(&json!([
+        user.account_id(),
+        user.session.storage.address(),
+        options.url,
+        options.message_bytes_max
+    ]))
+}
+
+/// Only the client that has chosen the Host gets these URLs, and no cache keeps them.
+fn requested_url(origin: &Origin, headers: &HeaderMap) -> Option<String> {
+    let host: Authority = headers
+        .get(HOST)?
+        .to_str()
+        .ok()
+        .filter(|host| !host.contains('@'))?
+        .parse()
+        .ok()?;
+    let is_forwarded = headers.contains_key("x-forwarded-for");
+    let is_plain = !origin.protection.encrypted && origin.client.is_local && !is_forwarded;
+    Some(format!("{}://{host}", if is_plain { "http" } else { "https" }))
+}

@@ -1,0 +1,84 @@
+//! Gives accounts the address records that a takeover has lost.
+
+use std::collections::BTreeSet;
+
+use mailstore::address::{Address, AddressState};
+use mailstore::command::AddressCommand;
+use mailstore::query::AccountInfo;
+use mailstore::{AccountId, GroupId, StoreError};
+
+use crate::AccountRouter;
+use crate::addresses::addresses_of;
+
+impl AccountRouter {
+    /// Makes an account's addresses lead to it, and its domain list it. Whatever needs one of the `lost` groups is left out.
+    ///
+    /// # Errors
+    /// If another group is unavailable.
+    pub async fn restore_records(
+        &self,
+        info: &AccountInfo,
+        lost: &BTreeSet<GroupId>,
+    ) -> Result<(), StoreError> {
+        if self.is_past_retention(&info.account) {
+            return Ok(());
+        }
+        for (address, state) in addresses_of(info) {
+            if !lost.contains(&self.group_at(address.slot())) {
+                self.restore_record(info.account.id, (address, state), lost)
+                    .await?;
+            }
+        }
+        if lost.is_empty() {
+            self.reconcile_member(&info.account).await?;
+            self.reconcile_links_of(info).await?;
+        }
+        Ok(())
+    }
+
+    async fn restore_record(
+        &self,
+        account: AccountId,
+        (address, state): (&Address, AddressState),
+        lost: &BTreeSet<GroupId>,
+    ) -> Result<(), StoreError> {
+        let stored = self.at_leader(address.slot(), |node| async move {
+            node.address_record(address).await
+        });
+        match stored.await? {
+            Some(record) if record.account == account && record.state == state => return Ok(()),
+            Some(record) if record.account != account => {
+                if lost.contains(&self.group_at(record.account)) {
+                    return Ok(());
+                }
+                let holder = self.record_owner(&record).await?;
+                let has_address = |holder: &AccountInfo| {
+                    !self.is_past_retention(&holder.account)
+                        && addresses_of(holder).any(|(own, _)| own == address)
+                };
+                if holder.as_ref().is_some_and(has_address) {
+                    tracing::warn!(
+                        %account, holder = %record.account,
+                        "two accounts have the same address since the takeover; its record stays with the holder"
+                    );
+                    return Ok(());
+                }
+                self.release_address(address, record.account).await?;
+            }
+            Some(_) | None => {}
+        }
+        let activation = match state {
+            AddressState::Reserved => None,
+            AddressState::Active => Some(AddressCommand::Activate { account }),
+            AddressState::Alias => Some(AddressCommand::ActivateAlias { account }),
+        };
+        for command in [AddressCommand::Reserve { account }]
+            .into_iter()
+            .chain(activation)
+        {
+            self.propose_address(address, command).await?;
+        }
+        tracing::debug!(%account, "restored an address record after the takeover");
+        Ok(())
+    }
+}

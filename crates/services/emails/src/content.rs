@@ -1,0 +1,252 @@
+//! What is derived from the content of Emails: stamps, summaries and the sizes of parts.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use account_store::{ContentReader, GroupContent};
+use bytes::Bytes;
+use lru::LruCache;
+use mail_message::email::BodyPart;
+use mail_message::{PartKind, SummaryRef, TransferDecoder, TransferEncoding};
+use mailstore::emails::index::Stamp;
+use mailstore::emails::{Email, EmailCopy, Selection};
+use mailstore::message::{EmailId, MessageRecord, ThreadId};
+use mailstore::{AccountId, BlobId, MailboxId, StoreError, Uid, UidSet};
+use mailstore_engine::read;
+use parking_lot::Mutex;
+
+use crate::service::EmailService;
+
+/// Number of summaries that are read in one turn on the pool.
+const BATCH_SUMMARIES: usize = 250;
+/// Size of one read of a body.
+const PIECE_BYTES: u32 = 256 * 1024;
+/// The sizes of this many messages are kept, unless one has more parts than that.
+const CACHED_MESSAGES: NonZeroUsize = NonZeroUsize::new(10_000).expect("invariant: not zero");
+const CACHED_PARTS_MAX: usize = 100;
+const DAMAGED: StoreError = StoreError::unavailable("the summary of a message cannot be read");
+
+/// The decoded sizes of the parts of recently listed messages.
+pub(crate) struct PartSizes(Mutex<LruCache<BlobId, Vec<u32>>>);
+
+impl Default for PartSizes {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::sparse(CACHED_MESSAGES)))
+    }
+}
+
+impl EmailService {
+    pub(crate) async fn stamps(
+        &self,
+        account: AccountId,
+        emails: Vec<(EmailId, BlobId)>,
+    ) -> Result<HashMap<EmailId, Stamp>, StoreError> {
+        let stamps = self.derive(account, &emails, |id, summary| Stamp {
+            thread: ThreadId::of(summary.thread_keys().first(), id),
+            has_attachment: BodyPart::of(summary).is_some_and(|body| body.has_attachment()),
+        });
+        Ok(stamps.await?.into_iter().collect())
+    }
+
+    /// Computes something from the summary of each Email. A body that is lost for good has that of an empty message.
+    pub(crate) async fn derive<T: Send + 'static>(
+        &self,
+        account: AccountId,
+        emails: &[(EmailId, BlobId)],
+        derive: impl Fn(EmailId, &SummaryRef<'_>) -> T + Clone + Send + 'static,
+    ) -> Result<Vec<(EmailId, T)>, StoreError> {
+        let (owner, mut all) = (
+            (self.store.group_of(account), account),
+            Vec::with_capacity(emails.len()),
+        );
+        for batch in emails.chunks(BATCH_SUMMARIES) {
+            let (batch, derive): (Arc<[_]>, _) = (batch.into(), derive.clone());
+            let read = move |content: &GroupContent| {
+                let derived = batch.iter().map(|(id, blob)| {
+                    let summary = content.summary(*blob)?;
+                    Ok((
+                        *id,
+                        derive(*id, &SummaryRef::parse(&summary).map_err(|_| DAMAGED)?),
+                    ))
+                });
+                // Every missing body is noted before the first error is returned.
+                Vec::from_iter(derived)
+                    .into_iter()
+                    .collect::<Result<Vec<_>, StoreError>>()
+            };
+            all.extend(self.store.search_content(owner, read).await?);
+        }
+        Ok(all)
+    }
+
+    /// Returns the records of messages, including those that have just been expunged.
+    pub(crate) async fn records(
+        &self,
+        account: AccountId,
+        messages: Vec<(MailboxId, Uid)>,
+    ) -> Result<Vec<MessageRecord>, StoreError> {
+        let count = messages.len();
+        let records = self.store.read_messages(account, count as u64, move |rows| {
+            let (mut by_mailbox, mut records) = (BTreeMap::<MailboxId, UidSet>::new(), Vec::new());
+            for (mailbox, uid) in BTreeSet::from_iter(messages) {
+                by_mailbox.entry(mailbox).or_default().insert(uid);
+            }
+            for (mailbox, uids) in by_mailbox {
+                records.extend(read::messages(rows, mailbox, &uids, count)?);
+            }
+            Ok(records)
+        });
+        let records = records.await?;
+        // The router asks again, and the view then knows where they are.
+        match records.len() == count {
+            true => Ok(records),
+            false => Err(StoreError::unavailable("messages were removed during the call")),
+        }
+    }
+
+    /// Adds the removed Emails, the summaries and the sizes, as far as they are selected.
+    pub(crate) async fn add_content(
+        &self,
+        account: AccountId,
+        selection: &Selection,
+        emails: &mut Vec<Email>,
+    ) -> Result<(), StoreError> {
+        for id in selection
+            .emails
+            .iter()
+            .copied()
+            .filter(|_| selection.includes_removed)
+        {
+            if emails.iter().all(|email| email.id != id) {
+                let found = self
+                    .store
+                    .read_messages(account, u64::MAX, move |rows| Ok(read::expunged_copy(rows, id)?));
+                emails.extend(found.await?.map(|(mailbox, record)| removed(mailbox, &record)));
+            }
+        }
+        if !selection.has_summaries {
+            return Ok(());
+        }
+        let copies = emails.iter().filter_map(|email| email.copies.first());
+        let records = self
+            .records(account, copies.map(|copy| (copy.mailbox, copy.uid)).collect())
+            .await?;
+        let blobs: HashMap<_, _> = records
+            .iter()
+            .map(|record| (record.email_id, record.blob))
+            .collect();
+        let wanted: Arc<[BlobId]> = emails
+            .iter()
+            .filter_map(|email| blobs.get(&email.id).copied())
+            .collect();
+        let summaries = self.summaries(account, &wanted).await?;
+        for ((email, summary), blob) in emails.iter_mut().zip(summaries).zip(wanted.iter()) {
+            if selection.has_part_sizes {
+                email.part_sizes = self.sizes_of_parts(account, *blob, summary.clone()).await?;
+            }
+            email.summary = summary;
+        }
+        Ok(())
+    }
+
+    async fn summaries(&self, account: AccountId, blobs: &Arc<[BlobId]>) -> Result<Vec<Bytes>, StoreError> {
+        let owner = (self.store.group_of(account), account);
+        let read = |summary: fn(&GroupContent, BlobId) -> Result<Bytes, StoreError>| {
+            let blobs = Arc::clone(blobs);
+            move |content: &GroupContent| {
+                Vec::from_iter(blobs.iter().map(|blob| summary(content, *blob)))
+                    .into_iter()
+                    .collect()
+            }
+        };
+        match self
+            .store
+            .with_content(owner, read(GroupContent::current_summary))
+            .await
+        {
+            // Only a search tells a lost body from one that cannot be read now.
+            Err(StoreError::ContentUnavailable) => {
+                self.store
+                    .search_content(owner, read(GroupContent::summary))
+                    .await
+            }
+            summaries => summaries,
+        }
+    }
+
+    /// Returns none if that would need a body that this node lacks.
+    async fn sizes_of_parts(
+        &self,
+        account: AccountId,
+        blob: BlobId,
+        summary: Bytes,
+    ) -> Result<Vec<u32>, StoreError> {
+        let (group, cache) = (self.store.group_of(account), Arc::clone(&self.part_sizes));
+        let parts = SummaryRef::parse(&summary).map_err(|_| DAMAGED)?.parts();
+        let parts = Vec::from_iter(parts.iter().map(|part| {
+            let is_encoded = matches!(
+                part.encoding(),
+                TransferEncoding::Base64 | TransferEncoding::QuotedPrintable
+            );
+            (
+                part.body(),
+                (is_encoded && part.kind() == PartKind::Leaf).then(|| part.encoding()),
+            )
+        }));
+        if parts.iter().all(|(_, encoding)| encoding.is_none()) {
+            return Ok(parts.iter().map(|(body, _)| body.len()).collect());
+        }
+        let known = cache.0.lock().get(&blob).cloned();
+        if known.is_some() || !self.store.content_store().has(group, blob) {
+            return Ok(known.unwrap_or_default());
+        }
+        let measure = move |content: &GroupContent| {
+            let sizes = parts.iter().map(|(body, encoding)| match encoding {
+                Some(encoding) => decoded_size(content, blob, *body, *encoding),
+                None => Ok(body.len()),
+            });
+            sizes.collect::<Result<Vec<u32>, StoreError>>()
+        };
+        let sizes = self.store.search_content((group, account), measure).await?;
+        if sizes.len() <= CACHED_PARTS_MAX {
+            cache.0.lock().put(blob, sizes.clone());
+        }
+        Ok(sizes)
+    }
+}
+
+fn decoded_size(
+    content: &GroupContent,
+    blob: BlobId,
+    body: mail_message::Span,
+    encoding: TransferEncoding,
+) -> Result<u32, StoreError> {
+    let (mut decoder, mut decoded, mut size) = (TransferDecoder::new(encoding), Vec::new(), 0);
+    for offset in (0..body.len()).step_by(PIECE_BYTES as usize) {
+        let piece = body.partial(offset, PIECE_BYTES);
+        decoder.push(&content.read(blob, piece.start(), piece.len())?, &mut decoded);
+        size += decoded.len();
+        decoded.clear();
+    }
+    decoder.finish(&mut decoded);
+    Ok(u32::try_from(size + decoded.len()).unwrap_or(u32::MAX))
+}
+
+/// Returns what is left of a removed Email, which serves only to read its content.
+fn removed(mailbox: MailboxId, record: &MessageRecord) -> Email {
+    Email {
+        id: record.email_id,
+        thread: ThreadId::of(None, record.email_id),
+        has_attachment: false,
+        size: record.size,
+        received: record.internal_date.seconds,
+        copies: vec![EmailCopy {
+            mailbox,
+            uid: record.uid,
+            keywords: Vec::new(),
+        }],
+        summary: Bytes::new(),
+        part_sizes: Vec::new(),
+    }
+}

@@ -1,0 +1,246 @@
+//! Filters, sorts and pages the Emails of a view.
+
+mod evaluation;
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use mailstore::emails::index::ChangeKind;
+use mailstore::emails::query::{
+    EmailPage, EmailQuery, Filter, QueryChanges, SortProperty, Window, window_start,
+};
+use mailstore::emails::{ObjectType, State};
+use mailstore::message::{EmailId, ThreadId};
+use mailstore::search::SearchKey;
+use mailstore::{AccountId, MailboxId, Rejection, StoreError, UidSet};
+use tokio::time::Instant;
+
+use crate::log;
+use crate::service::{EmailService, HeldView};
+use evaluation::{ContentKeys, Findings};
+
+/// An Email and one of its copies.
+type LocatedEmail = (EmailId, (MailboxId, mailstore::Uid));
+
+/// How long the searches of one query may take together.
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(60);
+/// How often a query catches up with the mail that arrives or moves during its searches, before it keeps the view locked.
+const UNLOCKED_ROUNDS: usize = 2;
+
+/// Runs SEARCH on some messages of a mailbox, and returns those that match.
+pub type TextSearch<'a> =
+    &'a (dyn Fn(MailboxId, SearchKey, UidSet) -> BoxFuture<'a, Result<UidSet, StoreError>> + Sync);
+
+impl EmailService {
+    /// See [`Emails::query_emails`](mailstore::ports::Emails::query_emails).
+    ///
+    /// # Errors
+    /// As that.
+    pub async fn query(
+        &self,
+        account: AccountId,
+        query: &EmailQuery,
+        window: Window,
+        search: TextSearch<'_>,
+    ) -> Result<EmailPage, StoreError> {
+        let (view, ids) = self.list(account, query, search).await?;
+        let anchor = window
+            .anchor
+            .map(|anchor| ids.iter().position(|id| *id == anchor));
+        let start =
+            (anchor != Some(None)).then(|| window_start(window.position, anchor.flatten(), ids.len()));
+        let limit = window
+            .limit
+            .and_then(|limit| usize::try_from(limit).ok())
+            .unwrap_or(usize::MAX);
+        Ok(EmailPage {
+            state: view.header.states.email,
+            total: ids.len() as u64,
+            position: start.map(|start| start as u64),
+            ids: ids
+                .into_iter()
+                .skip(start.unwrap_or(usize::MAX))
+                .take(limit)
+                .collect(),
+        })
+    }
+
+    /// See [`Emails::query_changes`](mailstore::ports::Emails::query_changes). Every changed Email is removed, and added again if it matches.
+    ///
+    /// # Errors
+    /// As that.
+    pub async fn query_changes(
+        &self,
+        account: AccountId,
+        query: &EmailQuery,
+        since: State,
+        search: TextSearch<'_>,
+    ) -> Result<Option<QueryChanges>, StoreError> {
+        let (view, ids) = self.list(account, query, search).await?;
+        let (state, version) = (view.header.states.email, view.header.version);
+        let changes = self.store.read_messages(account, u64::MAX, move |rows| {
+            // Whether each Email is new.
+            let (mut emails, mut threads) = (HashMap::new(), HashSet::new());
+            let known = log::each_after(rows, ObjectType::Email, since, |number, change| {
+                match change.of {
+                    _ if number > version => return false,
+                    ObjectType::Email => drop(
+                        emails
+                            .entry(EmailId(change.id.0))
+                            .or_insert(change.kind == ChangeKind::Created),
+                    ),
+                    ObjectType::Thread => drop(threads.insert(ThreadId(change.id.0))),
+                    ObjectType::Mailbox => {}
+                }
+                true
+            })?;
+            Ok(known.map(|_| (emails, threads)))
+        });
+        let Some((mut emails, mut threads)) = changes.await? else {
+            return Ok(None);
+        };
+        if query.depends_on_threads() && !emails.is_empty() {
+            threads.extend(emails.keys().filter_map(|id| view.emails.get(id)?.thread()));
+            for id in threads
+                .iter()
+                .filter_map(|thread| view.threads.get(thread))
+                .flatten()
+            {
+                emails.entry(*id).or_insert(false);
+            }
+        }
+        let removed: BTreeSet<_> = emails
+            .iter()
+            .filter(|(_, is_new)| !**is_new)
+            .map(|(id, _)| *id)
+            .collect();
+        Ok(Some(QueryChanges {
+            state,
+            total: ids.len() as u64,
+            removed: removed.into_iter().collect(),
+            added: (0..).zip(ids).filter(|(_, id)| emails.contains_key(id)).collect(),
+        }))
+    }
+
+    /// Returns the whole result of a query, and the view that it holds for.
+    async fn list(
+        &self,
+        account: AccountId,
+        query: &EmailQuery,
+        search: TextSearch<'_>,
+    ) -> Result<(HeldView, Vec<EmailId>), StoreError> {
+        let (mut findings, until) = (Findings::of(query), Instant::now() + SEARCH_TIME_MAX);
+        let mut view = self.current(account).await?;
+        // What the content says about an Email never changes, so the account's other calls need not wait for it.
+        for round in 0.. {
+            if !findings.needs_content() {
+                break;
+            }
+            let (filter, unread);
+            filter = query.filter.clone();
+            (view, (findings, unread)) = self
+                .compute(view, move |view| {
+                    let unread = findings.unread(view, &filter);
+                    (findings, unread)
+                })
+                .await?;
+            if unread.is_empty() {
+                break;
+            }
+            let held = (round >= UNLOCKED_ROUNDS).then_some(view);
+            let reading = self.read_content(account, (query, &unread), search, &mut findings);
+            let read = tokio::time::timeout_at(until, Box::pin(reading)).await;
+            read.map_err(|_| {
+                StoreError::limit("the query takes too long; name a mailbox, or use fewer conditions")
+            })??;
+            view = match held {
+                Some(view) if are_in_place(&unread, search).await? => view,
+                stale => {
+                    drop(stale);
+                    self.current(account).await?
+                }
+            };
+            // A search passes over a message that has just moved.
+            let is_moved = |(id, (mailbox, uid)): &(EmailId, (MailboxId, mailstore::Uid))| {
+                view.mailboxes
+                    .get(mailbox)
+                    .and_then(|entry| entry.messages.get(uid))
+                    != Some(id)
+            };
+            findings.mark_read(unread.iter().filter(|email| !is_moved(email)).map(|(id, _)| *id));
+        }
+        let query = query.clone();
+        self.compute(view, move |view| evaluation::list(view, &query, &findings))
+            .await
+    }
+
+    /// Runs the searches of a query on some Emails, and reads the keys by which it sorts them.
+    async fn read_content(
+        &self,
+        account: AccountId,
+        (query, emails): (&EmailQuery, &[LocatedEmail]),
+        search: TextSearch<'_>,
+        findings: &mut Findings,
+    ) -> Result<(), StoreError> {
+        for group in emails.chunk_by(|one, next| one.1.0 == next.1.0) {
+            let within: UidSet = group.iter().map(|(_, (_, uid))| *uid).collect();
+            for (key, found) in &mut findings.searches {
+                let uids = match search(group[0].1.0, key.clone(), within.clone()).await {
+                    Err(StoreError::Rejected(Rejection::NoSuchMailbox)) => {
+                        return Err(StoreError::unavailable("a mailbox was removed during the query"));
+                    }
+                    uids => uids?,
+                };
+                found.extend(
+                    group
+                        .iter()
+                        .filter(|(_, (_, uid))| uids.contains(*uid))
+                        .map(|(id, _)| *id),
+                );
+            }
+        }
+        if let Some(keys) = &mut findings.keys {
+            let records = self
+                .records(account, emails.iter().map(|(_, message)| *message).collect())
+                .await?;
+            let blobs = Vec::from_iter(records.iter().map(|record| (record.email_id, record.blob)));
+            let sort = query.sort.clone();
+            keys.extend(
+                self.derive(account, &blobs, move |_, summary| ContentKeys::of(summary, &sort))
+                    .await?,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether all these copies still exist.
+async fn are_in_place(emails: &[LocatedEmail], search: TextSearch<'_>) -> Result<bool, StoreError> {
+    for group in emails.chunk_by(|one, next| one.1.0 == next.1.0) {
+        let within: UidSet = group.iter().map(|(_, (_, uid))| *uid).collect();
+        if search(group[0].1.0, SearchKey::All, within.clone()).await? != within {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Returns whether the order needs the summaries.
+fn is_in_content(property: &SortProperty) -> bool {
+    matches!(
+        property,
+        SortProperty::Sent | SortProperty::From | SortProperty::To | SortProperty::Subject
+    )
+}
+
+/// Returns the searches of a filter, in order.
+fn searches(filter: &Filter) -> Vec<SearchKey> {
+    let mut keys = Vec::new();
+    filter.each_leaf(&mut |leaf| {
+        if let Filter::Found(key) = leaf {
+            keys.push(key.clone());
+        }
+    });
+    keys
+}

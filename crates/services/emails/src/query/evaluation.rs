@@ -1,0 +1,242 @@
+//! Evaluates a query on a view, given what the content says.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::{HashMap, HashSet};
+
+use mail_message::SummaryRef;
+use mailstore::emails::query::{Comparator, EmailQuery, Filter, KeywordScope, KeywordTest, SortProperty};
+use mailstore::message::{EmailId, ThreadId};
+use mailstore::search::SearchKey;
+use mailstore::{MailboxId, Uid};
+
+use super::{is_in_content, searches};
+use crate::view::{Entry, View};
+
+/// What the content of Emails says about a query.
+pub(super) struct Findings {
+    /// The Emails that each search has found.
+    pub(super) searches: Vec<(SearchKey, HashSet<EmailId>)>,
+    /// The sort keys, if the order needs them.
+    pub(super) keys: Option<HashMap<EmailId, ContentKeys>>,
+    /// The Emails that both cover.
+    read: HashSet<EmailId>,
+}
+
+/// The sort keys from a summary, as far as they are used.
+pub(super) struct ContentKeys {
+    sent: Option<i64>,
+    from: Box<[u8]>,
+    to: Box<[u8]>,
+    subject: Box<[u8]>,
+}
+
+impl ContentKeys {
+    pub(super) fn of(summary: &SummaryRef<'_>, sort: &[Comparator]) -> Self {
+        let keys = summary.sort_keys();
+        let used = |property, key: &[u8]| match sort.iter().any(|comparator| comparator.property == property)
+        {
+            true => key.into(),
+            false => Box::default(),
+        };
+        Self {
+            sent: summary.sent_date().map(|date| date.unix_seconds),
+            from: used(SortProperty::From, keys.display_from),
+            to: used(SortProperty::To, keys.display_to),
+            subject: used(SortProperty::Subject, keys.base_subject),
+        }
+    }
+}
+
+impl Findings {
+    pub(super) fn of(query: &EmailQuery) -> Self {
+        Self {
+            searches: searches(&query.filter)
+                .into_iter()
+                .map(|key| (key, HashSet::new()))
+                .collect(),
+            keys: query
+                .sort
+                .iter()
+                .any(|comparator| is_in_content(&comparator.property))
+                .then(HashMap::new),
+            read: HashSet::new(),
+        }
+    }
+
+    pub(super) fn needs_content(&self) -> bool {
+        !self.searches.is_empty() || self.keys.is_some()
+    }
+
+    pub(super) fn mark_read(&mut self, emails: impl Iterator<Item = EmailId>) {
+        self.read.extend(emails);
+    }
+
+    /// Returns the Emails that may match and have not been read, each with one copy, in the order of those.
+    pub(super) fn unread(&self, view: &View, filter: &Filter) -> Vec<(EmailId, (MailboxId, Uid))> {
+        let mut tests = Tests::new(view, None);
+        let open = candidates(view, filter)
+            .filter(|(id, entry)| !self.read.contains(id) && tests.holds(filter, *id, entry) != Some(false));
+        let mut open = Vec::from_iter(
+            open.filter_map(|(id, entry)| entry.copies.first().map(|copy| (id, (copy.mailbox, copy.uid)))),
+        );
+        open.sort_unstable_by_key(|(_, message)| *message);
+        open
+    }
+}
+
+/// Returns each Email that can match, once.
+fn candidates<'a>(view: &'a View, filter: &Filter) -> Box<dyn Iterator<Item = (EmailId, &'a Entry)> + 'a> {
+    let mailbox = filter.required_mailbox().map(|id| (id, view.mailboxes.get(&id)));
+    match mailbox {
+        // Looking each up costs more than passing over a few others.
+        Some((id, mailbox)) if mailbox.is_none_or(|mailbox| 4 * mailbox.messages.len() < view.len()) => {
+            let messages = mailbox.into_iter().flat_map(|mailbox| &mailbox.messages);
+            Box::new(messages.filter_map(move |(uid, email)| {
+                let entry = view.emails.get(email)?;
+                let first = entry.copies.iter().find(|copy| copy.mailbox == id)?;
+                (first.uid == *uid).then_some((*email, entry))
+            }))
+        }
+        _ => Box::new(view.emails.iter().map(|(id, entry)| (*id, entry))),
+    }
+}
+
+/// Evaluates conditions, and remembers those on threads.
+struct Tests<'a> {
+    view: &'a View,
+    findings: Option<&'a Findings>,
+    threads: HashMap<(ThreadId, &'a str, bool), bool>,
+}
+
+impl<'a> Tests<'a> {
+    fn new(view: &'a View, findings: Option<&'a Findings>) -> Self {
+        let threads = HashMap::new();
+        Self {
+            view,
+            findings,
+            threads,
+        }
+    }
+
+    /// Returns `None` if that depends on a search, and there are no findings.
+    fn holds(&mut self, filter: &'a Filter, id: EmailId, entry: &Entry) -> Option<bool> {
+        let mut mailboxes = entry.copies.iter().map(|copy| copy.mailbox);
+        Some(match filter {
+            Filter::All(operands) => !self.any_is(false, operands, id, entry)?,
+            Filter::Any(operands) => self.any_is(true, operands, id, entry)?,
+            Filter::None(operands) => !self.any_is(true, operands, id, entry)?,
+            Filter::InMailbox(wanted) => mailboxes.any(|mailbox| mailbox == *wanted),
+            Filter::InOtherMailbox(excluded) => mailboxes.any(|mailbox| !excluded.contains(&mailbox)),
+            Filter::ReceivedBefore(time) => entry.received < *time,
+            Filter::SmallerThan(size) => u64::from(entry.size) < *size,
+            Filter::Keyword(test) => self.passes(test, entry),
+            Filter::HasAttachment => entry.stamp().is_some_and(|stamp| stamp.has_attachment),
+            Filter::Found(key) => self
+                .findings?
+                .searches
+                .iter()
+                .any(|(own, found)| found.contains(&id) && own == key),
+        })
+    }
+
+    fn any_is(&mut self, value: bool, operands: &'a [Filter], id: EmailId, entry: &Entry) -> Option<bool> {
+        let mut is_known = true;
+        for operand in operands {
+            match self.holds(operand, id, entry) {
+                Some(holds) if holds == value => return Some(true),
+                holds => is_known &= holds.is_some(),
+            }
+        }
+        is_known.then_some(false)
+    }
+
+    fn passes(&mut self, test: &'a KeywordTest, entry: &Entry) -> bool {
+        let (view, keyword, needs_all) = (
+            self.view,
+            test.keyword.as_str(),
+            test.scope == KeywordScope::AllInThread,
+        );
+        let Some(thread) = entry.thread().filter(|_| test.scope != KeywordScope::Email) else {
+            return view.has_keyword(entry, keyword);
+        };
+        let members = view.threads.get(&thread).map_or(&[][..], Vec::as_slice);
+        let scan = || {
+            let mut members = members.iter().filter_map(|id| view.emails.get(id));
+            needs_all != members.any(|member| view.has_keyword(member, keyword) != needs_all)
+        };
+        match members.len() {
+            1 => scan(),
+            _ => *self
+                .threads
+                .entry((thread, keyword, needs_all))
+                .or_insert_with(scan),
+        }
+    }
+}
+
+/// A matching Email, with what it is sorted by.
+struct Row<'a> {
+    id: EmailId,
+    received: i64,
+    entry: &'a Entry,
+    keys: Option<&'a ContentKeys>,
+    /// The results of the keyword tests, by the index of their comparator.
+    tests: u64,
+}
+
+pub(super) fn list(view: &View, query: &EmailQuery, findings: &Findings) -> Vec<EmailId> {
+    let (mut tests, mut rows) = (Tests::new(view, Some(findings)), Vec::new());
+    for (id, entry) in candidates(view, &query.filter) {
+        if tests.holds(&query.filter, id, entry) == Some(true) {
+            let passed =
+                query
+                    .sort
+                    .iter()
+                    .zip(0..u64::BITS)
+                    .map(|(comparator, bit)| match &comparator.property {
+                        SortProperty::Keyword(test) => u64::from(tests.passes(test, entry)) << bit,
+                        _ => 0,
+                    });
+            rows.push(Row {
+                id,
+                received: entry.received,
+                entry,
+                keys: findings.keys.as_ref().and_then(|keys| keys.get(&id)),
+                tests: passed.sum(),
+            });
+        }
+    }
+    rows.sort_unstable_by(|one, other| {
+        let mut orders = query
+            .sort
+            .iter()
+            .zip(0..u64::BITS)
+            .map(|(comparator, bit)| compare(comparator, bit, one, other));
+        let tie = || (Reverse(one.received), one.id).cmp(&(Reverse(other.received), other.id));
+        orders.find(|order| order.is_ne()).unwrap_or_else(tie)
+    });
+    if query.collapses_threads {
+        let mut threads = HashSet::with_capacity(rows.len());
+        rows.retain(|row| threads.insert(row.entry.thread()));
+    }
+    rows.into_iter().map(|row| row.id).collect()
+}
+
+fn compare(comparator: &Comparator, bit: u32, one: &Row<'_>, other: &Row<'_>) -> Ordering {
+    let by_text = |key: fn(&ContentKeys) -> &[u8]| one.keys.map(key).cmp(&other.keys.map(key));
+    let sent = |row: &Row<'_>| row.keys.and_then(|keys| keys.sent).unwrap_or(row.received);
+    let order = match comparator.property {
+        SortProperty::Received => one.received.cmp(&other.received),
+        SortProperty::Size => one.entry.size.cmp(&other.entry.size),
+        SortProperty::Sent => sent(one).cmp(&sent(other)),
+        SortProperty::From => by_text(|keys| &keys.from),
+        SortProperty::To => by_text(|keys| &keys.to),
+        SortProperty::Subject => by_text(|keys| &keys.subject),
+        SortProperty::Keyword(_) => (one.tests >> bit & 1).cmp(&(other.tests >> bit & 1)),
+    };
+    if comparator.is_descending {
+        order.reverse()
+    } else {
+        order
+    }
+}

@@ -1,0 +1,228 @@
+//! Keeps the views of active accounts, and brings one up to date before it answers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use account_store::{AccountStore, tables};
+use lru::LruCache;
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::emails::index::IndexUpdate;
+use mailstore::emails::{ObjectChanges, ObjectType, Selection, Snapshot, State};
+use mailstore::{AccountId, Rejection, StoreError};
+use mailstore_engine::read;
+use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
+use topology::FeatureLevel;
+
+use crate::content::PartSizes;
+use crate::log;
+use crate::view::View;
+
+/// How long one call indexes an account. The router then calls again, and others may use the view in between.
+const INDEXING_TIME_MAX: Duration = Duration::from_secs(5);
+/// Number of Emails from which work on a view leaves the runtime's threads.
+const MANY_EMAILS: usize = 1_000;
+
+/// The exclusive use of an account's view.
+pub(crate) type HeldView = OwnedMutexGuard<View>;
+
+/// The service of one node. Its callers have checked that the session may read the account.
+pub struct EmailService {
+    pub(crate) store: AccountStore,
+    views: Mutex<Views>,
+    pub(crate) part_sizes: Arc<PartSizes>,
+}
+
+/// The views with their sizes, the most recently used first.
+struct Views {
+    all: LruCache<AccountId, (Arc<tokio::sync::Mutex<View>>, usize)>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Views {
+    /// Records the size of a view, and drops others beyond the budget. One that is in use stays, or its account would be loaded twice.
+    fn resize(&mut self, account: AccountId, bytes: usize) {
+        if let Some((_, known)) = self.all.get_mut(&account) {
+            self.bytes = self.bytes - std::mem::replace(known, bytes) + bytes;
+        }
+        for _ in 0..self.all.len() {
+            let Some((oldest, (view, bytes))) = self.all.peek_lru().filter(|_| self.bytes > self.bytes_max)
+            else {
+                return;
+            };
+            let oldest = *oldest;
+            if Arc::strong_count(view) == 1 {
+                self.bytes -= bytes;
+                self.all.pop(&oldest);
+            } else {
+                self.all.promote(&oldest);
+            }
+        }
+    }
+}
+
+impl EmailService {
+    /// Creates the service, whose views take about this much memory beyond those in use.
+    #[must_use]
+    pub fn new(store: AccountStore, bytes_max: usize) -> Self {
+        let views = Views {
+            all: LruCache::unbounded(),
+            bytes: 0,
+            bytes_max,
+        };
+        Self {
+            store,
+            views: Mutex::new(views),
+            part_sizes: Arc::default(),
+        }
+    }
+
+    /// See [`Emails::snapshot`](mailstore::ports::Emails::snapshot).
+    ///
+    /// # Errors
+    /// As that.
+    pub async fn snapshot(&self, account: AccountId, selection: &Selection) -> Result<Snapshot, StoreError> {
+        let (view, wanted) = (self.current(account).await?, selection.clone());
+        let mut snapshot = match selection.threads.is_empty() {
+            true => view.snapshot(selection),
+            false => self.compute(view, move |view| view.snapshot(&wanted)).await?.1,
+        };
+        if selection.has_summaries || selection.includes_removed {
+            self.add_content(account, selection, &mut snapshot.emails).await?;
+        }
+        Ok(snapshot)
+    }
+
+    /// See [`Emails::object_changes`](mailstore::ports::Emails::object_changes).
+    ///
+    /// # Errors
+    /// As that.
+    pub async fn changes(
+        &self,
+        account: AccountId,
+        of: ObjectType,
+        since: State,
+        objects_max: u64,
+    ) -> Result<Option<ObjectChanges>, StoreError> {
+        drop(self.current(account).await?);
+        let changes = self.store.read_messages(account, objects_max, move |rows| {
+            Ok(log::changes(rows, of, since, objects_max)?)
+        });
+        changes.await
+    }
+
+    /// Returns the key that authenticates the IDs of an account's uploads.
+    ///
+    /// # Errors
+    /// As [`snapshot`](Self::snapshot).
+    pub async fn upload_key(&self, account: AccountId) -> Result<[u8; 32], StoreError> {
+        Ok(self.current(account).await?.header.upload_key)
+    }
+
+    /// Returns the view, with everything that was committed before the call, and equal to the index. Cancel-safe.
+    pub(crate) async fn current(&self, account: AccountId) -> Result<HeldView, StoreError> {
+        if self.store.feature_level() < FeatureLevel::IDENTITIES {
+            return Err(StoreError::unavailable(
+                "JMAP needs `facteur cluster finalize-upgrade`",
+            ));
+        }
+        let view = Arc::clone(&self.views.lock().all.get_or_insert(account, Default::default).0);
+        let until = Instant::now() + INDEXING_TIME_MAX;
+        let mut view = self.catch_up(account, view.lock_owned().await).await?;
+        while !view.is_indexed() {
+            if Instant::now() > until {
+                return Err(StoreError::unavailable("the account is still being indexed"));
+            }
+            let stamps = self.stamps(account, view.unstamped()).await?;
+            let update;
+            (view, update) = self.compute(view, move |view| view.next_update(stamps)).await?;
+            let Some(update) = update else { continue };
+            view = match self.commit(account, update).await {
+                Ok(()) => self.confirm(account, view).await?,
+                // An entry of an earlier call or leader has overtaken it.
+                Err(StoreError::Rejected(Rejection::DecisionConflict)) => {
+                    self.catch_up(account, view).await?
+                }
+                Err(error) => return Err(error),
+            };
+        }
+        Ok(view)
+    }
+
+    async fn catch_up(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
+        let now = self.store.read_account(account, |rows| {
+            Ok((tables::account(rows)?.modseq, read::email_index(rows)?))
+        });
+        let now = now.await;
+        if now
+            .as_ref()
+            .is_ok_and(|(modseq, header)| view.is_at(*modseq, header))
+        {
+            return Ok(view);
+        }
+        let refreshed = match now {
+            Ok(_) => {
+                self.store
+                    .read_messages(account, u64::MAX, move |rows| view.refresh(rows).map(|()| view))
+                    .await
+            }
+            Err(error) => Err(error),
+        };
+        let views = &mut self.views.lock();
+        match &refreshed {
+            Ok(view) => views.resize(account, view.bytes()),
+            Err(_) => views.bytes -= views.all.pop(&account).map_or(0, |(_, bytes)| bytes),
+        }
+        refreshed
+    }
+
+    async fn commit(&self, account: AccountId, mut update: IndexUpdate) -> Result<(), StoreError> {
+        if update.version == State::default() {
+            tracing::debug!(%account, "indexing an account for JMAP");
+            update.upload_key = Some(replicas::random(self.store.environment()));
+        }
+        let command = Command::Account(AccountCommand::UpdateIndex(Box::new(update)));
+        match self
+            .store
+            .propose_for(Subject::Account(account), None, command)
+            .await
+        {
+            // The call is a read, which can be repeated.
+            Err(StoreError::OutcomeUnknown) => {
+                Err(StoreError::unavailable("the index has not been committed"))
+            }
+            committed => committed.map(drop),
+        }
+    }
+
+    /// Tells the view the numbers that its update has got.
+    async fn confirm(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
+        let header = self
+            .store
+            .read_account(account, |rows| Ok(read::email_index(rows)?))
+            .await?;
+        match view.confirm(&header) {
+            true => Ok(view),
+            false => self.catch_up(account, view).await,
+        }
+    }
+
+    /// Runs work whose time grows with the account.
+    pub(crate) async fn compute<T: Send + 'static>(
+        &self,
+        mut view: HeldView,
+        work: impl FnOnce(&mut View) -> T + Send + 'static,
+    ) -> Result<(HeldView, T), StoreError> {
+        let is_small = view.len() < MANY_EMAILS;
+        let run = move || {
+            let result = work(&mut view);
+            (view, result)
+        };
+        match is_small {
+            true => Ok(run()),
+            false => self.store.content_pool().run(run).await,
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Brings a view up to date with the rows of its account.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use account_store::tables;
+use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
+use mailstore::emails::{Counts, SORT_ORDER_ENTRY};
+use mailstore::flags::SystemFlag;
+use mailstore::mailbox::Mailbox;
+use mailstore::message::{EmailId, MessageRecord, MessageState};
+use mailstore::query::{MailboxRef, Vanished};
+use mailstore::{AccountId, MailboxId, ModSeq, StoreError, Uid};
+use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
+
+use super::{Entry, MailboxEntry, View, VisibleCopy};
+
+impl View {
+    /// Applies the changes of the messages. It starts again if the index is not the one that it knows.
+    pub(crate) fn refresh(&mut self, rows: &dyn ReadRows) -> Result<(), StoreError> {
+        let (account, header) = (tables::account(rows)?, read::email_index(rows)?);
+        if self.modseq.take().is_none_or(|known| known > account.modseq)
+            || self.is_ahead
+            || self.header != header
+        {
+            *self = Self {
+                header,
+                ..Self::default()
+            };
+            self.load_index(rows)?;
+        }
+        let (orders, tree) = (sort_orders(rows, account.id)?, read::mailbox_tree(rows)?);
+        let present = tree
+            .entries
+            .into_iter()
+            .filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
+        let present = Vec::from_iter(present.filter(|(mailbox, _)| !mailbox.is_virtual));
+        let valid: BTreeSet<_> = present
+            .iter()
+            .map(|(mailbox, _)| (mailbox.id, mailbox.uid_validity))
+            .collect();
+        let gone = self
+            .mailboxes
+            .iter()
+            .filter(|(id, entry)| !valid.contains(&(**id, entry.stored.uid_validity)));
+        for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
+            self.remove_copies(id, |_| true);
+            self.mailboxes.remove(&id);
+        }
+        for (stored, is_subscribed) in present {
+            let id = stored.id;
+            self.refresh_mailbox(rows, stored)?;
+            if let Some(entry) = self.mailboxes.get_mut(&id) {
+                (entry.is_subscribed, entry.sort_order) =
+                    (is_subscribed, orders.get(&id).copied().unwrap_or(0));
+            }
+        }
+        (self.modseq, self.has_changed_mailboxes) = (Some(account.modseq), true);
+        Ok(())
+    }
+
+    fn load_index(&mut self, rows: &dyn ReadRows) -> Result<(), StoreError> {
+        self.indexed_mailboxes = read::indexed_mailboxes(rows)?;
+        let mut changed = Vec::new();
+        read::indexed_emails(rows, &mut |email| {
+            let indexed = Some((email.stamp, email.digest));
+            self.emails.insert(
+                email.id,
+                Entry {
+                    indexed,
+                    ..Entry::default()
+                },
+            );
+            self.threads
+                .entry(email.stamp.thread)
+                .or_insert_with(|| Vec::with_capacity(1))
+                .push(email.id);
+            changed.push((email.id, None));
+        })?;
+        self.changed = changed.into_iter().collect();
+        self.uncounted = self.threads.keys().copied().collect();
+        Ok(())
+    }
+
+    fn refresh_mailbox(&mut self, rows: &dyn ReadRows, stored: Mailbox) -> Result<(), StoreError> {
+        let (id, newest) = (stored.id, stored.highest_modseq);
+        let since = self
+            .mailboxes
+            .get(&id)
+            .map_or(ModSeq::ZERO, |entry| entry.stored.highest_modseq);
+        match self.mailboxes.get_mut(&id) {
+            Some(entry) => entry.stored = stored,
+            None => drop(self.mailboxes.insert(id, MailboxEntry::of(stored))),
+        }
+        if since == newest {
+            return Ok(());
+        }
+        let changes = tables::changes(rows, &MailboxRef::Id(id), since)?;
+        match &changes.vanished {
+            Vanished::Exactly(gone) => gone.iter().for_each(|uid| self.remove_copy(id, uid)),
+            Vanished::AllBut { present } => self.remove_copies(id, |uid| !present.contains(uid)),
+        }
+        let (deleted, visible): (Vec<_>, Vec<_>) = changes
+            .changed
+            .into_iter()
+            .partition(|state| state.flags.has(SystemFlag::Deleted));
+        deleted.iter().for_each(|state| self.remove_copy(id, state.uid));
+        Ok(read::with_records(rows, id, &visible, &mut |state, record| {
+            self.set_copy(id, state, &record)
+        })?)
+    }
+
+    fn set_copy(&mut self, mailbox: MailboxId, state: &MessageState, record: &MessageRecord) {
+        let (id, uid, flags) = (record.email_id, state.uid, state.flags);
+        let entry = self.changing(id);
+        (entry.size, entry.received) = (record.size, record.internal_date.seconds);
+        match entry
+            .copies
+            .binary_search_by_key(&(mailbox, uid), |copy| (copy.mailbox, copy.uid))
+        {
+            Ok(index) => entry.copies[index].flags = flags,
+            Err(index) => {
+                entry.copies.reserve_exact(usize::from(entry.copies.is_empty()));
+                entry.copies.insert(index, VisibleCopy { mailbox, uid, flags });
+            }
+        }
+        if entry.indexed.is_none() {
+            self.changed.insert(id, Some(record.blob));
+        }
+        if let Some(entry) = self.mailboxes.get_mut(&mailbox) {
+            entry.messages.insert(uid, id);
+        }
+    }
+
+    fn remove_copies(&mut self, mailbox: MailboxId, is_gone: impl Fn(Uid) -> bool) {
+        let known = self
+            .mailboxes
+            .get(&mailbox)
+            .into_iter()
+            .flat_map(|entry| entry.messages.keys().copied());
+        for uid in Vec::from_iter(known.filter(|uid| is_gone(*uid))) {
+            self.remove_copy(mailbox, uid);
+        }
+    }
+
+    fn remove_copy(&mut self, mailbox: MailboxId, uid: Uid) {
+        if let Some(id) = self
+            .mailboxes
+            .get_mut(&mailbox)
+            .and_then(|entry| entry.messages.remove(&uid))
+        {
+            let copies = &mut self.changing(id).copies;
+            if let Ok(index) = copies.binary_search_by_key(&(mailbox, uid), |copy| (copy.mailbox, copy.uid)) {
+                copies.remove(index);
+            }
+        }
+    }
+
+    /// Returns an Email whose copies are about to change.
+    fn changing(&mut self, id: EmailId) -> &mut Entry {
+        if let Some(thread) = self.emails.get(&id).and_then(Entry::thread) {
+            self.uncount(thread);
+        }
+        self.changed.entry(id).or_default();
+        self.emails.entry(id).or_default()
+    }
+}
+
+impl MailboxEntry {
+    fn of(stored: Mailbox) -> Self {
+        Self {
+            stored,
+            is_subscribed: false,
+            sort_order: 0,
+            counts: Counts::default(),
+            messages: BTreeMap::new(),
+        }
+    }
+}
+
+/// IMAP can write these annotations too, so an invalid one is ignored.
+fn sort_orders(rows: &dyn ReadRows, account: AccountId) -> Result<BTreeMap<MailboxId, u32>, StoreError> {
+    let query = AnnotationQuery {
+        scope: AnnotationScope::Mailboxes,
+        entries: EntryName::parse(SORT_ORDER_ENTRY).into_iter().collect(),
+        depth: EntryDepth::Entry,
+    };
+    let orders = tables::annotations(rows, account, &query)?.into_iter();
+    let orders = orders.filter_map(|found| {
+        Some((
+            found.mailbox?,
+            std::str::from_utf8(&found.value).ok()?.parse().ok()?,
+        ))
+    });
+    Ok(orders.collect())
+}

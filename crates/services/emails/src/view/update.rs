@@ -1,0 +1,206 @@
+//! Finds the differences between a view and the index.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use mailstore::BlobId;
+use mailstore::emails::index::{
+    Change, ChangeKind, IndexHeader, IndexUpdate, IndexedEmail, IndexedMailbox, Stamp,
+};
+use mailstore::emails::{CountedMailbox, ObjectId, ObjectType, SEEN};
+use mailstore::message::{EmailId, ThreadId};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Entry, View};
+
+/// Maximum number of Emails in one update.
+const UPDATE_EMAILS_MAX: usize = 1_000;
+
+impl View {
+    /// Returns the next Emails whose content has to be read.
+    pub(crate) fn unstamped(&self) -> Vec<(EmailId, BlobId)> {
+        let next = self.changed.iter().take(UPDATE_EMAILS_MAX);
+        let is_visible = |id: &EmailId| self.emails.get(id).is_some_and(|entry| !entry.copies.is_empty());
+        next.filter(|(id, _)| is_visible(id))
+            .filter_map(|(id, blob)| Some((*id, (*blob)?)))
+            .collect()
+    }
+
+    /// Returns the next differences, up to the first new Email without a stamp. The view then counts them as indexed, and is void
+    /// unless it is [confirmed](Self::confirm).
+    pub(crate) fn next_update(&mut self, stamps: HashMap<EmailId, Stamp>) -> Option<IndexUpdate> {
+        let mut update = IndexUpdate {
+            version: self.header.version,
+            ..IndexUpdate::default()
+        };
+        // Whether each thread that gains or loses an Email has existed before.
+        let mut threads = BTreeMap::new();
+        while update.changes.len() < UPDATE_EMAILS_MAX
+            && let Some((&id, _)) = self.changed.first_key_value()
+            && self
+                .index_email(id, stamps.get(&id).copied(), (&mut update, &mut threads))
+                .is_some()
+        {
+            self.changed.pop_first();
+        }
+        self.index_threads(threads, &mut update);
+        if self.changed.is_empty() {
+            self.index_mailboxes(&mut update);
+        }
+        self.is_ahead = !update.changes.is_empty();
+        self.is_ahead.then_some(update)
+    }
+
+    /// Adopts the counters after its update. Returns `false` if another has followed that.
+    pub(crate) fn confirm(&mut self, header: &IndexHeader) -> bool {
+        let is_own = header.previous == self.header.version;
+        if is_own {
+            (self.header, self.is_ahead) = (*header, false);
+        }
+        is_own
+    }
+
+    /// Returns `None` if the Email is new, and there is no stamp.
+    fn index_email(
+        &mut self,
+        id: EmailId,
+        new: Option<Stamp>,
+        (update, threads): (&mut IndexUpdate, &mut BTreeMap<ThreadId, bool>),
+    ) -> Option<()> {
+        let entry = self.emails.get(&id)?;
+        let digest = (!entry.copies.is_empty()).then(|| self.digest(entry));
+        let (stamp, kind) = match (entry.indexed, digest) {
+            (Some((_, indexed)), Some(digest)) if indexed == digest => return Some(()),
+            (None, None) => return self.emails.remove(&id).map(drop),
+            (None, Some(_)) => (new?, ChangeKind::Created),
+            (Some((stamp, _)), Some(_)) => (stamp, ChangeKind::Updated),
+            (Some((stamp, _)), None) => (stamp, ChangeKind::Destroyed),
+        };
+        if kind != ChangeKind::Updated {
+            threads
+                .entry(stamp.thread)
+                .or_insert_with(|| self.threads.contains_key(&stamp.thread));
+        }
+        if kind == ChangeKind::Created {
+            self.uncount(stamp.thread);
+            self.threads
+                .entry(stamp.thread)
+                .or_insert_with(|| Vec::with_capacity(1))
+                .push(id);
+        }
+        match digest {
+            Some(digest) => {
+                self.emails.get_mut(&id)?.indexed = Some((stamp, digest));
+                update.emails.push(IndexedEmail { id, stamp, digest });
+            }
+            None => {
+                self.emails.remove(&id);
+                update.removed.push(id);
+            }
+        }
+        update
+            .changes
+            .push(change(ObjectType::Email, kind, ObjectId(id.0)));
+        Some(())
+    }
+
+    fn digest(&self, entry: &Entry) -> u64 {
+        let mailboxes: BTreeSet<_> = entry.copies.iter().map(|copy| copy.mailbox).collect();
+        let mut keywords: BTreeSet<_> = entry.copies.iter().flat_map(|copy| self.keywords(copy)).collect();
+        if !entry.is_seen() {
+            keywords.remove(SEEN);
+        }
+        // No mailbox has the ID zero, and no keyword a space.
+        let mut text = Vec::from_iter(
+            mailboxes
+                .into_iter()
+                .map(|id| id.0)
+                .chain([0])
+                .flat_map(u32::to_le_bytes),
+        );
+        text.extend(keywords.iter().flat_map(|keyword| keyword.bytes().chain([b' '])));
+        xxh3_64(&text)
+    }
+
+    fn index_threads(&mut self, threads: BTreeMap<ThreadId, bool>, update: &mut IndexUpdate) {
+        let removed: HashSet<EmailId> = update.removed.iter().copied().collect();
+        for (thread, has_existed) in threads {
+            let members = self.threads.entry(thread).or_default();
+            if !removed.is_empty() {
+                members.retain(|id| !removed.contains(id));
+            }
+            let kind = match members.is_empty() {
+                true => self
+                    .threads
+                    .remove(&thread)
+                    .map_or(ChangeKind::Updated, |_| ChangeKind::Destroyed),
+                false if has_existed => ChangeKind::Updated,
+                false => ChangeKind::Created,
+            };
+            update
+                .changes
+                .push(change(ObjectType::Thread, kind, ObjectId(thread.0)));
+        }
+    }
+
+    fn index_mailboxes(&mut self, update: &mut IndexUpdate) {
+        for thread in std::mem::take(&mut self.uncounted) {
+            self.count(thread, 1);
+        }
+        let counted = self.counted_mailboxes();
+        let names: HashMap<_, _> = counted
+            .iter()
+            .map(|mailbox| (mailbox.id, mailbox.name.as_str()))
+            .collect();
+        update.mailboxes = Vec::from_iter(counted.iter().map(|mailbox| {
+            // A mailbox keeps its own name if an ancestor is renamed.
+            let parent = mailbox
+                .parent
+                .and_then(|parent| names.get(&parent))
+                .map_or(0, |name| name.len());
+            indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
+        }));
+        let before = std::mem::replace(&mut self.indexed_mailboxes, update.mailboxes.clone());
+        let mut before: BTreeMap<_, _> = before.into_iter().map(|mailbox| (mailbox.id, mailbox)).collect();
+        let mut changes = Vec::new();
+        for now in &update.mailboxes {
+            match before.remove(&now.id) {
+                None => changes.push((now.id, ChangeKind::Created)),
+                Some(before) if before.digest != now.digest => changes.push((now.id, ChangeKind::Updated)),
+                Some(before) if before != *now => changes.push((now.id, ChangeKind::Counted)),
+                Some(_) => {}
+            }
+        }
+        let changes = changes
+            .into_iter()
+            .chain(before.into_keys().map(|id| (id, ChangeKind::Destroyed)));
+        update
+            .changes
+            .extend(changes.map(|(id, kind)| change(ObjectType::Mailbox, kind, ObjectId::of_mailbox(id))));
+        self.has_changed_mailboxes = false;
+    }
+}
+
+fn change(of: ObjectType, kind: ChangeKind, id: ObjectId) -> Change {
+    Change { of, kind, id }
+}
+
+fn indexed(mailbox: &CountedMailbox, own_name: &str) -> IndexedMailbox {
+    let bytes = |numbers: [u32; 4]| numbers.map(u32::to_le_bytes).concat();
+    let (parent, counts) = (mailbox.parent.map_or(0, |parent| parent.0), mailbox.counts);
+    let properties = bytes([
+        parent,
+        mailbox.special_use.0.into(),
+        mailbox.is_subscribed.into(),
+        mailbox.sort_order,
+    ]);
+    IndexedMailbox {
+        id: mailbox.id,
+        digest: xxh3_64(&[&properties[..], own_name.as_bytes()].concat()),
+        counts_digest: xxh3_64(&bytes([
+            counts.emails,
+            counts.unread_emails,
+            counts.threads,
+            counts.unread_threads,
+        ])),
+    }
+}

@@ -1,0 +1,269 @@
+//! The `Emails` port.
+
+use account_store::{Right, tables};
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use mailstore::account::AccountState;
+use mailstore::command::{AccountCommand, Command, MessageCommand, NewDelivery};
+use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
+use mailstore::emails::{
+    ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
+};
+use mailstore::envelope_address::EnvelopeAddress;
+use mailstore::forwarding::{ForwardingCommand, Vacation};
+use mailstore::login::Protocols;
+use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
+use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
+use mailstore::search::{SearchKey, SearchProgram};
+use mailstore::{MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
+use mailstore_engine::read;
+use topology::FeatureLevel;
+
+use crate::node::Node;
+
+/// Size of one read of an upload.
+const UPLOAD_PIECE_BYTES: u32 = 1024 * 1024;
+
+#[async_trait]
+impl Emails for Node {
+    async fn snapshot(&self, caller: &Caller, selection: &Selection) -> Result<Snapshot, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        Box::pin(self.emails.snapshot(caller.owner, selection)).await
+    }
+
+    async fn object_changes(
+        &self,
+        caller: &Caller,
+        of: ObjectType,
+        since: State,
+        objects_max: u64,
+    ) -> Result<Option<ObjectChanges>, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        Box::pin(self.emails.changes(caller.owner, of, since, objects_max)).await
+    }
+
+    async fn query_emails(
+        &self,
+        caller: &Caller,
+        query: &EmailQuery,
+        window: Window,
+    ) -> Result<EmailPage, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        let search = |mailbox, key, within| self.search_emails(caller, mailbox, key, within);
+        Box::pin(self.emails.query(caller.owner, query, window, &search)).await
+    }
+
+    async fn query_changes(
+        &self,
+        caller: &Caller,
+        query: &EmailQuery,
+        since: State,
+    ) -> Result<Option<QueryChanges>, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        let search = |mailbox, key, within| self.search_emails(caller, mailbox, key, within);
+        Box::pin(self.emails.query_changes(caller.owner, query, since, &search)).await
+    }
+
+    async fn submit_if(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        command: Command,
+        modseq: ModSeq,
+    ) -> Result<Reply, StoreError> {
+        self.authorise_edit(caller)?;
+        self.submit_command(caller, request, command, Some(modseq)).await
+    }
+
+    async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        let upload_key = Box::pin(self.emails.upload_key(caller.owner)).await?;
+        let info = self
+            .store
+            .read_account(caller.owner, tables::account_info)
+            .await?;
+        Ok(Profile {
+            addresses: [info.account.address].into_iter().chain(info.aliases).collect(),
+            vacation: info.forwarding.vacation,
+            upload_key: Bytes::copy_from_slice(&upload_key),
+        })
+    }
+
+    async fn read_upload(
+        &self,
+        caller: &Caller,
+        upload: StoredBlob,
+        offset: u32,
+    ) -> Result<Bytes, StoreError> {
+        let owner = (self.store.authorise(caller, Right::Read)?, caller.owner);
+        self.store.replication().read_barrier(owner.0).await?;
+        self.store.fetch_uploaded(owner, upload.blob).await?;
+        self.store
+            .read_bytes(owner, upload.blob, (offset, UPLOAD_PIECE_BYTES))
+            .await
+    }
+
+    async fn set_vacation(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        vacation: Option<Vacation>,
+    ) -> Result<(), StoreError> {
+        self.authorise_edit(caller)?;
+        let vacation = vacation
+            .map(Vacation::checked)
+            .transpose()
+            .map_err(StoreError::limit)?;
+        let command = Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetVacation(
+            vacation,
+        )));
+        self.store
+            .propose_if(caller.owner, own(caller, request)?, command, None)
+            .await
+            .map(drop)
+    }
+
+    async fn may_send_as(&self, caller: &Caller, address: String) -> Result<bool, StoreError> {
+        self.store.authorise(caller, Right::Read)?;
+        let login = self
+            .store
+            .read_account(caller.owner, tables::account)
+            .await?
+            .address;
+        let Some(address) = EnvelopeAddress::parse(&address) else {
+            return Ok(false);
+        };
+        let lookup = async {
+            match self.store.router()?.sender_logins(&address).await {
+                Ok(logins) => Ok(logins.contains(&login)),
+                Err(RecipientRefusal::Unknown) => Ok(false),
+                Err(_) => Err(StoreError::unavailable("the sender cannot be looked up")),
+            }
+        };
+        self.store.while_leading(caller.owner, lookup).await
+    }
+
+    async fn send(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        submission: &Submission,
+    ) -> Result<Option<SendRefusal>, StoreError> {
+        self.authorise_edit(caller)?;
+        let request = own(caller, request)?;
+        // A retry gets its first answer, whatever has changed since.
+        let is_repeated = self.store.read_account(caller.owner, move |rows| {
+            Ok(read::recorded(rows, &request)?.is_some())
+        });
+        if !is_repeated.await?
+            && let Some(refusal) = self.check_submission(caller, submission).await?
+        {
+            tracing::info!(account = %caller.owner, ?refusal, "refused to send a user's message");
+            return Ok(Some(refusal));
+        }
+        let delivery = NewDelivery {
+            outgoing: vec![outgoing(submission)],
+            ..NewDelivery::default()
+        };
+        self.store
+            .propose_if(
+                caller.owner,
+                request,
+                Command::Message(MessageCommand::Deliver(delivery)),
+                None,
+            )
+            .await?;
+        Ok(None)
+    }
+}
+
+impl Node {
+    fn authorise_edit(&self, caller: &Caller) -> Result<(), StoreError> {
+        self.store.authorise(caller, Right::Change)?;
+        match self.store.feature_level() >= FeatureLevel::IDENTITIES {
+            true => Ok(()),
+            false => Err(StoreError::unavailable(
+                "JMAP needs `facteur cluster finalize-upgrade`",
+            )),
+        }
+    }
+
+    fn search_emails<'a>(
+        &'a self,
+        caller: &'a Caller,
+        mailbox: MailboxId,
+        key: SearchKey,
+        within: UidSet,
+    ) -> BoxFuture<'a, Result<UidSet, StoreError>> {
+        let program = SearchProgram {
+            key,
+            comparator: Default::default(),
+            within,
+            order: Vec::new(),
+            relevancy: false,
+        };
+        Box::pin(async move { Ok(self.search.search(caller, mailbox, program).await?.uids) })
+    }
+
+    /// The smarthost trusts this node, so it makes the checks that a submission server would.
+    async fn check_submission(
+        &self,
+        caller: &Caller,
+        submission: &Submission,
+    ) -> Result<Option<SendRefusal>, StoreError> {
+        let info = self
+            .store
+            .read_account(caller.owner, tables::account_info)
+            .await?;
+        if !self.delivery.outbox.has_smarthost() {
+            return Ok(Some(SendRefusal::NoSmarthost));
+        }
+        if info.account.state != AccountState::Active
+            || !info.login_rules.protocols.contains(Protocols::SUBMISSION)
+        {
+            return Ok(Some(SendRefusal::SwitchedOff));
+        }
+        let authors = submission
+            .authors
+            .iter()
+            .map(|author| (author, SendRefusal::Author));
+        for (address, refusal) in authors.chain([(&submission.sender, SendRefusal::Sender)]) {
+            if !self.may_send_as(caller, address.clone()).await? {
+                return Ok(Some(refusal));
+            }
+        }
+        Ok(self
+            .store
+            .admit_submission(caller.owner, submission.recipients.len()))
+    }
+}
+
+/// A session must not use up the request IDs of another.
+fn own(caller: &Caller, request: RequestId) -> Result<RequestId, StoreError> {
+    Some(request)
+        .filter(|request| request.session == caller.session)
+        .ok_or(StoreError::Unauthorized)
+}
+
+fn outgoing(submission: &Submission) -> OutgoingMail {
+    let recipients = submission.recipients.iter().map(|address| OutgoingRecipient {
+        address: address.clone(),
+        reports: None,
+        original: None,
+        account: None,
+    });
+    OutgoingMail {
+        sender: submission.sender.clone(),
+        recipients: recipients.collect(),
+        reported: None,
+        envelope_id: None,
+        deliver_by: None,
+        head: Bytes::new(),
+        content: DeliveryContent::Stored(submission.content),
+        notify_owner: true,
+        // The user has the message, so a failure stores no copy.
+        fallback: Some(Box::default()),
+        expansion: None,
+    }
+}

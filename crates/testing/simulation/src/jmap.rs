@@ -1,0 +1,93 @@
+//! JMAP clients, which race with an IMAP client for one account.
+
+mod cache;
+mod client;
+
+use std::sync::Arc;
+
+use mailstore::StoreError;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+
+pub use cache::JmapCache;
+pub use client::{HttpResponse, JmapClient};
+
+use crate::fixture::{Fixture, PASSWORD};
+use crate::history::{Check, History};
+use crate::imap::{CachingClient, CachingOptions};
+use crate::pace::Pace;
+
+const ADDRESS: &str = "jmap@example.org";
+const CLIENTS: usize = 2;
+
+/// The clients that have finished their operations.
+#[derive(Clone, Default)]
+pub(crate) struct JmapUsers {
+    caches: Arc<Mutex<Vec<JmapCache>>>,
+    imap: Arc<Mutex<Option<CachingClient>>>,
+}
+
+impl JmapUsers {
+    /// Creates the account, and starts its clients.
+    pub(crate) async fn begin(
+        &self,
+        fixture: &mut Fixture,
+        clients: &mut JoinSet<()>,
+        (proxies, pace, operations): (&[String], &Pace, u32),
+    ) -> Result<(), StoreError> {
+        fixture.world.add_account(ADDRESS, PASSWORD).await?;
+        for _ in 0..CLIENTS {
+            let client = JmapClient::new((&fixture.world.proxies, proxies), ADDRESS, PASSWORD);
+            let (mut cache, mut random) = (
+                JmapCache::new(client, fixture.random.fork()),
+                fixture.random.fork(),
+            );
+            let (finished, pace) = (Arc::clone(&self.caches), pace.clone());
+            clients.spawn(async move {
+                for _ in 0..operations {
+                    pace.pause(&mut random).await;
+                    Box::pin(cache.step()).await;
+                }
+                finished.lock().push(cache);
+            });
+        }
+        let options = CachingOptions {
+            login: format!("LOGIN {ADDRESS} \"{PASSWORD}\""),
+            mailbox: "INBOX".to_owned(),
+            uses_qresync: true,
+            changes_messages: true,
+            deafness: None,
+        };
+        let mut imap = CachingClient::new((&fixture.world.proxies, proxies), options, fixture.random.fork());
+        let (finished, pace, mut random) = (Arc::clone(&self.imap), pace.clone(), fixture.random.fork());
+        clients.spawn(async move {
+            for _ in 0..operations {
+                pace.pause(&mut random).await;
+                imap.step().await;
+            }
+            *finished.lock() = Some(imap);
+        });
+        Ok(())
+    }
+
+    /// Checks that every cache becomes right by changes alone, and that IMAP has the same mail.
+    pub(crate) async fn verify(&self, history: &Mutex<History>) {
+        let (mut caches, imap) = (std::mem::take(&mut *self.caches.lock()), self.imap.lock().take());
+        let Some(mut imap) = imap.filter(|_| caches.len() == CLIENTS) else {
+            return history.lock().violation(Check::Jmap, "a client has not finished");
+        };
+        let mut faults = Vec::from_iter(imap.converge().await.err());
+        let listed = imap.list_account().await;
+        for cache in &mut caches {
+            faults.extend(Box::pin(cache.converge()).await.err());
+            faults.extend((cache.lost_states() > 0).then(|| "a state was lost".to_owned()));
+            if listed.as_ref() != Some(&cache.copies()) {
+                faults.push(format!("JMAP has {:?}, and IMAP {listed:?}", cache.copies()));
+            }
+        }
+        for fault in faults {
+            history.lock().violation(Check::Jmap, fault);
+        }
+        (*self.caches.lock(), *self.imap.lock()) = (caches, Some(imap));
+    }
+}
