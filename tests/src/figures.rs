@@ -10,6 +10,7 @@
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
+//! [`jmap`] measures JMAP on a large account.
 //! [`sites`] measures the lag of a second site, and APPEND while its link is stalled.
 
 pub mod appends;
@@ -19,6 +20,7 @@ mod checks;
 pub mod fairness;
 pub mod idle;
 pub mod import_and_backup;
+pub mod jmap;
 pub mod large;
 pub mod leader_change;
 pub mod offload;

@@ -21,6 +21,7 @@ pub mod dovecot;
 pub mod figures;
 mod http;
 pub mod imap;
+pub mod jmap;
 pub mod lmtp;
 pub mod log;
 pub mod mail;

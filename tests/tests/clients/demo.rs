@@ -40,6 +40,7 @@ impl Demo {
             "pop3s://",
             "sieve://",
             "lmtp://",
+            "jmap: https://",
             "admin://",
             "user: ",
             "password: ",

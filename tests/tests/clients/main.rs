@@ -13,6 +13,7 @@ mod getmail;
 mod haproxy;
 mod identity;
 mod issuer;
+mod jmap;
 mod libraries;
 mod logins;
 mod mbsync;

@@ -39,6 +39,7 @@ rows! {
     downloads_stall: clients::downloads,
     listings_stall: clients::listings,
     pop3_downloads_stall: clients::pop3_downloads,
+    jmap_transfers_stall: clients::jmap_transfers,
     appends_stall: clients::appends,
     deliveries_stall: clients::deliveries,
     notified_clients_stall: clients::notified_clients,

@@ -90,6 +90,7 @@ fn every_documented_metric_is_exported() {
             .succeed(),
     );
     let collector = format!("\"http://{}\"", cluster_tests::ports::free_address());
+    let jmap = cluster_tests::ports::free_address();
     // Three nodes, because some metrics describe peers.
     let cluster = Cluster::start_with(3, |options| {
         options
@@ -100,12 +101,17 @@ fn every_documented_metric_is_exported() {
             .set("identity", "sources", "[\"passwd-file\", \"accounts\"]")
             .set("identity", "passwd_file", &format!("{users:?}"))
             .set("forwarding", "servers", "[\"imap.old.example.org\"]")
+            .set("jmap", "http", &format!("[\"{jmap}\"]"))
             .set("listen", "lookup", "[\"127.0.0.1:0\"]")
             .set("listen", "api", "[\"127.0.0.1:0\"]")
             .set("limits", "trusted_networks", "[]")
             .set("limits", "preauth_connections_per_ip_max", "1")
             .set("limits", "preauth_bad_commands_max", "1")
     });
+    let mut client = cluster_tests::jmap::Jmap::connect(jmap, &cluster.access().user).expect("a session");
+    client
+        .call("Mailbox/get", serde_json::json!({}))
+        .expect("mailboxes");
     exercise(cluster.access());
     let scan = || {
         cluster.nodes[0]

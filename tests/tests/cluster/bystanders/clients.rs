@@ -3,9 +3,11 @@
 use std::io::{self, Read};
 use std::net::{SocketAddr, TcpStream};
 
+use cluster_tests::jmap::Jmap;
 use cluster_tests::ports::free_address;
 use cluster_tests::server::PASSWORD;
 use cluster_tests::{Imap, mail};
+use serde_json::json;
 
 use super::peer::{Client, HungServer, connect_narrowly};
 use super::site::{CROWD, Site};
@@ -56,6 +58,37 @@ pub fn pop3_downloads() -> Site {
         reader.send("RETR 1");
     }
     site.holding(readers)
+}
+
+/// Downloads that nobody reads, and uploads and requests that never end.
+pub fn jmap_transfers() -> Site {
+    let jmap = free_address();
+    let site = Site::start_each(
+        |options, _| options,
+        |options, _| options.set("jmap", "http", &format!("[\"{jmap}\"]")),
+    );
+    Imap::login(site.access()).append_to_inbox(&incompressible("Large", LARGE_BYTES));
+    let mut user = Jmap::connect(jmap, &site.access().user).expect("a session");
+    let email = user
+        .call("Email/get", json!({ "properties": ["blobId"] }))
+        .expect("a response");
+    let blob = email["list"][0]["blobId"].as_str().expect("an ID");
+    let heads = [
+        user.head(&format!("GET /jmap/download/{}/{blob}/large", user.account), 0),
+        user.head(&format!("POST /jmap/upload/{}", user.account), LARGE_BYTES) + &"x".repeat(60_000),
+        user.head("POST /jmap/api", LARGE_BYTES) + &" ".repeat(60_000),
+    ];
+    let stalled = Vec::from_iter(heads.iter().cycle().take(3 * READERS).map(|head| {
+        let mut stream = connect_narrowly(jmap).expect("a connection");
+        io::Write::write_all(&mut stream, head.as_bytes()).expect("sent");
+        stream
+    }));
+    let mut other = Jmap::connect(jmap, &site.access().other_user).expect("a session");
+    assert_eq!(
+        other.call("Email/query", json!({})).expect("a response")["ids"],
+        json!([])
+    );
+    site.holding(stalled)
 }
 
 pub fn appends() -> Site {
