@@ -743,6 +743,36 @@ tests:
       - expr: ALERTS{alertname="ApiRequestsFail"}
         eval_time: 32m
 
+  - name: JmapCallsFail fires on lasting server errors, but not on a failover or refused calls, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_jmap_calls_total{job="facteur", instance="p1", method="Email/get", result="unavailable"}
+        values: 0+1x20 20x12
+      - series: facteur_jmap_calls_total{job="facteur", instance="p1", method="Email/set", result="refused"}
+        values: 0+100x32
+      - series: facteur_jmap_calls_total{job="facteur", instance="p2", method="download", result="internal"}
+        values: 0+1x20 20x12
+      - series: facteur_jmap_calls_total{job="facteur", instance="p2", method="Email/get", result="ok"}
+        values: 0+5x32
+      - series: facteur_jmap_calls_total{job="facteur", instance="p3", method="Email/get", result="unavailable"}
+        values: 0 50x31
+      - series: facteur_jmap_calls_total{job="facteur", instance="p4", method="Email/get", result="unavailable"}
+        values: 0+1x32
+      - series: facteur_jmap_calls_total{job="facteur", instance="p4", method="Email/query", result="ok"}
+        values: 0+20x32
+      - series: facteur_jmap_calls_total{job="facteur", instance="p4", method="Email/set", result="refused"}
+        values: 0+100x32
+    promql_expr_test:
+      - expr: ALERTS{alertname="JmapCallsFail", alertstate="firing"}
+        eval_time: 18m
+        exp_samples:
+          - labels: ALERTS{alertname="JmapCallsFail", alertstate="firing", severity="warning", job="facteur", instance="p1"}
+            value: 1
+          - labels: ALERTS{alertname="JmapCallsFail", alertstate="firing", severity="warning", job="facteur", instance="p2"}
+            value: 1
+      - expr: ALERTS{alertname="JmapCallsFail"}
+        eval_time: 32m
+
   - name: ProcessRestarts fires at the third start in 30 minutes, but not on an upgrade
     interval: 1m
     input_series:

@@ -409,6 +409,20 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} is relying on cached lookups. Users without a cache entry cannot
             log in, and their mail is deferred.
           runbook_url: docs/runbooks/UserSourceAway.md
+      # Refused calls are left out, so that clients can neither raise the alert nor hide failures with them.
+      - alert: JmapCallsFail
+        expr: >-
+          sum by (namespace, job, instance, pod) (rate(facteur_jmap_calls_total{result=~"unavailable|internal"}[10m]))
+          / sum by (namespace, job, instance, pod) (rate(facteur_jmap_calls_total{result!="refused"}[10m])) > 0.1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "JMAP calls to {{ $labels.instance }} fail"
+          description: >-
+            {{ $labels.instance }} {{ $labels.pod }} answers {{ $value | humanizePercentage }} of valid JMAP calls with
+            a server error. Users of webmail and apps may be unable to read or send mail.
+          runbook_url: docs/runbooks/JmapCallsFail.md
       # Only process-wide limits count. Per-address limits affect only the offending client. `cpu` is left to
       # UsersWaiting, which tolerates the burst of reconnections after a failover.
       - alert: ClientsRefused

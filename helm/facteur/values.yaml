@@ -250,6 +250,31 @@ api:
     # Client networks that the API's load balancer accepts; empty for all.
     loadBalancerSourceRanges: []
 
+jmap:
+  # Serve JMAP from the proxies, or the standalone server: over HTTPS on the client Service, or through `jmap.ingress`.
+  # Sending needs `settings.submission.smarthost`.
+  enabled: false
+  # URL under which clients reach JMAP, such as "https://mail.example.org". Defaults to the host of the Ingress, or else
+  # to the host that each client has asked for.
+  url: ""
+  # HTTPS port on the client Service; unused with an Ingress. `service.autoconfig` also needs 443.
+  port: 443
+  # Networks of the reverse proxies whose X-Forwarded-For names the client, such as "10.244.0.0/16". An Ingress needs
+  # those of its controller.
+  trustedProxies: []
+  ingress:
+    # Create an Ingress, which terminates TLS and reaches the pods over plain HTTP. Requires `jmap.trustedProxies` and
+    # `networkPolicy.jmapFrom`.
+    enabled: false
+    # IngressClass; empty for the cluster default.
+    className: ""
+    # Annotations of the Ingress, for example to raise the controller's limits on body size and response time.
+    annotations: {}
+    # DNS name of the Ingress, such as "jmap.example.org".
+    host: ""
+    # Secret of type kubernetes.io/tls with the certificate for that name; empty for the controller's default.
+    tlsSecret: ""
+
 networkPolicy:
   # Create NetworkPolicies that allow only the required traffic. The network plugin must enforce them.
   enabled: true
@@ -259,6 +284,8 @@ networkPolicy:
   # NetworkPolicy peers that may connect to the REST API. Defaults to all pods in the namespace.
   apiFrom:
     - podSelector: {}
+  # NetworkPolicy peers that may connect to JMAP over plain HTTP: the controller of `jmap.ingress`, and nothing else.
+  jmapFrom: []
   # NetworkPolicy peers that may scrape metrics. Defaults to all pods in the cluster.
   metricsFrom:
     - namespaceSelector: {}

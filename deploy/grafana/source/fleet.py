@@ -49,6 +49,7 @@ ALERTS = (
     "WebhookEventsDropped",
     "AccountLimitReached",
     "UserSourceAway",
+    "JmapCallsFail",
     "TextIndexFails",
     "BackupTooOld",
     "BackupFailing",

@@ -4,6 +4,7 @@ from model import Dashboard, Look, Panel, Query, Row, Unit
 from queries import PROCESS, PROCESS_HEADINGS, PROCESS_LEGEND, UNTIMED, memory_budget_used, quantile, rate, waits
 
 SLOW_COMMANDS = quantile(0.95, "facteur_imap_command_duration_seconds", f'$where, command!~"{UNTIMED}"', "command")
+SLOW_CALLS = quantile(0.95, "facteur_jmap_call_duration_seconds", "$where", "method")
 
 CLIENTS = Row(
     "Clients",
@@ -125,6 +126,34 @@ def protocol_row(title: str, protocols: str) -> Row:
 
 POP3 = protocol_row("POP3", "pop3|pop3s")
 MANAGESIEVE = protocol_row("ManageSieve", "managesieve")
+
+JMAP = Row(
+    "JMAP",
+    (
+        Panel(
+            "JMAP calls by result",
+            "Method calls, uploads and downloads. `refused`: client error. JmapCallsFail fires when more than 10% of a"
+            " proxy's other calls are `unavailable` or `internal`.",
+            (Query(rate("facteur_jmap_calls_total{$where}", "result"), "{{result}}"),),
+            Look.STACK,
+            Unit.PER_SECOND,
+            runbooks=("JmapCallsFail",),
+        ),
+        Panel(
+            "JMAP calls by method",
+            "The ten most frequent methods.",
+            (Query(f"topk(10, {rate('facteur_jmap_calls_total{$where}', 'method')})", "{{method}}"),),
+            unit=Unit.PER_SECOND,
+        ),
+        Panel(
+            "JMAP latency by method",
+            "95th percentile of the ten slowest methods, excluding uploads and downloads. An account's first call "
+            "waits until its mail is indexed.",
+            (Query(f"topk(10, {SLOW_CALLS})", "{{method}}"),),
+            unit=Unit.SECONDS,
+        ),
+    ),
+)
 
 STORAGE = Row(
     "Storage requests",
@@ -248,5 +277,5 @@ DASHBOARD = Dashboard(
     "proxies",
     "Proxies",
     "Client connections, commands, storage requests and limits of the proxies.",
-    (CLIENTS, LOGINS, COMMANDS, POP3, MANAGESIEVE, STORAGE, LIMITS),
+    (CLIENTS, LOGINS, COMMANDS, POP3, MANAGESIEVE, JMAP, STORAGE, LIMITS),
 )

@@ -4,6 +4,7 @@
 {{- include "facteur.guards.replicas" . -}}
 {{- include "facteur.guards.tls" . -}}
 {{- if include "facteur.hasApi" . }}{{ include "facteur.guards.api" . }}{{ end -}}
+{{- include "facteur.guards.jmap" . -}}
 {{- include "facteur.guards.settings" . -}}
 {{- include "facteur.guards.secretFiles" . -}}
 {{- include "facteur.guards.offload" . -}}
@@ -73,6 +74,7 @@
   "listen.pop3" "service.pop3" "listen.pop3s" "service.pop3" "listen.managesieve" "service.managesieve"
   "listen.lookup" "service.mta" "listen.sasl" "service.mta" "listen.api" "api.enabled"
   "autoconfig.http" "service.autoconfig" "autoconfig.https" "service.autoconfig" "autoconfig.ports" ""
+  "jmap.https" "jmap.enabled" "jmap.http" "jmap.ingress" "jmap.url" "jmap.url" "jmap.trusted_proxies" "jmap.trustedProxies"
   "server.data_dir" "" "listen.imap" "" "listen.imaps" "" "listen.lmtp" "" "listen.metrics" "" "listen.rpc" ""
   "tls.ca_dir" "tls.clusterSecret" "tls.authority_dir" "tls.clusterSecret"
   "tls.cert_file" "tls.mailSecret" "tls.key_file" "tls.mailSecret"

@@ -170,6 +170,13 @@ envFrom:
 - name: autoconfig
   containerPort: 1443
 {{- end }}
+{{- if eq (include "facteur.jmapScheme" .) "https" }}
+- name: jmap
+  containerPort: 1444
+{{- else if include "facteur.jmapScheme" . }}
+- name: jmap-http
+  containerPort: 1080
+{{- end }}
 {{- if .Values.service.mta }}
 - name: lookup
   containerPort: 7724

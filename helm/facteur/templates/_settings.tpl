@@ -59,6 +59,7 @@ autoconfig:
   https: ["[::]:1443", "0.0.0.0:1443"]
 {{- end }}
   ports: [imap=143, imaps=993, pop3=110, pop3s=995]
+{{- include "facteur.settings.jmap" . }}
 {{- include "facteur.settings.mailCertificate" . }}
 {{- end -}}
 

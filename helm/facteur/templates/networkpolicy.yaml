@@ -30,6 +30,9 @@ spec:
         {{- if .Values.service.autoconfig }}
         - port: autoconfig
         {{- end }}
+        {{- if eq (include "facteur.jmapScheme" .) "https" }}
+        - port: jmap
+        {{- end }}
     {{- with .Values.networkPolicy.lmtpFrom }}
     - ports:
         - port: lmtp

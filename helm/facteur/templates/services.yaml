@@ -60,6 +60,12 @@ spec:
       targetPort: autoconfig
       appProtocol: tcp
     {{- end }}
+    {{- if eq (include "facteur.jmapScheme" .) "https" }}
+    - name: jmap
+      port: {{ include "facteur.jmapPort" . }}
+      targetPort: jmap
+      appProtocol: tcp
+    {{- end }}
 ---
 # MTA Service. LMTP is unauthenticated, so it is never exposed outside the cluster.
 apiVersion: v1

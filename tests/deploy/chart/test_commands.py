@@ -9,7 +9,7 @@ from itertools import pairwise
 import helm_python
 import pytest
 
-from .manual import MANUAL
+from .manual import MANUAL, examples
 from .rendering import CHART, CLUSTER, RELEASE, SINGLE, Values, merged, render
 
 PAGES = MANUAL + (CHART / "README.md").read_text()
@@ -44,7 +44,8 @@ def test_names_in_the_notes_exist(values: Values) -> None:
 
 
 def test_names_in_the_manual_exist() -> None:
-    made = {each["metadata"]["name"] for each in render(merged(CLUSTER, {"api": {"enabled": True}})).objects}
+    values = merged(CLUSTER, {"api": {"enabled": True}}, *examples("JMAP"))
+    made = {each["metadata"]["name"] for each in render(values).objects}
     named = {re.sub(r"-\d+$", "", name) for name in re.findall(rf"(?<!data-)\b{RELEASE}-facteur[-a-z0-9]*", MANUAL)}
     assert named and named <= made
 

@@ -65,6 +65,7 @@ EVERYTHING: Values = {
         "loadBalancerClass": "metallb",
         "loadBalancerSourceRanges": ["192.0.2.0/24"],
     },
+    "jmap": {"enabled": True, "port": 8443},
     "networkPolicy": {"extraEgress": [{"ports": [{"port": 4317}]}]},
 }
 MATRIX: dict[str, Values] = {
@@ -104,6 +105,8 @@ def mail_ports(values: Values) -> dict[str, int]:
     for switch, more in optional.items():
         if values.get("service", {}).get(switch):
             ports |= more
+    if "jmap" in values:
+        ports["jmap"] = values["jmap"]["port"]
     return ports
 
 

@@ -24,6 +24,7 @@ def test_only_wrong_passwords_count(repository: Path, tmp_path: Path, prefix: st
         f"{TIME} {failure('api', 'PLAIN', '192.0.2.1')}",
         f"{TIME} {failure('passwd', 'PLAIN', '192.0.2.2')}",
         f"{TIME} {failure('api', 'token', '192.0.2.3')}",
+        f"{TIME} {failure('jmap', 'PLAIN', '192.0.2.4')}",
         *(json.dumps(entry, separators=(",", ":")) for entry in entries),
     ]
     log = tmp_path / "facteur.log"
@@ -31,4 +32,4 @@ def test_only_wrong_passwords_count(repository: Path, tmp_path: Path, prefix: st
     rule = repository / "deploy/fail2ban/filter.d/facteur.conf"
     command = ["fail2ban-regex", "--usedns=no", "--out=ip", log, rule]
     done = subprocess.run(command, capture_output=True, text=True, check=True)
-    assert done.stdout.split() == ["192.0.2.1", "192.0.2.2"]
+    assert done.stdout.split() == ["192.0.2.1", "192.0.2.2", "192.0.2.4"]

@@ -41,6 +41,7 @@ ALERTS = {
     "WebhookEventsDropped",
     "AccountLimitReached",
     "UserSourceAway",
+    "JmapCallsFail",
     "TextIndexFails",
     "BackupTooOld",
     "BackupFailing",
