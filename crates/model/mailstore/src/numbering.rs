@@ -77,7 +77,8 @@ pub enum NumberingCommand {
     /// Gives all messages new UIDs, once after a takeover. A lost EXPUNGE or MOVE has revived UIDs that clients saw vanish, and mbsync
     /// disregards a new UIDVALIDITY as long as its UIDs name the same messages.
     Renumber,
-    /// Removes the messages that a takeover has left without their bodies. Undelete does not keep them.
+    /// Removes the messages that a takeover has left without their bodies, also from the outgoing queue. Undelete does not keep them.
+    /// Retires the packs that lack their summaries.
     Discard {
         /// Older messages stay: their bodies were lost otherwise, and a backup may have them.
         saved_since: Timestamp,

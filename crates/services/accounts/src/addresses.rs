@@ -301,7 +301,7 @@ impl AccountRouter {
         Ok(())
     }
 
-    /// Releases an address whose account is past the retention period, unless that account is `but`.
+    /// Releases an address whose account is past the retention period or gone, unless that account is `but`.
     async fn release_if_expired(&self, address: &Address, but: Option<AccountId>) -> Result<(), StoreError> {
         let Some(record) = self.address_record(address).await? else {
             return Ok(());
@@ -310,6 +310,10 @@ impl AccountRouter {
             Some(old) if Some(old.account.id) != but && self.is_past_retention(&old.account) => {
                 self.release_address(address, old.account.id).await?;
                 self.purge(&old).await
+            }
+            // A takeover has lost the account. No creation is under way, because its record would only be reserved.
+            None if Some(record.account) != but && record.state != AddressState::Reserved => {
+                self.release_address(address, record.account).await
             }
             _ => Ok(()),
         }

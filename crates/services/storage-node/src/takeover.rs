@@ -1,8 +1,11 @@
 //! Makes the accounts fit to be served after the last changes of their groups were lost.
 
+use std::collections::BTreeSet;
+
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::numbering::NumberingCommand;
+use mailstore::offload::{BodyName, PackContents, PackState};
 use mailstore::ports::NodeAdmin;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
@@ -118,10 +121,39 @@ impl Node {
             })?;
             Ok(blobs)
         });
-        let blobs = blobs.await?;
+        let mut blobs = blobs.await?;
+        for pack in self
+            .store
+            .read_account(account, |rows| Ok(read::packs(rows)?))
+            .await?
+        {
+            if let PackState::Live(contents) = pack.state
+                && blobs.contains(&contents.summaries)
+                && let Err(error) = self.take_back((group, account), &contents).await
+            {
+                tracing::error!(%account, %error, "offloaded mail lacks its summaries, and cannot be recalled");
+                blobs.retain(|blob| *blob != contents.summaries);
+            }
+        }
         if !blobs.is_empty() {
             tracing::warn!(%account, bodies = blobs.len(), "discarding the newest messages, whose bodies have not arrived from the other site");
         }
         Ok((!blobs.is_empty()).then_some(NumberingCommand::Discard { saved_since, blobs }))
+    }
+
+    /// Puts the bodies of a pack on this node, so that the pack can be retired. Mostly they have not left it yet.
+    async fn take_back(&self, owner: (GroupId, AccountId), pack: &PackContents) -> Result<(), StoreError> {
+        let names = BTreeSet::from_iter(pack.bodies.iter().map(|body| body.name));
+        let bodies = self.store.read_messages(owner.1, u64::MAX, move |rows| {
+            let mut bodies = BTreeSet::new();
+            read::live_blobs(rows, &mut |blob| {
+                bodies.extend(names.contains(&BodyName::of(blob)).then_some(blob))
+            })?;
+            Ok(bodies)
+        });
+        for blob in bodies.await? {
+            self.store.store_offloaded_again(owner, blob).await?;
+        }
+        Ok(())
     }
 }

@@ -4,7 +4,7 @@ use super::workspace::{WorkEvent, Workspace};
 use std::collections::BTreeSet;
 
 use super::messages::Incoming;
-use super::{Abort, expunge, import, mailbox, outgoing, transfer, uidls};
+use super::{Abort, expunge, import, mailbox, offload, outgoing, transfer, uidls};
 use crate::layout::key;
 use crate::layout::row::Counters;
 use crate::read;
@@ -151,6 +151,7 @@ fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<Bl
     for (mailbox, uids) in found {
         expunge::remove_messages(work, mailbox.id, &uids)?;
     }
+    offload::retire_without_summaries(work, blobs)?;
     for queued in read::outgoing_after(work.stored(), None, usize::MAX)? {
         if queued.created >= saved_since && queued.mail.blobs().any(|blob| blobs.contains(&blob)) {
             outgoing::remove(work, &queued);

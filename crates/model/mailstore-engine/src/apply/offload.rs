@@ -6,6 +6,7 @@ use super::Abort;
 use super::workspace::Workspace;
 use crate::layout::{key, offload};
 use crate::read;
+use mailstore::BlobId;
 use mailstore::error::Rejection;
 use mailstore::offload::{
     BodyName, PACK_BODIES_MAX, PackCommand, PackCommit, PackCounters, PackId, PackState,
@@ -153,6 +154,22 @@ pub(super) fn retire_all(work: &mut Workspace<'_>) -> Result<bool, Abort> {
     };
     set_counters(work, purged);
     Ok(true)
+}
+
+/// Retires the live packs whose summaries are among these blobs. Their bodies must be on the nodes.
+pub(super) fn retire_without_summaries(
+    work: &mut Workspace<'_>,
+    missing: &BTreeSet<BlobId>,
+) -> Result<(), Abort> {
+    for pack in read::packs(work.stored())? {
+        if matches!(&pack.state, PackState::Live(contents) if missing.contains(&contents.summaries)) {
+            set_state(work, pack.id, &PackState::Retired);
+            let counters = read::pack_counters(work.stored())?;
+            let version = next_version(work, counters);
+            set_counters(work, PackCounters { version, ..counters });
+        }
+    }
+    Ok(())
 }
 
 /// Follows the log time, so that an account that is restored under its former ID repeats no version.

@@ -8,7 +8,7 @@ use super::client::JmapClient;
 use crate::random::Random;
 
 const TYPES: [&str; 3] = ["Mailbox", "Thread", "Email"];
-const KEYWORDS: [&str; 4] = ["$seen", "$flagged", "$answered", "$work"];
+const KEYWORDS: [&str; 4] = ["$seen", "$flagged", "$answered", "$todo"];
 /// Errors after which a client may try again.
 const PASSING: [&str; 3] = ["serverUnavailable", "serverPartialFail", "stateMismatch"];
 

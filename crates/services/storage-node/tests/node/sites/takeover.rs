@@ -415,6 +415,47 @@ async fn a_jmap_client_is_told_that_its_state_was_lost_and_an_earlier_one_goes_o
     }
 }
 
+/// With this seed, a pack arrives without its summaries.
+#[test]
+fn offloading_meets_the_disaster() {
+    assert_eq!(run_disaster(60, None).err(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_address_of_an_account_that_was_lost_is_free() {
+    let mut fixture = ClusterFixture::with_two_sites().await;
+    let (router, topology) = (fixture.world.router(), fixture.topology());
+    let standby = topology.groups[&GroupId(1)]
+        .standbys
+        .values()
+        .next()
+        .expect("a standby");
+    for primary in (1..=3).map(name) {
+        fixture.world.network.cut(&primary, &topology.nodes[standby].name);
+    }
+    let mut lost = None;
+    for user in (0..40).map(|number| format!("new-{number}@example.org")) {
+        let account = fixture
+            .world
+            .add_account(&user, PASSWORD)
+            .await
+            .expect("an account");
+        if fixture.group_of(account) == GroupId(1) && router.group_at(address(&user).slot()) != GroupId(1) {
+            lost = Some(user);
+        }
+    }
+    sleep(2 * SECOND).await;
+    fixture.lose_primary_site().await;
+    assert_eq!(fixture.order_takeover().await, Ok(()));
+    fixture.execute_takeover(|| u64::MAX).await;
+    fixture.at_rest().await;
+    fixture
+        .world
+        .add_account(&lost.expect("one in another group"), PASSWORD)
+        .await
+        .expect("added again");
+}
+
 /// `TAKEOVER_SEEDS=FIRST..END` runs a campaign.
 #[test]
 fn a_takeover_keeps_everything_before_the_recovery_point_and_reuses_no_number() {
