@@ -1,6 +1,7 @@
 //! `Email/query` and `Email/queryChanges` (RFC 8621 §4.4, §4.5).
 
 use mailstore::MailboxId;
+use mailstore::emails::State;
 use mailstore::emails::query::{
     Comparator, EmailPage, EmailQuery, Filter, KeywordScope, KeywordTest, SortProperty, Window,
 };
@@ -85,18 +86,18 @@ pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, mut arguments
     kept(call, response)
 }
 
-/// Returns all Emails, or one of each thread, if one /get may have so many.
+/// Returns all Emails, or one of each thread, if one /get may have so many; and the Email state of that list.
 pub(in crate::methods) async fn all(
     call: &mut Call<'_>,
     collapses_threads: bool,
-) -> Result<Vec<EmailId>, MethodError> {
+) -> Result<(Vec<EmailId>, State), MethodError> {
     let window = Window {
         limit: Some(OBJECTS_MAX as u64 + 1),
         ..Window::default()
     };
     let query = parse_query(call, (&Value::Null, &[]), collapses_threads)?;
-    let found = run(call, &query, window).await?.ids;
-    check_count(found.len()).map(|()| found)
+    let found = run(call, &query, window).await?;
+    check_count(found.ids.len()).map(|()| (found.ids, found.state))
 }
 
 async fn run(call: &mut Call<'_>, query: &EmailQuery, window: Window) -> Result<EmailPage, MethodError> {

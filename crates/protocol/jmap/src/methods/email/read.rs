@@ -27,13 +27,12 @@ const BATCH_SPANS: usize = 256;
 
 pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let wanted = Wanted::take(&mut arguments, true)?;
-    let given = match Get::parse(call, arguments)?.ids {
-        Some(given) => given,
-        None => super::all(call, false)
-            .await?
-            .into_iter()
-            .map(ids::email)
-            .collect(),
+    let (given, mut state) = match Get::parse(call, arguments)?.ids {
+        Some(given) => (given, None),
+        None => {
+            let (all, state) = super::all(call, false).await?;
+            (all.into_iter().map(ids::email).collect(), Some(state))
+        }
     };
     let valid = Vec::from_iter(given.iter().filter_map(|id| ids::parse_email(id)));
     let batch_size = if wanted.needs_summary() {
@@ -41,7 +40,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
     } else {
         valid.len().max(1)
     };
-    let (mut list, mut found, mut state) = (Vec::new(), HashSet::new(), None);
+    let (mut list, mut found) = (Vec::new(), HashSet::new());
     for batch in valid
         .chunks(batch_size)
         .chain(valid.is_empty().then_some(&[][..]))
@@ -53,7 +52,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
             ..Selection::default()
         };
         let snapshot = call.user.snapshot(selection).await?;
-        // With the oldest state, the client learns of whatever has changed between the batches.
+        // With the oldest state, the client learns of whatever has changed since, between the reads.
         state.get_or_insert(snapshot.states.email);
         for email in &snapshot.emails {
             let mut message = describe(email, wanted.needs_summary())?;

@@ -120,3 +120,31 @@ async fn a_change_names_its_old_state_only_if_it_is_the_only_one() {
     }
     assert!(site.user.ok("Email/set", json!({ "destroy": [id] })).await["oldState"].is_string());
 }
+
+#[tokio::test(start_paused = true)]
+async fn mail_that_arrives_during_a_listing_is_in_the_list_or_in_the_next_changes() {
+    let mut site = Site::new(1).await;
+    site.user.mailbox("INBOX").await;
+    site.world.network.slow_down("node-1", Duration::from_millis(5));
+    for (name, delay) in (0..25).flat_map(|delay| [("Email", delay), ("Thread", delay)]) {
+        let (mut user, get) = (super::User(site.user.0.clone()), format!("{name}/get"));
+        let listing = async {
+            tokio::time::sleep(Duration::from_millis(delay * 2)).await;
+            user.ok(&get, json!({ "properties": ["id"] })).await
+        };
+        let (listed, _) = tokio::join!(listing, site.append("INBOX", "", "Subject: new\r\n\r\n"));
+        let changes = user
+            .ok(
+                &format!("{name}/changes"),
+                json!({ "sinceState": listed["state"] }),
+            )
+            .await;
+        let count = |list: &serde_json::Value| list.as_array().expect("a list").len();
+        let all = user.ok(&get, json!({ "properties": ["id"] })).await;
+        assert_eq!(
+            count(&listed["list"]) + count(&changes["created"]),
+            count(&all["list"]),
+            "{name} {delay}"
+        );
+    }
+}
