@@ -13,7 +13,7 @@ section! {
         https: Vec<SocketAddr> = "";
         /// Listen addresses for plain HTTP, which only `jmap.trusted_proxies` and this machine may use.
         http: Vec<SocketAddr> = "";
-        /// URL under which clients reach these listeners, such as "https://mail.example.org". If empty, a client is given the
+        /// URL under which clients reach these listeners, such as `https://mail.example.org`. If empty, a client is given the
         /// host that it has asked for.
         url: Option<String> = "";
         /// Networks of the reverse proxies that end TLS, and whose X-Forwarded-For names the client.
