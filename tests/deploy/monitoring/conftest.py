@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from .demo import Demo
-from .prometheus import Prometheus, hurried
+from .prometheus import Prometheus, hurried, without
 
 LOAD = Path(__file__).with_name("load.py")
 LISTENERS = ("imaps", "lmtp", "pop3s", "managesieve")
@@ -23,6 +23,8 @@ PROVOKED = frozenset(
     {"AuthGuessing", "NoLeader", "NoProxy", "NoStorage", "ProcessesMissing", "QuorumAtRisk", "TargetAbsent"}
 )
 HURRY_SECONDS = 2
+# Alerts that other work on the machine can trigger at any time. The shared cluster goes without them.
+ABOUT_THE_MACHINE = frozenset({"CommandLatencyBurn", "DiskFillsIn4h", "ElectionStorm", "FsyncSlow", "UsersWaiting"})
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -101,7 +103,7 @@ def watched_cluster(demo: Demo, rules: str, load_seconds: int, *others: str) -> 
 @pytest.fixture(scope="package")
 def watched(repository: Path, facteur: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Watched]:
     """The cluster shared by all short tests. A test that kills a process must restart it."""
-    rules = (repository / "deploy/prometheus/facteur.rules.yaml").read_text()
+    rules = without((repository / "deploy/prometheus/facteur.rules.yaml").read_text(), ABOUT_THE_MACHINE)
     place = tmp_path_factory.mktemp("monitoring")
     # The load's unknown user is looked up in this source.
     (place / "passwd").touch()

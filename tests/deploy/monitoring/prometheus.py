@@ -32,6 +32,14 @@ def hurried(rules: str, alerts: frozenset[str], seconds: int) -> str:
     return yaml.safe_dump(content, sort_keys=False)
 
 
+def without(rules: str, alerts: frozenset[str]) -> str:
+    """Returns the rules without these alerts."""
+    content = yaml.safe_load(rules)
+    for group in content["groups"]:
+        group["rules"] = [rule for rule in group["rules"] if rule.get("alert") not in alerts]
+    return yaml.safe_dump(content, sort_keys=False)
+
+
 @dataclass
 class Prometheus:
     """A server that scrapes the given processes every second."""

@@ -106,7 +106,8 @@ def test_problem_panels_are_empty_when_healthy(repository: Path, watched: Watche
     for query in queries:
         # The first commands after a start are slow.
         quiet = partial(is_silent, watched, query)
-        wait_until(quiet, 150, f"{query} shows nothing, since {NOTHING_TO_SHOW[str(query)]}")
+        shown = watched.prometheus.query(query.expression)
+        wait_until(quiet, 150, f"{query} shows nothing, since {NOTHING_TO_SHOW[str(query)]}; at first: {shown}")
 
 
 def is_silent(watched: Watched, query: dashboards.Query) -> bool:
