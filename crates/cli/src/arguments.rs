@@ -11,7 +11,7 @@ use mailstore::name::MailboxName;
 pub use moving::{AccessArguments, AccountsArguments, ExportArguments, ImportArguments};
 use settings::{Override, Role};
 
-/// A distributed mail server: IMAP, POP3, LMTP and Sieve on Raft-replicated storage
+/// A distributed mail server: IMAP, JMAP, POP3, LMTP and Sieve on Raft-replicated storage
 #[derive(Debug, Parser)]
 #[command(name = "facteur", version, about, max_term_width = 100)]
 pub struct Arguments {

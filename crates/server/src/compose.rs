@@ -15,7 +15,7 @@ mod fencing;
 mod frontends;
 mod gauges;
 mod health;
-mod joining;
+pub(crate) mod joining;
 pub mod last_node;
 pub(crate) mod listeners;
 mod maintenance;

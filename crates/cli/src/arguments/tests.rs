@@ -1,5 +1,7 @@
 //! Tests of the command line and of the commands quoted in the docs.
 
+mod reference;
+
 use std::path::Path;
 
 use clap::CommandFactory;

@@ -31,7 +31,9 @@ pub fn run(arguments: &SettingsArguments, command: &EncryptionCommand) -> Result
 fn status(settings: &Settings) -> Result<(), Failure> {
     let (data, newest) = encrypted(settings)?;
     let files = inventory::files(&data).or_exit(Exit::Io, data.display())?;
-    output::print(&table(&files, newest))
+    let is_pending = data.join(REQUEST_FILE).try_exists();
+    let is_pending = is_pending.or_exit(Exit::Io, data.display())?;
+    output::print(&table(&files, newest, is_pending))
 }
 
 fn rotate(settings: &Settings) -> Result<(), Failure> {
@@ -77,7 +79,7 @@ impl Amounts {
     }
 }
 
-fn table(files: &[StoredFile], newest: DataKeyNumber) -> String {
+fn table(files: &[StoredFile], newest: DataKeyNumber, is_rotation_pending: bool) -> String {
     let mut parts: BTreeMap<&str, Amounts> = BTreeMap::new();
     for file in files {
         parts.entry(file.part()).or_default().add(file, newest);
@@ -92,6 +94,9 @@ fn table(files: &[StoredFile], newest: DataKeyNumber) -> String {
         let [newest, older, plain] = [amounts.newest, amounts.older, amounts.plain].map(in_mebibytes);
         // Writing to a string cannot fail.
         let _ = writeln!(text, "{part:<10} {newest:>16} {older:>16} {plain:>16}");
+    }
+    if is_rotation_pending {
+        text.push_str("\na rotation has been requested, but the server has not begun it\n");
     }
     text
 }
@@ -128,6 +133,7 @@ blobs                 0 MiB            3 MiB            1 MiB
 placement             0 MiB            0 MiB            0 MiB
 total                 5 MiB            3 MiB            1 MiB
 ";
-        assert_eq!(table(&files, DataKeyNumber(2)), expected);
+        assert_eq!(table(&files, DataKeyNumber(2), false), expected);
+        assert!(table(&files, DataKeyNumber(2), true).ends_with("the server has not begun it\n"));
     }
 }

@@ -147,7 +147,7 @@ fn announcement(context: &ProcessContext, disk: DiskId) -> Result<Announcement, 
 }
 
 /// Returns the node's advertised address, which is empty for a standalone process.
-fn advertised_address(settings: &Settings) -> Result<String, Failure> {
+pub(crate) fn advertised_address(settings: &Settings) -> Result<String, Failure> {
     let cluster = &settings.cluster;
     let listed = cluster.nodes.iter().find(|node| node.id == cluster.node_id);
     let named = cluster
@@ -172,6 +172,18 @@ mod tests {
     use testkit::settings_of;
 
     use super::*;
+
+    #[test]
+    fn settings_check_finds_a_missing_advertised_address() {
+        let settings = settings_of(&[("cluster.seeds", "seed:7700"), ("listen.rpc", "0.0.0.0:7700")]);
+        let failure = crate::options::check(&settings).expect_err("no address");
+        assert!(
+            failure
+                .lines()
+                .iter()
+                .any(|line| line.contains("`cluster.advertise`"))
+        );
+    }
 
     #[test]
     fn advertised_address_falls_back_to_the_listener() {
