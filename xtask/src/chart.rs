@@ -1,5 +1,5 @@
-//! Generates the derived parts of the Helm chart: the values table in its README, the server's settings in its schema,
-//! and copies of the dashboards and alerts, which a chart must bundle.
+//! Generates the derived parts of the Helm chart: its version, the values table in its README, the server's settings
+//! in its schema, and copies of the dashboards and alerts, which a chart must bundle.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::generated::Generated;
 
+const MANIFEST: &str = "helm/facteur/Chart.yaml";
 const README: &str = "helm/facteur/README.md";
 const VALUES: &str = "helm/facteur/values.yaml";
 const SCHEMA: &str = "helm/facteur/values.schema.json";
@@ -29,6 +30,10 @@ pub fn files(root: &Path) -> Result<Vec<Generated>> {
     let read =
         |path: &str| std::fs::read_to_string(root.join(path)).with_context(|| format!("reading {path}"));
     let mut files = vec![
+        Generated::new(
+            MANIFEST,
+            with_version(&read(MANIFEST)?, env!("CARGO_PKG_VERSION")),
+        ),
         Generated::new(README, with_end(&read(README)?, TABLE, &table(&read(VALUES)?)?)?),
         Generated::new(SCHEMA, with_end(&read(SCHEMA)?, DEFINITIONS, &options())?),
     ];
@@ -36,6 +41,16 @@ pub fn files(root: &Path) -> Result<Vec<Generated>> {
         files.extend(copies(root, from, to, ending)?);
     }
     Ok(files)
+}
+
+/// Gives the chart, and the image that it installs by default, this version.
+fn with_version(manifest: &str, version: &str) -> String {
+    let line = |line: &str| match line.split_once(':') {
+        Some(("version", _)) => format!("version: {version}\n"),
+        Some(("appVersion", _)) => format!("appVersion: \"{version}\"\n"),
+        _ => format!("{line}\n"),
+    };
+    manifest.lines().map(line).collect()
 }
 
 /// Replaces everything after a marker line.
@@ -269,6 +284,14 @@ mod tests {
     fn value_without_comment_is_rejected() {
         let error = rows_of("# One.\na: 1\nb: 2\n").expect_err("refused");
         assert!(error.to_string().contains("`b` has no comment"), "{error}");
+    }
+
+    #[test]
+    fn chart_and_image_get_the_version() {
+        assert_eq!(
+            with_version("apiVersion: v2\nversion: 1.0.0\nappVersion: \"0.9.0\"\n", "1.2.3"),
+            "apiVersion: v2\nversion: 1.2.3\nappVersion: \"1.2.3\"\n"
+        );
     }
 
     #[test]

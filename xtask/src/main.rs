@@ -81,6 +81,9 @@ const USAGE: &str = "usage: cargo xtask <task>
                     under load
   package WHAT [options..]
                     build a package from an optimised binary: deb, image
+  release [options..]
+                    build the tarball, package, image and chart of this commit, with checksums and licences:
+                    --binary FILE, --out DIR, --allow-dirty
   tidy              check only the project-specific rules; takes a second
   proto --bless     accept the current proto/ files as the new compatibility baseline
 ";
@@ -119,6 +122,7 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         [tool @ ("chaos" | "outage" | "figures"), options @ ..] => release_build::tool(&root, tool, options),
         ["upgrade", "--from", revision] => upgrade::from(&root, revision),
         ["package", what, options @ ..] => package::package(&root, what, options),
+        ["release", options @ ..] => package::release(&root, options),
         ["simulate", options @ ..] => release_build::simulate(&root, options),
         ["tidy"] => tidy::check(&root),
         ["proto"] => proto::check(&root),

@@ -1,13 +1,15 @@
-//! `cargo xtask package`: builds the installable packages.
+//! `cargo xtask package` and `cargo xtask release`: build the installable packages.
 //!
 //! `deb` builds a Debian package from `deploy/debian`, `image` an OCI image from `deploy/image`. Both contain the
-//! binary and a software bill of materials ([`sbom`]). Neither needs network access.
+//! binary and a software bill of materials ([`sbom`]). A [`release`] has both, a tarball and the chart. None needs
+//! network access.
 
 mod deb;
 mod image;
 mod libraries;
 mod notices;
 mod program;
+mod release;
 mod sbom;
 mod staging;
 
@@ -27,6 +29,8 @@ struct Options {
     out: Option<PathBuf>,
     /// The image name.
     name: Option<String>,
+    /// Whether a release may differ from the commit that it names.
+    allows_dirty: bool,
 }
 
 /// Builds one kind of package.
@@ -37,27 +41,44 @@ pub fn package(root: &Path, what: &str, options: &[&str]) -> Result<()> {
         _ => bail!("unknown package kind `{what}`: expected `deb` or `image`"),
     };
     let options = Options::parse(what, options)?;
-    let out = match &options.out {
-        Some(directory) => std::path::absolute(directory)?,
-        None => run::target(root).join("package"),
-    };
-    std::fs::create_dir_all(&out).with_context(|| format!("creating {}", out.display()))?;
+    let out = options.output_directory(root)?;
     let program = program::Program::find(root, options.binary.as_deref())?;
     make(root, &program, &out, options.name.as_deref())
 }
 
+/// Builds all files of a release.
+pub fn release(root: &Path, options: &[&str]) -> Result<()> {
+    let options = Options::parse("release", options)?;
+    let out = options.output_directory(root)?;
+    // The build takes an hour, so everything else is checked first.
+    release::check_sources(root, options.allows_dirty)?;
+    let program = program::Program::find(root, options.binary.as_deref())?;
+    release::check_binary(root, &program, options.allows_dirty)?;
+    release::make(root, &program, &out)
+}
+
 impl Options {
+    /// Creates the output directory, and returns its absolute path.
+    fn output_directory(&self, root: &Path) -> Result<PathBuf> {
+        let out = match &self.out {
+            Some(directory) => std::path::absolute(directory)?,
+            None => run::target(root).join("package"),
+        };
+        std::fs::create_dir_all(&out).with_context(|| format!("creating {}", out.display()))?;
+        Ok(out)
+    }
+
     fn parse(what: &str, words: &[&str]) -> Result<Self> {
         let mut options = Self::default();
         let mut words = words.iter();
         while let Some(option) = words.next() {
-            let value = words
-                .next()
-                .with_context(|| format!("`{option}` needs a value"))?;
+            let mut value = || words.next().with_context(|| format!("`{option}` needs a value"));
             match (*option, what) {
-                ("--binary", _) => options.binary = Some(value.into()),
-                ("--out", _) => options.out = Some(value.into()),
-                ("--name", "image") => options.name = Some((*value).to_owned()),
+                ("--binary", _) => options.binary = Some(value()?.into()),
+                ("--out", _) => options.out = Some(value()?.into()),
+                ("--name", "image") => options.name = Some((*value()?).to_owned()),
+                ("--allow-dirty", "release") => options.allows_dirty = true,
+                (_, "release") => bail!("`release` has no option `{option}`"),
                 _ => bail!("`package {what}` has no option `{option}`"),
             }
         }
@@ -76,6 +97,7 @@ mod tests {
             binary: Some("a".into()),
             out: Some("c".into()),
             name: Some("b".to_owned()),
+            allows_dirty: false,
         };
         assert_eq!(read, expected);
         assert_eq!(Options::parse("deb", &[]).expect("valid"), Options::default());
@@ -88,6 +110,7 @@ mod tests {
             assert_eq!(error, expected);
         };
         check("deb", &["--binary"], "`--binary` needs a value");
+        check("release", &["--push"], "`release` has no option `--push`");
         check("deb", &["--name", "a"], "`package deb` has no option `--name`");
         check(
             "image",

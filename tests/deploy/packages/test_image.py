@@ -54,7 +54,7 @@ def test_sbom_lists_every_crate(podman: Podman, repository: Path, files: Path) -
     tree = ["cargo", "tree", "--package=facteur", "--edges=normal,build", "--prefix=none", "--format={p}"]
     crates = {tuple(line.split()[:2]) for line in podman.run(*tree, directory=repository).stdout.splitlines()}
     listed = {(component["name"], f"v{component['version']}") for component in components}
-    assert crates - listed == {("facteur", "v0.1.0")}
+    assert [name for name, _ in crates - listed] == ["facteur"]
     assert [component["name"] for component in components if not component["licenses"]] == []
 
 

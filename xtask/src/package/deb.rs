@@ -23,6 +23,17 @@ const PROGRAM: (&str, &str) = ("/usr/local/bin/facteur", "/usr/bin/facteur");
 /// Example configurations for programs used with the server.
 const EXAMPLES: &[&str] = &["certbot", "exim", "fail2ban", "postfix", "roundcube", "webhook"];
 
+/// Examples for monitoring, whose directories also have tests and sources.
+const EXAMPLE_FILES: &[&str] = &[
+    "grafana/delivery.json",
+    "grafana/fleet.json",
+    "grafana/proxies.json",
+    "grafana/storage.json",
+    "otel-collector.yaml",
+    "prometheus/facteur.rules.yaml",
+    "prometheus/prometheus.yaml",
+];
+
 /// Builds the package and its debug symbols package.
 pub fn make(root: &Path, program: &Program, out: &Path, _name: Option<&str>) -> Result<()> {
     let staging = Staging::new(out.join("deb"))?;
@@ -69,6 +80,13 @@ fn stage_files(root: &Path, program: &Program, source: &Staging) -> Result<()> {
     source.copy_directory(&root.join("docs"), "docs")?;
     for program in EXAMPLES {
         source.copy_directory(&root.join("deploy").join(program), &format!("examples/{program}"))?;
+    }
+    for file in EXAMPLE_FILES {
+        source.copy(
+            &root.join("deploy").join(file),
+            &format!("examples/{file}"),
+            0o644,
+        )?;
     }
     let inventory = sbom::make(root, program, &BTreeSet::new())?;
     source.text("components.cdx.json", &inventory.list)?;

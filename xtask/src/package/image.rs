@@ -13,7 +13,7 @@ use super::{notices, sbom};
 use crate::run::{self, say};
 
 /// The default image name.
-const NAME: &str = "localhost/facteur";
+pub const NAME: &str = "localhost/facteur";
 
 /// The path of the SBOM in the image.
 const COMPONENTS: &str = "usr/share/doc/facteur/components.cdx.json";

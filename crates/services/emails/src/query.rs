@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::log;
 use crate::service::{EmailService, HeldView};
-use evaluation::{ContentKeys, Findings};
+use evaluation::{ContentKeys, Findings, Listing};
 
 /// An Email and one of its copies.
 type LocatedEmail = (EmailId, (MailboxId, mailstore::Uid));
@@ -44,19 +44,22 @@ impl EmailService {
         window: Window,
         search: TextSearch<'_>,
     ) -> Result<EmailPage, StoreError> {
-        let (view, ids) = self.list(account, query, search).await?;
-        let anchor = window
-            .anchor
-            .map(|anchor| ids.iter().position(|id| *id == anchor));
-        let start =
-            (anchor != Some(None)).then(|| window_start(window.position, anchor.flatten(), ids.len()));
         let limit = window
             .limit
             .and_then(|limit| usize::try_from(limit).ok())
             .unwrap_or(usize::MAX);
+        let wanted = match (window.anchor, usize::try_from(window.position)) {
+            (None, Ok(start)) => start.saturating_add(limit),
+            _ => usize::MAX,
+        };
+        let (view, Listing { ids, total }) = self.list(account, query, wanted, search).await?;
+        let anchor = window
+            .anchor
+            .map(|anchor| ids.iter().position(|id| *id == anchor));
+        let start = (anchor != Some(None)).then(|| window_start(window.position, anchor.flatten(), total));
         Ok(EmailPage {
             state: view.header.states.email,
-            total: ids.len() as u64,
+            total: total as u64,
             position: start.map(|start| start as u64),
             ids: ids
                 .into_iter()
@@ -77,7 +80,7 @@ impl EmailService {
         since: State,
         search: TextSearch<'_>,
     ) -> Result<Option<QueryChanges>, StoreError> {
-        let (view, ids) = self.list(account, query, search).await?;
+        let (view, Listing { ids, total }) = self.list(account, query, usize::MAX, search).await?;
         let (state, version) = (view.header.states.email, view.header.version);
         let changes = self.store.read_messages(account, u64::MAX, move |rows| {
             // Whether each Email is new.
@@ -117,19 +120,20 @@ impl EmailService {
             .collect();
         Ok(Some(QueryChanges {
             state,
-            total: ids.len() as u64,
+            total: total as u64,
             removed: removed.into_iter().collect(),
             added: (0..).zip(ids).filter(|(_, id)| emails.contains_key(id)).collect(),
         }))
     }
 
-    /// Returns the whole result of a query, and the view that it holds for.
+    /// Returns the first `wanted` Emails of a query's result, and the view that it holds for.
     async fn list(
         &self,
         account: AccountId,
         query: &EmailQuery,
+        wanted: usize,
         search: TextSearch<'_>,
-    ) -> Result<(HeldView, Vec<EmailId>), StoreError> {
+    ) -> Result<(HeldView, Listing), StoreError> {
         let (mut findings, until) = (Findings::of(query), Instant::now() + SEARCH_TIME_MAX);
         let mut view = self.current(account).await?;
         // What the content says about an Email never changes, so the account's other calls need not wait for it.
@@ -171,8 +175,10 @@ impl EmailService {
             findings.mark_read(unread.iter().filter(|email| !is_moved(email)).map(|(id, _)| *id));
         }
         let query = query.clone();
-        self.compute(view, move |view| evaluation::list(view, &query, &findings))
-            .await
+        self.compute(view, move |view| {
+            evaluation::list(view, &query, &findings, wanted)
+        })
+        .await
     }
 
     /// Runs the searches of a query on some Emails, and reads the keys by which it sorts them.

@@ -3,9 +3,10 @@
 mod refresh;
 mod update;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use foldhash::{HashMap, HashSet};
 use mailstore::emails::index::{IndexHeader, IndexedMailbox, Stamp};
 use mailstore::emails::{
     CountedMailbox, Counts, Email, EmailCopy, SEEN, Selection, Snapshot, keywords_of, system_flag,

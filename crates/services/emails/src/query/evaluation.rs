@@ -175,16 +175,53 @@ impl<'a> Tests<'a> {
 }
 
 /// A matching Email, with what it is sorted by.
+#[derive(Clone, Copy)]
 struct Row<'a> {
     id: EmailId,
     received: i64,
-    entry: &'a Entry,
+    size: u32,
+    thread: Option<ThreadId>,
     keys: Option<&'a ContentKeys>,
     /// The results of the keyword tests, by the index of their comparator.
     tests: u64,
 }
 
-pub(super) fn list(view: &View, query: &EmailQuery, findings: &Findings) -> Vec<EmailId> {
+/// The beginning of a query's result.
+pub(super) struct Listing {
+    pub(super) ids: Vec<EmailId>,
+    /// The length of the whole result.
+    pub(super) total: usize,
+}
+
+/// Returns the first `wanted` Emails of the result. Only those are sorted.
+pub(super) fn list(view: &View, query: &EmailQuery, findings: &Findings, wanted: usize) -> Listing {
+    let order = |one: &Row<'_>, other: &Row<'_>| {
+        let comparators = query.sort.iter().zip(0..u64::BITS);
+        let mut orders = comparators.map(|(comparator, bit)| compare(comparator, bit, one, other));
+        let tie = || (Reverse(one.received), one.id).cmp(&(Reverse(other.received), other.id));
+        orders.find(|order| order.is_ne()).unwrap_or_else(tie)
+    };
+    let mut rows = matching_rows(view, query, findings);
+    if query.collapses_threads {
+        let mut firsts = foldhash::HashMap::default();
+        firsts.reserve(rows.len().min(view.threads.len()));
+        for row in &rows {
+            let first = firsts.entry(row.thread).or_insert(row);
+            *first = std::cmp::min_by(*first, row, |one, other| order(one, other));
+        }
+        rows = firsts.into_values().copied().collect();
+    }
+    let total = rows.len();
+    if wanted < total {
+        rows.select_nth_unstable_by(wanted, order);
+        rows.truncate(wanted);
+    }
+    rows.sort_unstable_by(order);
+    let ids = rows.into_iter().map(|row| row.id).collect();
+    Listing { ids, total }
+}
+
+fn matching_rows<'a>(view: &'a View, query: &'a EmailQuery, findings: &'a Findings) -> Vec<Row<'a>> {
     let (mut tests, mut rows) = (Tests::new(view, Some(findings)), Vec::new());
     for (id, entry) in candidates(view, &query.filter) {
         if tests.holds(&query.filter, id, entry) == Some(true) {
@@ -200,26 +237,14 @@ pub(super) fn list(view: &View, query: &EmailQuery, findings: &Findings) -> Vec<
             rows.push(Row {
                 id,
                 received: entry.received,
-                entry,
+                size: entry.size,
+                thread: entry.thread(),
                 keys: findings.keys.as_ref().and_then(|keys| keys.get(&id)),
                 tests: passed.sum(),
             });
         }
     }
-    rows.sort_unstable_by(|one, other| {
-        let mut orders = query
-            .sort
-            .iter()
-            .zip(0..u64::BITS)
-            .map(|(comparator, bit)| compare(comparator, bit, one, other));
-        let tie = || (Reverse(one.received), one.id).cmp(&(Reverse(other.received), other.id));
-        orders.find(|order| order.is_ne()).unwrap_or_else(tie)
-    });
-    if query.collapses_threads {
-        let mut threads = HashSet::with_capacity(rows.len());
-        rows.retain(|row| threads.insert(row.entry.thread()));
-    }
-    rows.into_iter().map(|row| row.id).collect()
+    rows
 }
 
 fn compare(comparator: &Comparator, bit: u32, one: &Row<'_>, other: &Row<'_>) -> Ordering {
@@ -227,7 +252,7 @@ fn compare(comparator: &Comparator, bit: u32, one: &Row<'_>, other: &Row<'_>) ->
     let sent = |row: &Row<'_>| row.keys.and_then(|keys| keys.sent).unwrap_or(row.received);
     let order = match comparator.property {
         SortProperty::Received => one.received.cmp(&other.received),
-        SortProperty::Size => one.entry.size.cmp(&other.entry.size),
+        SortProperty::Size => one.size.cmp(&other.size),
         SortProperty::Sent => sent(one).cmp(&sent(other)),
         SortProperty::From => by_text(|keys| &keys.from),
         SortProperty::To => by_text(|keys| &keys.to),
