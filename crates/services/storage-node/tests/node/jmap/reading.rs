@@ -202,6 +202,17 @@ async fn queries_match_a_naive_model() {
         let expected = Vec::from_iter(expected.map(|email| email.id.clone()));
         let mut query = json!({ "filter": filter, "sort": [{ "property": "size", "isAscending": false }], "collapseThreads": collapses });
         assert_eq!(site.user.query(query.clone()).await, expected, "{query}");
+        for start in 0..=expected.len() {
+            let mut page = query.clone();
+            (page["position"], page["limit"], page["calculateTotal"]) = (json!(start), json!(2), json!(true));
+            let found = site.user.ok("Email/query", page).await;
+            let ids = Vec::from_iter(expected.iter().skip(start).take(2));
+            assert_eq!(
+                (&found["ids"], &found["total"]),
+                (&json!(ids), &json!(expected.len())),
+                "{query}"
+            );
+        }
         (query["anchor"], query["anchorOffset"], query["limit"]) = (json!(expected[0]), json!(1), json!(2));
         assert_eq!(
             site.user.query(query).await,
