@@ -106,7 +106,7 @@ impl User {
         self.0.call(name, arguments).await.expect("a response")
     }
 
-    async fn ok(&mut self, name: &str, arguments: Value) -> Value {
+    pub(crate) async fn ok(&mut self, name: &str, arguments: Value) -> Value {
         let response = self.call(name, arguments).await;
         let failed = ["type", "notCreated", "notUpdated", "notDestroyed"].map(|name| &response[name]);
         assert!(
@@ -116,7 +116,7 @@ impl User {
         response
     }
 
-    async fn mailbox(&mut self, name: &str) -> String {
+    pub(crate) async fn mailbox(&mut self, name: &str) -> String {
         let all = self.ok("Mailbox/get", json!({})).await;
         let found = all["list"]
             .as_array()
@@ -154,7 +154,7 @@ impl User {
         .await
     }
 
-    async fn import(&mut self, message: &str) -> String {
+    pub(crate) async fn import(&mut self, message: &str) -> String {
         let (blob, drafts) = (self.upload(message).await, self.mailbox("Drafts").await);
         let import = json!({ "emails": { "e": { "blobId": blob, "mailboxIds": { drafts: true }, "keywords": { "$draft": true } } } });
         text(&self.ok("Email/import", import).await["created"]["e"]["id"])

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use mailstore::command::{MailboxCommand, MessageCommand};
 use mailstore::mailbox::SpecialUse;
 use parking_lot::Mutex;
+use serde_json::json;
 use simulation::{Session, World, WorldOptions};
 use storage_node::{SpamClass, SpamFilter};
 
@@ -67,4 +68,30 @@ async fn moves_into_and_out_of_junk_train_the_filter() {
         *filter.0.lock(),
         [(SpamClass::Spam, new.clone()), (SpamClass::Ham, new)]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn moves_by_jmap_train_the_filter() {
+    let filter = Arc::new(FakeSpamFilter::default());
+    let mut world = World::new(&WorldOptions::single(1));
+    world.machine_mut("node-1").spam_filter = Some(Arc::clone(&filter) as Arc<dyn SpamFilter>);
+    world.boot_all().await.expect("the node boots");
+    world.add_account(DEMO, PASSWORD).await.expect("an account");
+    let (mut user, message) = (crate::jmap::User::start(&world), "Subject: offer\r\n\r\ntext\r\n");
+    let junk = json!({ "create": { "m": { "name": "Junk", "role": "junk" } } });
+    user.ok("Mailbox/set", junk).await;
+    let id = user.import(message).await;
+    let sorting = async {
+        for (mailbox, samples) in [("Junk", 1), ("INBOX", 2)] {
+            let patch = json!({ "mailboxIds": { user.mailbox(mailbox).await: true } });
+            user.ok("Email/set", json!({ "update": { &id: patch } })).await;
+            until("a sample", async || {
+                (filter.0.lock().len() == samples).then_some(())
+            })
+            .await;
+        }
+    };
+    world.with_maintenance(Box::pin(sorting)).await;
+    let expected = [SpamClass::Spam, SpamClass::Ham].map(|class| (class, Bytes::from(message)));
+    assert_eq!(*filter.0.lock(), expected);
 }

@@ -27,6 +27,7 @@ struct State {
     response: Option<(StatusCode, Option<Duration>)>,
     attempts: usize,
     accepted: Vec<String>,
+    kinds: Vec<String>,
 }
 
 #[derive(Default)]
@@ -64,6 +65,9 @@ impl Receiver for FakeReceiver {
             });
         }
         state.accepted.push(line);
+        if let Notice::Event(_, event, _) = notice {
+            state.kinds.push(format!("{:?}", event.kind));
+        }
         Ok(())
     }
 }
@@ -330,4 +334,25 @@ async fn purge_does_not_wait_for_the_receiver() {
         assert_eq!(health(&world).waiting, 0);
     });
     run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_by_jmap_are_reported() {
+    let (world, receiver) = start(false, None).await;
+    let mut user = crate::jmap::User::start(&world);
+    let run = async {
+        let id = user.import("Subject: one\r\n\r\ntext\r\n").await;
+        for change in [
+            serde_json::json!({ "update": { &id: { "keywords/$flagged": true } } }),
+            serde_json::json!({ "destroy": [&id] }),
+        ] {
+            user.ok("Email/set", change).await;
+        }
+        tokio::time::sleep(MINUTE).await;
+    };
+    world.with_maintenance(Box::pin(run)).await;
+    assert_eq!(
+        receiver.0.lock().kinds,
+        ["MessageAppend", "FlagsSet", "MessageTrash", "MessageExpunge"]
+    );
 }

@@ -298,3 +298,20 @@ async fn the_work_of_imapsieve_is_neither_undone_nor_repeated() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_abandoned_upload_expires_and_leaves_the_disk() {
+    let mut site = Site::new(1).await;
+    let kept = site.user.import(MESSAGE).await;
+    let blob = site.user.upload("some text\r\n".repeat(20_000)).await;
+    let node = site.world.first_running().node.clone();
+    for (hours, status, removed) in [(23, 200, 0), (2, 404, 1)] {
+        tokio::time::advance(std::time::Duration::from_hours(hours)).await;
+        // The node renews its lease, and the proxies forget their logins.
+        tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+        assert_eq!(node.reconcile_content().await.removed, removed);
+        assert_eq!(site.user.download(&blob).await.status, status);
+    }
+    let kept = text(&site.user.email(&kept, &["blobId"]).await["blobId"]);
+    assert!(site.user.download(&kept).await.body == MESSAGE.as_bytes());
+}

@@ -159,3 +159,21 @@ async fn api_tokens_are_named_until_they_are_created_again() {
     set_tokens(&site, &[portal, desk]);
     assert_eq!(site.restore(all_accounts()).await, Ok(Vec::new()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_jmap_state_of_the_lost_site_is_not_taken_for_one_of_the_restored() {
+    let old = Site::new().await;
+    old.add(DEMO, &[]).await;
+    let mut user = crate::jmap::User::start(&old.world);
+    let id = user.import("Subject: one\r\n\r\ntext\r\n").await;
+    let state = user.ok("Email/get", serde_json::json!({ "ids": [] })).await["state"].take();
+    let new = old.replace().await;
+    assert_eq!(new.stored_by(all_accounts()).await, 1);
+    let mut user = crate::jmap::User::start(&new.world);
+    let changes = user
+        .call("Email/changes", serde_json::json!({ "sinceState": state }))
+        .await;
+    assert_eq!(changes["type"], "cannotCalculateChanges");
+    let found = user.ok("Email/query", serde_json::json!({})).await;
+    assert_eq!(found["ids"].as_array().map(Vec::len), Some(1), "{id}: {found}");
+}
