@@ -8,7 +8,7 @@ use super::{BenchmarkResult, percentile};
 use crate::cluster::{Cluster, Plan, SECOND_SITE};
 use crate::comparison::variant::account;
 use crate::network::Party;
-use crate::{Imap, Server, ServerOptions, damage, mail, usage, wait};
+use crate::{Imap, Program, Server, ServerOptions, binary, damage, mail, usage, wait};
 
 const MAIN: [Party; 4] = [Party::Node(0), Party::Node(1), Party::Node(2), Party::Proxy(0)];
 const SECOND: [Party; 3] = [Party::Node(3), Party::Node(4), Party::Node(5)];
@@ -18,6 +18,9 @@ const CONNECTIONS: usize = 16;
 /// The sizes of successive messages: most travel in the log, and most bytes beside it.
 const MESSAGE_BYTES: [usize; 8] = [4000, 8000, 4000, 20_000, 4000, 8000, 4000, 300_000];
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(700);
+/// Number of accounts that must be served after a takeover, which is enough to reach every group.
+const SAMPLED_ACCOUNTS: usize = 30;
+const SITE_COMMAND_MAX: Duration = Duration::from_secs(900);
 const MIB: f64 = 1024.0 * 1024.0;
 
 /// The options of the benchmark.
@@ -57,8 +60,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         })
     };
     if let Some(accounts) = options.takeover {
-        let took = format!("{:.1} s", take_over(accounts).as_secs_f64());
-        report(&format!("takeover with {accounts} accounts"), took, "under 60 s");
+        show_takeover(accounts, &report);
         return Ok(());
     }
     let plan = Plan {
@@ -124,12 +126,27 @@ fn adjust(options: ServerOptions) -> ServerOptions {
     options.set("storage", "groups", "6")
 }
 
-/// Kills the primary site, and returns how long the other takes to serve a proxy that has kept running.
-fn take_over(accounts: usize) -> Duration {
+fn show_takeover(accounts: usize, report: &dyn Fn(&str, String, &'static str)) {
+    let [served, ended] = take_over(accounts).map(|time| format!("{:.1} s", time.as_secs_f64()));
+    report(
+        &format!("takeover with {accounts} accounts: mail is served"),
+        served,
+        "under 60 s",
+    );
+    report("the command ends, with all addresses checked", ended, "");
+}
+
+/// Kills the primary site. Returns how long the other takes to serve a proxy that has kept running, and how long the command takes.
+fn take_over(accounts: usize) -> [Duration; 2] {
+    let patiently = |node: &Server, arguments: &[&str]| {
+        let program =
+            Program::new(binary::path()).arguments(["--config".as_ref(), node.config_path().as_os_str()]);
+        program.arguments(arguments).within(SITE_COMMAND_MAX).succeed()
+    };
     let mut cluster = Cluster::start_with(3, adjust);
     add_accounts(&cluster.nodes[0], accounts);
     cluster.start_second_site(adjust);
-    cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE]);
+    patiently(&cluster.nodes[0], &["site", "add", SECOND_SITE]);
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     let node = &cluster.nodes[3];
     wait::until("a plan", || {
@@ -139,12 +156,18 @@ fn take_over(accounts: usize) -> Duration {
             .then_some(())
     });
     let began = Instant::now();
-    node.admin_ok(&["site", "takeover", SECOND_SITE, "--yes"]);
-    let mut client = wait::until("a login", || {
-        Imap::try_login(cluster.access(), &account(accounts - 1)).ok()
-    });
-    client.append_to_inbox(&mail::message("After", "the takeover"));
-    began.elapsed()
+    std::thread::scope(|scope| {
+        let command = scope.spawn(|| {
+            patiently(node, &["site", "takeover", SECOND_SITE, "--yes"]);
+            began.elapsed()
+        });
+        for number in (0..accounts).rev().take(SAMPLED_ACCOUNTS) {
+            let login = || Imap::try_login(cluster.access(), &account(number)).ok();
+            let mut client = wait::within(SITE_COMMAND_MAX, login).expect("a login");
+            client.append_to_inbox(&mail::message("After", "the takeover"));
+        }
+        [began.elapsed(), command.join().expect("the command")]
+    })
 }
 
 fn show_round(cluster: &Cluster, state: &str, round: &Round, report: &dyn Fn(&str, String, &'static str)) {
