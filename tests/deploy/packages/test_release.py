@@ -74,9 +74,10 @@ def test_tarball_serves_mail(podman: Podman, release: Path, version: str) -> Non
     for name in ["README.md", "LICENSE-MIT", "notices.txt", "docs/index.md", "deploy/facteur.service"]:
         assert (files / name).is_file(), name
     facteur = [str(files / "facteur"), f"--data-dir={files / 'data'}"]
-    listeners = ["--set=listen.imaps=127.0.0.1:2993", "--set=listen.imap=", "--set=listen.lmtp=127.0.0.1:2024"]
+    # Other tests' servers may have the default ports.
+    listeners = ["imaps=127.0.0.1:2993", "lmtp=127.0.0.1:2024", "imap=", "metrics="]
     with podman.inside():
-        server = subprocess.Popen([*facteur, "serve", *listeners])
+        server = subprocess.Popen([*facteur, "serve", *(f"--set=listen.{listener}" for listener in listeners)])
     try:
         eventually(lambda: mail.add_account(podman, *facteur))
         mail.deliver(podman, 2024)
