@@ -50,9 +50,10 @@ pub fn package(root: &Path, what: &str, options: &[&str]) -> Result<()> {
 pub fn release(root: &Path, options: &[&str]) -> Result<()> {
     let options = Options::parse("release", options)?;
     let out = options.output_directory(root)?;
-    // The build takes an hour, so everything else is checked first.
+    // The build takes an hour, so the sources are checked before it as well as after it.
     release::check_sources(root, options.allows_dirty)?;
     let program = program::Program::find(root, options.binary.as_deref())?;
+    release::check_sources(root, options.allows_dirty)?;
     release::check_binary(root, &program, options.allows_dirty)?;
     release::make(root, &program, &out)
 }

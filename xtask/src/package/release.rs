@@ -23,7 +23,7 @@ const TOOLS: &[(&str, &str)] = &[
 ];
 
 /// What the tarball has from the repository, at the same paths, so that the manual's commands and links work in it.
-const SHIPPED: &[&str] = &[":(glob)*.md", "LICENSE-*", "docs", "deploy", "helm"];
+const SHIPPED: &[&str] = &[":(glob)*.md", "LICENSE-*", "docs", "deploy", "helm", "proto"];
 
 /// Checks that the tools are installed, and that the work tree is a commit with a changelog and a chart of its version.
 pub fn check_sources(root: &Path, allows_dirty: bool) -> Result<()> {
