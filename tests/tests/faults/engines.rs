@@ -170,7 +170,7 @@ fn change_of_engine_rebuilds_the_tables_once() {
 }
 
 /// Damages every flushed file of a stopped server, and checks that a rebuild follows.
-fn check_damage(damage: fn(&Path), sign: &str) {
+fn check_damage(damage: fn(&Path), signs: &[&str]) {
     let (mut server, mut load) = begin(on_fjall());
     let mut rounds = 0;
     load.during(40, || {
@@ -186,21 +186,22 @@ fn check_damage(damage: fn(&Path), sign: &str) {
     (0..rounds).for_each(|round| check_annotations(&server, round));
     load.check();
     let output = server.output();
-    assert!(output.contains(sign) && output.contains(LOADED), "{output}");
+    let is_noticed = signs.iter().any(|sign| output.contains(sign));
+    assert!(is_noticed && output.contains(LOADED), "{output}");
 }
 
 #[test]
 fn missing_file_rebuilds_the_tables_at_start() {
     check_damage(
         |file| std::fs::remove_file(file).expect("a file to lose"),
-        DISCARDED,
+        &[DISCARDED],
     );
 }
 
-/// Annotations make up nearly all of a file, so the damage is in one of them.
+/// Annotations make up nearly all of a file, so the damage is nearly always in one of them. Otherwise the start reads it.
 #[test]
 fn damaged_block_rebuilds_the_tables_when_it_is_read() {
-    check_damage(flip, LOST);
+    check_damage(flip, &[LOST, DISCARDED]);
 }
 
 #[test]
