@@ -485,11 +485,11 @@ def test_monitoring_objects_are_rendered_when_enabled(tmp_path: Path) -> None:
     assert [each["metadata"]["name"] for each in render(SINGLE, chart).of_kind("ConfigMap")] == ["mail-facteur-stopped"]
 
 
-def test_works_as_subchart(tmp_path: Path) -> None:
+def test_works_as_subchart(tmp_path: Path, version: str) -> None:
     """Helm passes `global` to every subchart, and `enabled` is the usual name of a dependency condition."""
     (tmp_path / "charts").mkdir()
     shutil.copytree(CHART, tmp_path / "charts/facteur")
-    dependency = {"name": "facteur", "version": "*", "condition": "facteur.enabled"}
+    dependency = {"name": "facteur", "version": version, "condition": "facteur.enabled"}
     about = {"apiVersion": "v2", "name": "office", "version": "1.0.0", "dependencies": [dependency]}
     (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(about))
     values = {"global": {"imageRegistry": "example.org"}, "facteur": merged({"enabled": True}, CLUSTER)}

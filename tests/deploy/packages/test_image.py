@@ -49,12 +49,12 @@ def test_build_is_reproducible(podman: Podman, image: str, repository: Path, pro
     assert len(digests) == 1
 
 
-def test_sbom_lists_every_crate(podman: Podman, repository: Path, files: Path) -> None:
+def test_sbom_lists_every_crate(podman: Podman, repository: Path, files: Path, version: str) -> None:
     components = json.loads((files / COMPONENTS).read_text())["components"]
     tree = ["cargo", "tree", "--package=facteur", "--edges=normal,build", "--prefix=none", "--format={p}"]
     crates = {tuple(line.split()[:2]) for line in podman.run(*tree, directory=repository).stdout.splitlines()}
     listed = {(component["name"], f"v{component['version']}") for component in components}
-    assert [name for name, _ in crates - listed] == ["facteur"]
+    assert crates - listed == {("facteur", f"v{version}")}
     assert [component["name"] for component in components if not component["licenses"]] == []
 
 

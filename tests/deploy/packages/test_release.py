@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import tomllib
 from pathlib import Path
 
 import helm_python
@@ -11,11 +10,6 @@ import pytest
 from . import debian, mail
 from .podman import Podman, eventually
 from .retry import third_party
-
-
-@pytest.fixture(scope="module")
-def version(repository):
-    return tomllib.loads((repository / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 
 
 def make_release(podman, repository, program, out, check=True):
