@@ -268,11 +268,14 @@ impl Server {
     /// If the command hangs.
     #[must_use]
     pub fn administer(&self, arguments: &[&str], input: &str) -> ProgramOutput {
+        self.admin_command(arguments).input(input).run()
+    }
+
+    /// Returns an admin command for it, which has not been started.
+    pub(crate) fn admin_command(&self, arguments: &[&str]) -> Program {
         Program::new(binary::path())
             .arguments(["--config".as_ref(), self.config_path().as_os_str()])
             .arguments(arguments)
-            .input(input)
-            .run()
     }
 
     /// Runs an admin command against it and returns the output.

@@ -8,7 +8,7 @@ use super::{BenchmarkResult, percentile};
 use crate::cluster::{Cluster, Plan, SECOND_SITE};
 use crate::comparison::variant::account;
 use crate::network::Party;
-use crate::{Imap, Program, Server, ServerOptions, binary, damage, mail, usage, wait};
+use crate::{Imap, Server, ServerOptions, damage, mail, usage, wait};
 
 const MAIN: [Party; 4] = [Party::Node(0), Party::Node(1), Party::Node(2), Party::Proxy(0)];
 const SECOND: [Party; 3] = [Party::Node(3), Party::Node(4), Party::Node(5)];
@@ -138,11 +138,8 @@ fn show_takeover(accounts: usize, report: &dyn Fn(&str, String, &'static str)) {
 
 /// Kills the primary site. Returns how long the other takes to serve a proxy that has kept running, and how long the command takes.
 fn take_over(accounts: usize) -> [Duration; 2] {
-    let patiently = |node: &Server, arguments: &[&str]| {
-        let program =
-            Program::new(binary::path()).arguments(["--config".as_ref(), node.config_path().as_os_str()]);
-        program.arguments(arguments).within(SITE_COMMAND_MAX).succeed()
-    };
+    let patiently =
+        |node: &Server, arguments: &[&str]| node.admin_command(arguments).within(SITE_COMMAND_MAX).succeed();
     let mut cluster = Cluster::start_with(3, adjust);
     add_accounts(&cluster.nodes[0], accounts);
     cluster.start_second_site(adjust);

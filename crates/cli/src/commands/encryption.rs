@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use data_dir::at_rest::inventory::{self, StoredFile};
-use data_dir::at_rest::{KEYS_FILE, REQUEST_FILE};
+use data_dir::at_rest::{KEYS_FILE, REQUEST_FILE, is_requested};
 use encryption::{DataKeyNumber, DataKeys, MasterKeys};
 use host::exit::{Exit, Failure, OrExit};
 use host::{durable_file, output};
@@ -31,8 +31,7 @@ pub fn run(arguments: &SettingsArguments, command: &EncryptionCommand) -> Result
 fn status(settings: &Settings) -> Result<(), Failure> {
     let (data, newest) = encrypted(settings)?;
     let files = inventory::files(&data).or_exit(Exit::Io, data.display())?;
-    let is_pending = data.join(REQUEST_FILE).try_exists();
-    let is_pending = is_pending.or_exit(Exit::Io, data.display())?;
+    let is_pending = is_requested(&data).or_exit(Exit::Io, data.display())?;
     output::print(&table(&files, newest, is_pending))
 }
 

@@ -243,7 +243,11 @@ fn key_failure(settings: &Settings, error: &Error) -> Failure {
 }
 
 /// Returns whether a data key rotation is requested.
-fn is_requested(data: &Path) -> io::Result<bool> {
+///
+/// # Errors
+///
+/// Fails if the data directory cannot be read.
+pub fn is_requested(data: &Path) -> io::Result<bool> {
     data.join(REQUEST_FILE).try_exists()
 }
 
