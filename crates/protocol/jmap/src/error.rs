@@ -5,11 +5,14 @@ use std::borrow::Cow;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use mailstore::forwarding::ForwardingError;
 use mailstore::{ErrorKind, Rejection, StoreError};
 use serde_json::{Value, json};
 
 pub(crate) type Text = Cow<'static, str>;
 
+/// What users are told if the cluster has no smarthost.
+pub(crate) const CANNOT_SEND: &str = "this server is not set up to send mail";
 const UNAVAILABLE: &str = "serverUnavailable";
 const TOO_LARGE: &str = "requestTooLarge";
 
@@ -262,6 +265,9 @@ impl From<StoreError> for Failure {
                 Rejection::OutgoingQueueFull
                 | Rejection::ImapSieveQueueFull
                 | Rejection::MessagesInTransfer => SetError::new("rateLimit", text),
+                Rejection::Forwarding(ForwardingError::NoSmarthost) => {
+                    SetError::new("forbidden", CANNOT_SEND)
+                }
                 _ if error.kind() == ErrorKind::Client => SetError::new("forbidden", text),
                 _ => return Self::Call(error.into()),
             },

@@ -35,3 +35,8 @@ pub(crate) const HEADER_BYTES_MAX: usize = 256 * 1024;
 pub(crate) const FIELDS_MAX: usize = 5_000;
 /// Maximum size of a filter on mailboxes, which is evaluated for each.
 pub(crate) const MAILBOX_FILTER_BYTES_MAX: usize = 4_096;
+/// How much is read of one header, as for IMAP's ENVELOPE, and of all headers of a message.
+pub(crate) const HEADER_READ_BYTES_MAX: u32 = 1 << 20;
+pub(crate) const HEADERS_READ_BYTES_MAX: u32 = 2 << 20;
+/// Maximum size of a message's headers, with each counted once for every property that scans it. No other task runs on the thread meanwhile.
+pub(crate) const HEADER_SCAN_BYTES_MAX: usize = 64 << 20;

@@ -47,6 +47,8 @@ impl Budget {
 pub(crate) struct Reservation {
     account: Arc<Budget>,
     process: Arc<Budget>,
+    /// The bytes of this reservation and its siblings.
+    request: Arc<AtomicUsize>,
     bytes: usize,
 }
 
@@ -55,19 +57,21 @@ impl Reservation {
         Self {
             account: Arc::clone(account),
             process: Arc::clone(process),
+            request: Arc::default(),
             bytes: 0,
         }
     }
 
-    /// Returns another one in the same budgets.
+    /// Returns another one of the same request.
     pub(crate) fn sibling(&self, bytes: usize) -> Result<Self, MethodError> {
         let mut sibling = Self::new(&self.account, &self.process);
+        sibling.request = Arc::clone(&self.request);
         sibling.grow(bytes).map(|()| sibling)
     }
 
     /// Fails for good if one request asks for more than an account may have, and for now if others have it.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), MethodError> {
-        if self.bytes.saturating_add(bytes) > self.account.bytes_max {
+        if self.request.load(Ordering::Relaxed).saturating_add(bytes) > self.account.bytes_max {
             return Err(MethodError::too_large(
                 "the request needs too much memory; ask for less at once",
             ));
@@ -88,6 +92,7 @@ impl Reservation {
                 "other requests use the memory that this one needs",
             ));
         }
+        self.request.fetch_add(bytes, Ordering::Relaxed);
         self.bytes += bytes;
         Ok(())
     }
@@ -105,6 +110,7 @@ impl Reservation {
         let freed = self.bytes.saturating_sub(bytes);
         self.account.release(freed);
         self.process.release(freed);
+        self.request.fetch_sub(freed, Ordering::Relaxed);
         self.bytes -= freed;
     }
 
@@ -147,4 +153,20 @@ fn weight(value: &Value) -> usize {
         }
     };
     VALUE_BYTES + inner
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_memory_of_other_requests_is_worth_a_retry() {
+        let (account, process) = (Budget::new(100), Budget::new(1_000));
+        let [one, other] = [(); 2].map(|()| Reservation::new(&account, &process));
+        let is_final = |request: &Reservation| request.sibling(60).err().map(|error| error.is_too_large());
+        let held = one.sibling(60);
+        assert_eq!([is_final(&one), is_final(&other)], [Some(true), Some(false)]);
+        drop(held);
+        assert_eq!([is_final(&one), is_final(&other)], [None, None]);
+    }
 }

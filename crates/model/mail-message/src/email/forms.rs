@@ -3,7 +3,7 @@
 use unicode_normalization::UnicodeNormalization;
 
 use crate::entity::HeaderField;
-use crate::header::address::{Address, Mailbox, parse_addresses};
+use crate::header::address::{Address, Mailbox, parse_typed_addresses};
 use crate::header::date::{SentDate, parse_date};
 use crate::header::encoded_word::decode_words;
 use crate::header::field::cut_line_ending;
@@ -47,7 +47,7 @@ impl HeaderField<'_> {
     /// Returns the addresses, in their groups.
     pub fn as_groups(&self) -> Vec<AddressGroup> {
         let (mut list, mut groups, mut is_open) = (Vec::new(), Vec::<AddressGroup>::new(), false);
-        parse_addresses(self.0.body, &mut list);
+        parse_typed_addresses(self.0.body, &mut list);
         let group = |name| AddressGroup {
             name,
             addresses: Vec::new(),

@@ -34,6 +34,9 @@ const BROKEN_DOMAIN: &[u8] = b"SYNTAX_ERROR";
 /// Placeholder for an unparsable source route.
 const BROKEN_ROUTE: &[u8] = b"INVALID_ROUTE";
 
+/// How much of a field is parsed again after unclosed quotes and comments, so that the time stays linear.
+const REREAD_BYTES_MAX: usize = 64 << 10;
+
 /// Whether input remains after an element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flow {
@@ -54,6 +57,20 @@ pub(crate) fn parse_addresses(body: &[u8], list: &mut Vec<Address>) {
     let mut parser = Parser {
         lexer: Lexer::new(body),
         list,
+        recovers: false,
+        reread_bytes: 0,
+    };
+    parser.address_list();
+}
+
+/// Like [`parse_addresses`], but for lists as people type them. A semicolon separates like a comma, and a malformed address in
+/// angle brackets becomes a local part, after which the list continues. Summaries cannot use this, because stored ones would differ.
+pub(crate) fn parse_typed_addresses(body: &[u8], list: &mut Vec<Address>) {
+    let mut parser = Parser {
+        lexer: Lexer::new(body),
+        list,
+        recovers: true,
+        reread_bytes: 0,
     };
     parser.address_list();
 }
@@ -61,16 +78,20 @@ pub(crate) fn parse_addresses(body: &[u8], list: &mut Vec<Address>) {
 struct Parser<'a, 'l> {
     lexer: Lexer<'a>,
     list: &'l mut Vec<Address>,
+    recovers: bool,
+    reread_bytes: usize,
 }
 
-impl Parser<'_, '_> {
+impl<'a> Parser<'a, '_> {
     /// `address-list = (address *("," address)) / obs-addr-list` (RFC 5322 §3.4)
     fn address_list(&mut self) {
         if self.space() != Ok(Flow::More) {
             return;
         }
         while self.list.len() < ADDRESSES_MAX {
-            if self.address() == Ok(Flow::End) || !self.lexer.eat(b',') {
+            if self.address() == Ok(Flow::End)
+                || !(self.lexer.eat(b',') || (self.recovers && self.lexer.eat(b';')))
+            {
                 return;
             }
             match self.space() {
@@ -164,7 +185,13 @@ impl Parser<'_, '_> {
             }
             mailbox.name = (!name.is_empty()).then_some(name);
         }
-        match self.angle_addr(mailbox) {
+        let start = self.lexer.rest();
+        let step = self.angle_addr(mailbox);
+        let is_unfinished = step.is_err() || mailbox.local.is_empty();
+        if self.recovers && is_unfinished && self.unfinished_address(start, mailbox) {
+            return Ok(self.space().unwrap_or(Flow::End));
+        }
+        match step {
             Ok(flow) => Ok(flow),
             // Only an address can follow "<", so keep what was parsed.
             Err(Malformed) => {
@@ -176,6 +203,23 @@ impl Parser<'_, '_> {
                 })
             }
         }
+    }
+
+    /// Takes the text in the brackets at `start` as it is, if they are closed on their line.
+    fn unfinished_address(&mut self, start: &'a [u8], mailbox: &mut Mailbox) -> bool {
+        let inside = start.get(1..).unwrap_or_default();
+        let end = memchr::memchr3(b'>', b'<', b'\n', inside);
+        let Some((text, [b'>', rest @ ..])) = end.and_then(|end| inside.split_at_checked(end)) else {
+            return false;
+        };
+        self.reread_bytes += rest.len().saturating_sub(self.lexer.rest().len());
+        if self.reread_bytes > REREAD_BYTES_MAX {
+            return false;
+        }
+        mailbox.local = text.to_vec();
+        mailbox.domain.clear();
+        self.lexer = Lexer::new(rest);
+        true
     }
 
     /// `angle-addr = [CFWS] "<" [obs-route] addr-spec ">" [CFWS]` (RFC 5322 §3.4, §4.4)

@@ -29,7 +29,7 @@ pub enum Casemap {
 
 impl Casemap {
     /// Appends the folded form of `text`. Folding chunk by chunk gives the same result.
-    pub(crate) fn fold_into(self, text: &str, out: &mut String) {
+    pub fn fold_into(self, text: &str, out: &mut String) {
         match self {
             Self::Unicode => fold_into(text, out),
             Self::Ascii => {
@@ -43,7 +43,7 @@ impl Casemap {
     }
 
     /// Returns the folded form of `text`.
-    pub(crate) fn fold(self, text: &str) -> String {
+    pub fn fold(self, text: &str) -> String {
         let mut out = String::new();
         self.fold_into(text, &mut out);
         out

@@ -3,6 +3,7 @@
 mod compose;
 mod edit;
 mod headers;
+mod media_type;
 mod plan;
 mod properties;
 mod query;
@@ -13,7 +14,7 @@ use mailstore::emails::ObjectType;
 
 use super::standard;
 use crate::call::{Arguments, Call, MethodResult};
-pub(super) use headers::Address;
+pub(super) use headers::{Address, is_field};
 pub(crate) use query::SORTS;
 pub(super) use query::{all, parse_filter, query, query_changes};
 pub(super) use read::{Source, get, parse};

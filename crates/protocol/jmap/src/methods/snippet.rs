@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use mail_message::search::Casemap;
 use mailstore::emails::Selection;
 use mailstore::emails::query::Filter;
 use mailstore::search::SearchKey;
@@ -30,7 +31,7 @@ struct Request {
     email_ids: Vec<String>,
 }
 
-/// What a filter looks for, in lower case.
+/// What a filter looks for, folded as SEARCH does.
 #[derive(Default)]
 struct Terms {
     subject: Vec<String>,
@@ -52,7 +53,7 @@ impl Terms {
     }
 
     fn add_key(&mut self, key: &SearchKey) {
-        let term = |text: &String| (!text.is_empty()).then(|| folded(text));
+        let term = |text: &String| (!text.is_empty()).then(|| Casemap::Unicode.fold(text));
         match key {
             SearchKey::And(keys) => keys.iter().for_each(|key| self.add_key(key)),
             SearchKey::Header { name, value } if name.eq_ignore_ascii_case("subject") => {
@@ -127,54 +128,59 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
     ]))
 }
 
-/// Returns a text in lower case, as far as that keeps each character's length.
-fn folded(text: &str) -> String {
-    let fold = |character: char| {
-        character
-            .to_lowercase()
-            .next()
-            .filter(|lower| lower.len_utf8() == character.len_utf8())
-            .unwrap_or(character)
-    };
-    text.chars().map(fold).collect()
+/// Returns each character with its offset, and its range in the folded text.
+fn folded_characters(text: &str) -> impl Iterator<Item = (usize, char, Range<usize>)> {
+    let mut folded = String::new();
+    text.char_indices().scan(0, move |end, (offset, character)| {
+        let start = *end;
+        *end += if character.is_ascii() {
+            1
+        } else {
+            folded.clear();
+            Casemap::Unicode.fold_into(character.encode_utf8(&mut [0; 4]), &mut folded);
+            folded.len()
+        };
+        Some((offset, character, start..*end))
+    })
 }
 
 /// Returns HTML with the matches marked, from some bytes before the first and up to a size; `None` if there is no match.
 fn mark(text: &str, terms: &[String], (context_bytes, bytes_max): (usize, usize)) -> Option<String> {
-    let lower = folded(text);
-    let first = terms.iter().filter_map(|term| lower.find(term)).min()?;
+    let folded = Casemap::Unicode.fold(text);
+    let found = terms.iter().filter_map(|term| folded.find(term)).min()?;
+    let (first, ..) = folded_characters(text).find(|(.., range)| range.contains(&found))?;
     let mut start = text.ceil_char_boundary(first.saturating_sub(context_bytes));
     if start > 0 {
         start += text[start..first].find(' ').map_or(0, |space| space + 1);
     }
-    let (mut html, mut marked): (String, Range<usize>) = Default::default();
-    for (at, character) in text[start..]
-        .char_indices()
-        .map(|(offset, character)| (start + offset, character))
-    {
-        let longest = terms
+    let end_of_match = |at: usize| {
+        let matching = terms
             .iter()
-            .filter(|term| lower[at..].starts_with(*term))
-            .map(String::len)
-            .max();
-        let opens = longest.is_some() && !marked.contains(&at);
+            .filter(|term| folded.as_bytes()[at..].starts_with(term.as_bytes()));
+        matching.map(|term| at + term.len()).max()
+    };
+    let mut html = String::new();
+    let mut marked_end = 0;
+    for (_, character, range) in folded_characters(text).skip_while(|(offset, ..)| *offset < start) {
+        let is_open = range.start < marked_end;
+        marked_end = range
+            .clone()
+            .filter_map(end_of_match)
+            .fold(marked_end, usize::max);
+        let is_marked = range.start < marked_end;
+        let opening = if is_marked && !is_open { OPEN } else { "" };
         let escaped = match character {
             '&' => "&amp;".to_owned(),
             '<' => "&lt;".to_owned(),
             '>' => "&gt;".to_owned(),
             other => other.to_string(),
         };
-        if html.len() + usize::from(opens) * OPEN.len() + escaped.len() + CLOSE.len() > bytes_max {
-            html.push_str(if marked.contains(&at) { CLOSE } else { "" });
+        if html.len() + opening.len() + escaped.len() + CLOSE.len() > bytes_max {
+            html.push_str(if is_open { CLOSE } else { "" });
             break;
         }
-        marked = longest.map_or(marked.clone(), |length| at..marked.end.max(at + length));
-        let closes = marked.end == at + character.len_utf8();
-        html.extend([
-            if opens { OPEN } else { "" },
-            &escaped,
-            if closes { CLOSE } else { "" },
-        ]);
+        let closes = is_marked && marked_end <= range.end;
+        html.extend([opening, &escaped, if closes { CLOSE } else { "" }]);
     }
     Some(html)
 }
@@ -187,7 +193,7 @@ mod tests {
 
     #[test]
     fn matches_are_marked_and_the_rest_is_escaped() {
-        let terms = ["grü".to_owned(), "üß".to_owned()];
+        let terms = ["grü", "üß"].map(|term| Casemap::Unicode.fold(term));
         let marked = mark("<b> GRÜße & grün", &terms, (50, 255));
         assert_eq!(
             marked.as_deref(),
@@ -196,10 +202,17 @@ mod tests {
         assert_eq!(mark("nothing", &terms, (50, 255)), None);
     }
 
+    #[test]
+    fn whole_characters_are_marked_where_search_matches_a_part() {
+        let terms = ["cafe", "ish"].map(|term| Casemap::Unicode.fold(term));
+        let marked = mark("é ﬁsh Café!", &terms, (50, 255));
+        assert_eq!(marked.as_deref(), Some("é <mark>ﬁsh</mark> <mark>Café</mark>!"));
+    }
+
     proptest! {
         #[test]
         fn a_preview_is_short_and_balanced(text in "[aBİé<& ]{0,400}", term in "[abé]{1,3}") {
-            let html = mark(&text, &[term], (CONTEXT_BYTES, PREVIEW_BYTES_MAX)).unwrap_or_default();
+            let html = mark(&text, &[Casemap::Unicode.fold(&term)], (CONTEXT_BYTES, PREVIEW_BYTES_MAX)).unwrap_or_default();
             prop_assert!(html.len() <= PREVIEW_BYTES_MAX && html.matches(OPEN).count() == html.matches(CLOSE).count());
         }
     }

@@ -15,7 +15,7 @@ use super::standard::{Changes, Get, Object, Query, QueryChanges, Set, SetRespons
 use super::{email, identity};
 use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
-use crate::error::{Failure, MethodError, SetError};
+use crate::error::{CANNOT_SEND, Failure, MethodError, SetError};
 use crate::limits::HEADER_BYTES_MAX;
 use crate::{dates, ids};
 
@@ -35,6 +35,7 @@ const PROPERTIES: [&str; 10] = [
 ];
 const RECIPIENTS_MAX: usize = 100;
 const AUTHOR_FIELDS: [&str; 4] = ["From", "Sender", "Resent-From", "Resent-Sender"];
+const RECIPIENT_FIELDS: [&str; 3] = ["To", "Cc", "Bcc"];
 const AUTHORS_MAX: usize = 10;
 const ADDRESS_BYTES_MAX: usize = 254;
 
@@ -227,6 +228,13 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
     {
         return Err(SetError::new("invalidEmail", "the header is too large"));
     }
+    // It would continue the Received field, end the header for the recipient, or hide a Bcc.
+    if !header_fields(message).all(|line| email::is_field(&line)) {
+        return Err(SetError::new(
+            "invalidEmail",
+            "the header has a line that is not a field, such as the From line of an mbox",
+        ));
+    }
     // Other parsers may end a field where ours does not.
     let has_stray_end = |raw: &[u8]| {
         raw.split_inclusive(|byte| *byte == b'\r')
@@ -237,7 +245,7 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
         return Err(invalid("a header field has a carriage return that ends no line"));
     }
     let mut fields = AUTHOR_FIELDS.iter().flat_map(|name| fields_named(message, name));
-    if fields.any(|field| count_authors(&field.as_raw()) != Some(field.as_addresses().len())) {
+    if fields.any(|field| count_addresses(&field.as_raw(), false) != Some(field.as_addresses().len())) {
         return Err(invalid(
             "From or Sender has text that is neither a name nor an address",
         ));
@@ -251,11 +259,14 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
             "a message has exactly one From field, with at least one address and at most ten",
         ));
     }
-    Ok(authors.concat())
+    match authors.iter().flatten().all(|author| is_address(author)) {
+        true => Ok(authors.concat()),
+        false => Err(refusal(SendRefusal::Author)),
+    }
 }
 
 /// Returns how many addresses the most lenient reader finds in a field; `None` if readers could disagree. Ours skips what follows one.
-fn count_authors(value: &str) -> Option<usize> {
+fn count_addresses(value: &str, allows_groups: bool) -> Option<usize> {
     let (mut characters, mut is_quoted, mut depth) = (value.chars(), false, 0_usize);
     let (mut signs, mut brackets) = (0, 0);
     while let Some(character) = characters.next() {
@@ -266,6 +277,7 @@ fn count_authors(value: &str) -> Option<usize> {
             (false, _, ')') => depth = depth.checked_sub(1)?,
             (false, 0, '@') => signs += 1,
             (false, 0, '<') => brackets += 1,
+            (false, 0, ';' | ':') if allows_groups => {}
             (false, 0, ';' | ':' | '\\') => return None,
             _ => {}
         }
@@ -279,6 +291,7 @@ fn route(
     envelope: Option<Envelope>,
     identity: String,
 ) -> Result<(String, Vec<String>), SetError> {
+    let is_from_header = envelope.is_none();
     let (sender, mut recipients) = match envelope {
         Some(Envelope { mail_from, rcpt_to }) => {
             if rcpt_to
@@ -295,9 +308,7 @@ fn route(
         }
         None => (
             identity,
-            ["To", "Cc", "Bcc"]
-                .map(|field| addresses(message, field))
-                .concat(),
+            RECIPIENT_FIELDS.map(|field| addresses(message, field)).concat(),
         ),
     };
     let mut seen = HashSet::new();
@@ -312,8 +323,24 @@ fn route(
             Err(SetError::bare("invalidRecipients").with("invalidRecipients", json!(invalid)))
         }
         _ if !is_address(&sender) => Err(refusal(SendRefusal::Sender)),
+        _ if is_from_header => check_recipient_fields(message).map(|()| (sender, recipients)),
         _ => Ok((sender, recipients)),
     }
+}
+
+/// Refuses a field with an address that the parser has not reached, whose owner would silently get nothing.
+fn check_recipient_fields(message: &[u8]) -> Result<(), SetError> {
+    for name in RECIPIENT_FIELDS {
+        let mut fields = fields_named(message, name);
+        if fields.any(|field| count_addresses(&field.as_raw(), true) != Some(field.as_addresses().len())) {
+            let description =
+                format!("{name} is not a list of addresses; a comma or a quotation mark may be missing");
+            return Err(
+                SetError::new("invalidEmail", description).with("properties", json!([name.to_lowercase()]))
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Returns the message as it leaves: with a Received field, and without Bcc.
@@ -350,9 +377,7 @@ fn outgoing(call: &Call<'_>, stored: &[u8]) -> Result<Bytes, Failure> {
 
 fn refusal(refusal: SendRefusal) -> SetError {
     match refusal {
-        SendRefusal::NoSmarthost => {
-            SetError::new("forbiddenToSend", "this server is not set up to send mail")
-        }
+        SendRefusal::NoSmarthost => SetError::new("forbiddenToSend", CANNOT_SEND),
         SendRefusal::SwitchedOff => SetError::new(
             "forbiddenToSend",
             "sending is switched off for this account or password",

@@ -13,6 +13,7 @@ use mail_message::limits::PARTS_MAX;
 use serde_json::{Value, json};
 
 use super::headers::{HeaderProperty, is_word, one_line};
+use super::media_type::{MediaType, is_token};
 use crate::call::Call;
 use crate::error::{Failure, MethodError, SetError};
 use crate::memory::Reservation;
@@ -43,6 +44,10 @@ const PART_PROPERTIES: [&str; 11] = [
 /// The fields that other properties of a part decide.
 const DERIVED_FIELDS: [&str; 2] = ["content-type", "content-transfer-encoding"];
 
+const OCTETS: &str = "application/octet-stream";
+
+/// The content of parts, by their [`blob_key`].
+type Blobs = BTreeMap<(String, bool), Bytes>;
 type Fields<'a> = Vec<(Cow<'a, str>, HeaderType<'a>)>;
 
 /// Returns the message, which holds its memory.
@@ -202,28 +207,42 @@ fn multipart(subtype: &str, parts: impl Iterator<Item = Value>) -> Option<Value>
     }
 }
 
+/// Returns the blob of a part, and whether the part has it as a message, whose lines must end in CRLF.
+fn blob_key(part: &Value) -> Option<(String, bool)> {
+    let media_type = part["type"]
+        .as_str()
+        .and_then(|text| MediaType::parse(text, OCTETS));
+    let is_message = media_type.is_some_and(|media_type| media_type.is_message());
+    Some((part["blobId"].as_str()?.to_owned(), is_message))
+}
+
 /// Reads the blobs of all parts. Also returns the size of all their content, in which a blob may occur more than once.
 async fn read_blobs(
     call: &Call<'_>,
     structure: &Value,
     values: Option<&Value>,
-) -> Result<(BTreeMap<String, Bytes>, usize), Failure> {
-    let (mut blobs, mut missing, mut open) =
-        (BTreeMap::<String, Bytes>::new(), BTreeSet::new(), vec![structure]);
+) -> Result<(Blobs, usize), Failure> {
+    let (mut blobs, mut missing, mut open) = (Blobs::new(), BTreeSet::new(), vec![structure]);
     let (mut bytes, mut count) = (0, 0);
     while let Some(part) = open.pop() {
         open.extend(part["subParts"].as_array().into_iter().flatten());
-        if let Some(id) = part["blobId"]
-            .as_str()
-            .filter(|id| !blobs.contains_key(*id) && !missing.contains(id))
+        let key = blob_key(part);
+        if let Some((id, is_message)) = key
+            .clone()
+            .filter(|key| !blobs.contains_key(key) && !missing.contains(&key.0))
         {
             match call
                 .user
-                .read_blob(id, &call.memory)
+                .read_blob(&id, &call.memory)
                 .await
                 .map_err(as_too_large)?
             {
-                Some(content) => drop(blobs.insert(id.to_owned(), content)),
+                Some(mut content) => {
+                    if is_message {
+                        content = with_crlf(content, &call.memory)?;
+                    }
+                    blobs.insert((id, is_message), content);
+                }
                 None => drop(missing.insert(id)),
             }
         }
@@ -231,9 +250,8 @@ async fn read_blobs(
             .as_str()
             .and_then(|id| values?[id]["value"].as_str())
             .map(str::len);
-        bytes += part["blobId"]
-            .as_str()
-            .and_then(|id| blobs.get(id))
+        bytes += key
+            .and_then(|key| blobs.get(&key))
             .map(Bytes::len)
             .or(text)
             .unwrap_or(0);
@@ -252,7 +270,7 @@ async fn read_blobs(
 
 struct Builder<'a> {
     values: &'a Value,
-    blobs: &'a BTreeMap<String, Bytes>,
+    blobs: &'a Blobs,
     service: &'a Service,
 }
 
@@ -262,22 +280,19 @@ impl<'a> Builder<'a> {
         let members = part.as_object().ok_or("a part is an object")?;
         let text =
             |name| property::<Option<String>>(part, name).map_err(|_| "a property of a part is not a string");
-        let (given, name) = (
-            text("type")?.map(|given| given.to_ascii_lowercase()),
-            text("name")?.as_deref().map(one_line),
-        );
+        let name = text("name")?.as_deref().map(one_line);
         let (default, contents) = self.contents(part)?;
-        let media_type = given.unwrap_or_else(|| default.to_owned());
-        let is_valid = media_type
-            .split_once('/')
-            .is_some_and(|(main, sub)| is_token(main) && is_token(sub));
-        if !is_valid || media_type.starts_with("multipart/") != matches!(contents, BodyPart::Multipart(_)) {
-            return Err("the type of a part is invalid, or does not fit its content");
-        }
-        // An encapsulated message must not be encoded (RFC 2046 §5.2.1).
-        let is_message = media_type == "message/rfc822"
+        let mut media_type = MediaType::parse(&text("type")?.unwrap_or_default(), default)
+            .filter(|given| {
+                given.name.starts_with("multipart/") == matches!(contents, BodyPart::Multipart(_))
+            })
+            .ok_or("the type of a part is invalid, or does not fit its content")?;
+        // An encapsulated message must not be encoded (RFC 2046 §5.2.1), so one that needs it is attached as a file.
+        let is_message = media_type.is_message()
             && matches!(&contents, BodyPart::Binary(message) if is_plain_message(message));
-        let mut content_type = ContentType::new(media_type);
+        if media_type.is_message() && !is_message {
+            media_type.name = OCTETS.to_owned();
+        }
         let parameter = match (&contents, text("charset")?) {
             (BodyPart::Multipart(_), _) => Some(("boundary", ids::hex("=_", &self.service.random::<12>()))),
             (BodyPart::Text(_), _) => Some(("charset", "utf-8".to_owned())),
@@ -289,6 +304,10 @@ impl<'a> Builder<'a> {
             .into_iter()
             .chain(name.clone().map(|name| ("name", name)))
         {
+            media_type.parameters.insert(attribute.to_owned(), value);
+        }
+        let mut content_type = ContentType::new(media_type.name);
+        for (attribute, value) in media_type.parameters {
             content_type = content_type.attribute(attribute, value);
         }
         let mut headers: Fields<'a> = vec![("Content-Type".into(), content_type.into())];
@@ -324,35 +343,31 @@ impl<'a> Builder<'a> {
         let children = part["subParts"]
             .as_array()
             .filter(|children| !children.is_empty());
-        Ok(
-            match (part["partId"].as_str(), part["blobId"].as_str(), children) {
-                (None, None, Some(children)) => {
-                    let parts = children
-                        .iter()
-                        .map(|child| self.part(child))
-                        .collect::<Result<_, _>>()?;
-                    ("multipart/mixed", BodyPart::Multipart(parts))
-                }
-                (None, Some(id), None) => (
-                    "application/octet-stream",
-                    BodyPart::Binary(self.blobs.get(id).map_or(&[][..], |blob| blob).into()),
-                ),
-                (Some(id), None, None) => {
-                    let value = &self.values[id];
-                    let text = value["value"]
-                        .as_str()
-                        .filter(|_| value["isEncodingProblem"] != true && value["isTruncated"] != true);
-                    (
-                        "text/plain",
-                        BodyPart::Text(text.ok_or("bodyValues lacks the whole value of a part")?.into()),
-                    )
-                }
-                (None, None, None) if part["type"] == "text/plain" => {
-                    ("text/plain", BodyPart::Text("".into()))
-                }
-                _ => return Err("a part has one of partId, blobId and subParts"),
-            },
-        )
+        Ok(match (part["partId"].as_str(), blob_key(part), children) {
+            (None, None, Some(children)) => {
+                let parts = children
+                    .iter()
+                    .map(|child| self.part(child))
+                    .collect::<Result<_, _>>()?;
+                ("multipart/mixed", BodyPart::Multipart(parts))
+            }
+            (None, Some(key), None) => (
+                OCTETS,
+                BodyPart::Binary(self.blobs.get(&key).map_or(&[][..], |blob| blob).into()),
+            ),
+            (Some(id), None, None) => {
+                let value = &self.values[id];
+                let text = value["value"]
+                    .as_str()
+                    .filter(|_| value["isEncodingProblem"] != true && value["isTruncated"] != true);
+                (
+                    "text/plain",
+                    BodyPart::Text(text.ok_or("bodyValues lacks the whole value of a part")?.into()),
+                )
+            }
+            (None, None, None) if part["type"] == "text/plain" => ("text/plain", BodyPart::Text("".into())),
+            _ => return Err("a part has one of partId, blobId and subParts"),
+        })
     }
 }
 
@@ -385,14 +400,6 @@ fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'stati
             .filter_map(|(name, value)| Some((name.into(), Raw::new(value?).into()))),
     );
     Some(fields)
-}
-
-/// `token` (RFC 2045 §5.1).
-fn is_token(text: &str) -> bool {
-    (1..=200).contains(&text.len())
-        && text
-            .bytes()
-            .all(|byte| byte.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?=".contains(&byte))
 }
 
 /// Returns whether a message can be carried as it is (RFC 2045 §2.8).

@@ -113,6 +113,11 @@ pub(super) struct HeaderProperty {
     is_all: bool,
 }
 
+/// Returns whether a line of a header has the form of a field.
+pub(in crate::methods) fn is_field(line: &HeaderField<'_>) -> bool {
+    std::str::from_utf8(line.name()).is_ok_and(is_field_name)
+}
+
 pub(super) fn is_field_name(name: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':')

@@ -12,6 +12,7 @@ use super::headers::{self, HeaderProperty};
 use crate::blobs::BlobName;
 use crate::call::Arguments;
 use crate::error::MethodError;
+use crate::limits::HEADER_SCAN_BYTES_MAX;
 use crate::memory::Reservation;
 use crate::methods::standard::{check_properties, take, unknown_property};
 use crate::{dates, ids};
@@ -138,10 +139,7 @@ impl Wanted {
 
     /// Returns the ranges of a message that its summary does not replace.
     pub(super) fn spans(&self, summary: &SummaryRef<'_>, root: &BodyPart) -> Vec<Span> {
-        let has_fields = |list: &[Property]| {
-            list.iter()
-                .any(|property| property.header.is_some() || property.name == "headers")
-        };
+        let has_fields = |list: &[Property]| header_scans(list) > 0;
         let of_parts = self.has_parts() && has_fields(&self.of_part);
         let mut spans = Vec::from_iter(
             ((of_parts || has_fields(&self.of_email)) && summary.header().is_none()).then_some(root.header),
@@ -191,12 +189,29 @@ impl Wanted {
             .partial(0, self.value_bytes_max.map_or(u32::MAX, enough))
     }
 
+    /// Refuses a request that would scan the headers of a message for too long.
+    fn check_scans(&self, root: &BodyPart) -> Result<(), MethodError> {
+        let lists = PARTS.iter().filter(|name| self.has(name)).count();
+        let all_bytes: usize = root.all().iter().map(|part| part.header.len() as usize).sum();
+        let of_parts = all_bytes * lists * header_scans(&self.of_part);
+        let of_email = root.header.len() as usize * header_scans(&self.of_email);
+        match of_email + of_parts > HEADER_SCAN_BYTES_MAX {
+            true => Err(MethodError::too_large(
+                "a message has very large headers; ask for fewer of their fields at once",
+            )),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the Email object, whose memory it reserves.
     pub(super) fn render(
         &self,
         message: &Described<'_>,
         memory: &mut Reservation,
     ) -> Result<Value, MethodError> {
+        if let Some((_, root)) = &message.summary {
+            self.check_scans(root)?;
+        }
         let mut object = Map::new();
         for property in &self.of_email {
             let value = match (&message.summary, property.name.as_str()) {
@@ -284,6 +299,12 @@ impl Wanted {
         }
         Ok(values.into())
     }
+}
+
+/// Returns how many of the properties read the header.
+fn header_scans(properties: &[Property]) -> usize {
+    let scans = |property: &&Property| property.header.is_some() || property.name == "headers";
+    properties.iter().filter(scans).count()
 }
 
 fn parse(

@@ -16,6 +16,7 @@ use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
 use crate::ids;
+use crate::limits::{HEADER_READ_BYTES_MAX, HEADERS_READ_BYTES_MAX};
 use crate::login::User;
 use crate::memory::Reservation;
 use crate::methods::standard::{Get, check_count, object, or_null};
@@ -59,6 +60,7 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
             if let Some((summary, root)) = &message.summary {
                 message.content =
                     read_spans(call.user, email, &wanted.spans(summary, root), &call.memory).await?;
+                tokio::task::yield_now().await;
             }
             list.push(wanted.render(&message, &mut call.memory)?);
             found.insert(ids::email(email.id));
@@ -77,7 +79,7 @@ fn describe(email: &Email, has_summary: bool) -> Result<Described<'_>, MethodErr
     let summary = has_summary.then(|| {
         let parsed = SummaryRef::parse(&email.summary)
             .ok()
-            .and_then(|summary| Some((summary, BodyPart::of(&summary)?)));
+            .and_then(|summary| Some((summary, root_part(&summary)?)));
         // A storage node of another version may have written it.
         parsed.ok_or_else(|| MethodError::unavailable("the summary of a message cannot be read"))
     });
@@ -88,6 +90,19 @@ fn describe(email: &Email, has_summary: bool) -> Result<Described<'_>, MethodErr
         part_sizes: &email.part_sizes,
         content: BTreeMap::new(),
     })
+}
+
+/// Returns the tree of parts, with their headers cut to the limits.
+fn root_part(summary: &SummaryRef<'_>) -> Option<BodyPart> {
+    let mut root = BodyPart::of(summary)?;
+    let mut left_bytes = HEADERS_READ_BYTES_MAX;
+    let mut open = vec![&mut root];
+    while let Some(part) = open.pop() {
+        part.header = part.header.partial(0, left_bytes.min(HEADER_READ_BYTES_MAX));
+        left_bytes -= part.header.len();
+        open.extend(part.children.iter_mut().flatten().rev());
+    }
+    Some(root)
 }
 
 async fn read_spans(
@@ -203,7 +218,7 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
         let summary = Summary::of(&content).ok().filter(|_| is_message(&content));
         let Some((summary, root)) = summary
             .as_ref()
-            .and_then(|summary| Some((summary.view(), BodyPart::of(&summary.view())?)))
+            .and_then(|summary| Some((summary.view(), root_part(&summary.view())?)))
         else {
             not_parsable.push(id);
             continue;
@@ -234,11 +249,8 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
 
 /// Returns whether content begins with a header.
 pub(super) fn is_message(content: &[u8]) -> bool {
-    let is_field = |name: &[u8]| std::str::from_utf8(name).is_ok_and(super::headers::is_field_name);
     // The line of an mbox may precede the first.
-    header_fields(content)
-        .take(2)
-        .any(|field| is_field(field.name()) && field.raw().contains(&b':'))
+    header_fields(content).take(2).any(|line| super::is_field(&line))
 }
 
 fn part_sizes(summary: &SummaryRef<'_>, content: &[u8]) -> Vec<u32> {

@@ -234,13 +234,16 @@ async fn searches_and_text_orders_agree_with_imap() {
         ("ada", "agenda", "the budget"),
         ("max", "Élan", "nothing"),
     ] {
-        let message = format!("From: {from}@example.net\r\nSubject: {subject}\r\n\r\n{body}\r\n");
+        let message = format!(
+            "From: {from}@example.net\r\nTo: {body:.3}@example.org\r\nSubject: {subject}\r\n\r\n{body}\r\n"
+        );
         ids.push(site.append("INBOX", "", &message).await);
     }
     for (filter, key) in [
         (json!({ "text": "budget" }), "TEXT budget"),
         (json!({ "body": "budget" }), "BODY budget"),
         (json!({ "from": "ZOE" }), "FROM ZOE"),
+        (json!({ "subject": "éLAN" }), "SUBJECT {5+}\r\néLAN"),
         (
             json!({ "header": ["Subject", "agenda"] }),
             "HEADER Subject agenda",
@@ -250,7 +253,7 @@ async fn searches_and_text_orders_agree_with_imap() {
             "NOT SUBJECT budget",
         ),
     ] {
-        for order in ["subject", "from"] {
+        for order in ["subject", "from", "to", "size"] {
             let sorted = site
                 .imap
                 .ok(&format!("SORT ({order}) UTF-8 {key}"))
@@ -283,4 +286,23 @@ async fn searches_and_text_orders_agree_with_imap() {
         snippets["list"][0]["preview"],
         "<mark>tea</mark> &amp; &lt;cake&gt;"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_huge_header_is_listed_but_not_scanned_for_hundreds_of_fields() {
+    let mut site = Site::new(1).await;
+    let blob = site
+        .user
+        .upload(format!("{}Subject: last\r\n\r\n", "a:b\r\n".repeat(100_000)))
+        .await;
+    let usual = site.user.ok("Email/parse", json!({ "blobIds": [blob] })).await;
+    assert_eq!(usual["parsed"][&blob]["subject"], "last");
+    let many = Vec::from_iter((0..200).map(|number| format!("header:X-{number}")));
+    for name in ["properties", "bodyProperties"] {
+        let response = site
+            .user
+            .call("Email/parse", json!({ "blobIds": [blob], name: many }))
+            .await;
+        assert_eq!(response["type"], "requestTooLarge");
+    }
 }
