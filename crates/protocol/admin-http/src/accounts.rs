@@ -88,7 +88,7 @@ fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
     let detail = match purge_after == Timestamp(0) {
         true => "the account is being purged".to_owned(),
         false => format!(
-            "the account was removed; its retention period lasts until {}",
+            "the account was removed; the end of its retention period is {}",
             Time::from(purge_after).0
         ),
     };
@@ -188,7 +188,12 @@ async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> 
     match ports.account_restore(&account).await {
         // The request is repeated, or the retention period is over.
         Err(StoreError::Rejected(Rejection::AccountState | Rejection::NoSuchAccount)) => {
-            existing(&ports, &account).await.map(drop)?
+            let info = ports.account_show(&account).await?;
+            if matches!(info.account.state, AccountState::Removed { .. }) && !info.account.is_team() {
+                let detail = "the account was removed, and its retention period is over";
+                return Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail));
+            }
+            unless_removed(info)?;
         }
         restored => restored?,
     }
