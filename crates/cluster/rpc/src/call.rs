@@ -16,6 +16,7 @@ mod tests;
 
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{self, Poll};
 
 use bytes::{Buf, Bytes};
@@ -120,11 +121,13 @@ async fn only_frame(mut frames: Streamed<Bytes>) -> Result<Bytes, Status> {
     Ok(frame)
 }
 
-/// How the status for an undecodable message begins.
-const MALFORMED: &str = "malformed message";
-
+/// Decodes a message. The status of a failure has the [`prost::DecodeError`] as its source.
 fn decode<M: Message + Default>(frame: Bytes) -> Result<M, Status> {
-    M::decode(frame).map_err(|error| Status::internal(format!("{MALFORMED}: {error}")))
+    M::decode(frame).map_err(|error| {
+        let mut status = Status::internal(format!("malformed message: {error}"));
+        status.set_source(Arc::new(error));
+        status
+    })
 }
 
 /// An outgoing message of any type.

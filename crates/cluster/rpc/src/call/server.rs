@@ -13,7 +13,7 @@ use tonic::body::Body;
 use tonic::server::{Grpc, StreamingService};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Frame, FrameCodec, MALFORMED, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
+use super::{Frame, FrameCodec, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
 use crate::status::{reads_details, status, without_details};
 use crate::transport::{Access, Peer, Services, ShutdownSignal, awaiting_caller, record_refusal};
 
@@ -186,7 +186,8 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
 
 /// Blames the client for a request that does not decode.
 fn as_bad_request(status: Status) -> Status {
-    match status.message().starts_with(MALFORMED) {
+    let cause = std::error::Error::source(&status);
+    match cause.is_some_and(|cause| cause.is::<prost::DecodeError>()) {
         true => Status::invalid_argument(status.message()),
         false => status,
     }
