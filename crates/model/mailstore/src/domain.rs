@@ -224,6 +224,18 @@ impl DomainChange {
         }
     }
 
+    /// Returns whether the domain is [unclaimed](Hosting::Unclaimed), and this change ends that.
+    #[must_use]
+    pub fn claims(&self, domain: &Domain) -> bool {
+        domain.settings.hosting == Hosting::Unclaimed && self.is_claim()
+    }
+
+    /// Returns whether it would claim an unclaimed domain.
+    #[must_use]
+    pub fn is_claim(&self) -> bool {
+        self.fields.contains(&DomainField::Hosting) && self.settings.hosting != Hosting::Unclaimed
+    }
+
     /// Applies the change.
     pub fn apply_to(&self, settings: &mut DomainSettings) {
         let (new, defaults) = (&self.settings, &mut settings.default_limits);
@@ -383,7 +395,7 @@ impl Member {
 pub enum DomainCommand {
     /// Changes settings, and creates the domain if it is missing.
     Configure(DomainChange),
-    /// Creates the domain. It fails if the domain exists, unless an attempt with the same random number created it.
+    /// Creates or [claims](DomainChange::claims) the domain. Otherwise it fails, unless an attempt with the same random number did that.
     Create(DomainChange, u64),
     /// Deletes a domain that has no accounts.
     Remove,

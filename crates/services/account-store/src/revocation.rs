@@ -7,6 +7,10 @@ use mailstore::login::LoginChange;
 use mailstore::urlauth::AccessKeyChange;
 
 pub(crate) fn revokes(command: &Command) -> bool {
+    if let Command::Domain(DomainCommand::Create(change, _)) = command {
+        // An unclaimed domain can have accounts, which its new settings may suspend.
+        return change.is_claim();
+    }
     matches!(
         command,
         Command::Account(

@@ -38,8 +38,10 @@ impl TenantAdministration for AccountRouter {
         if known.is_some() {
             self.check_no_foreign_aliases(name).await?;
             change.fields = DomainField::ALL.to_vec();
+            let claim = DomainCommand::Create(change, u64::from_le_bytes(self.random()));
+            self.propose_domain(name, claim).await?;
             return self
-                .configure(change)
+                .apply_current_policy(name)
                 .await?
                 .try_for_each(|_| future::ok(()))
                 .await;
@@ -276,8 +278,15 @@ impl AccountRouter {
         let name = change.name.clone();
         self.propose_domain(&name, DomainCommand::Configure(change))
             .await?;
+        self.apply_current_policy(&name).await
+    }
+
+    async fn apply_current_policy(
+        &self,
+        name: &DomainName,
+    ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
         let domain = self
-            .look_up_domain(&name)
+            .look_up_domain(name)
             .await?
             .domain
             .ok_or(DomainError::Missing)?;

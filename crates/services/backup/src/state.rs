@@ -282,7 +282,11 @@ impl GroupState {
         {
             for saved in self.entries_of(subject) {
                 let change = match saved.entry()?.command {
-                    Command::Domain(DomainCommand::Create(..)) if domains.contains_key(subject) => continue,
+                    Command::Domain(DomainCommand::Create(change, _))
+                        if domains.get(subject).is_some_and(|known| !change.claims(known)) =>
+                    {
+                        continue;
+                    }
                     Command::Domain(DomainCommand::Create(change, _) | DomainCommand::Configure(change)) => {
                         change
                     }

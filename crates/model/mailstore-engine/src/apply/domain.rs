@@ -28,6 +28,7 @@ pub(super) fn apply(
     }
     let creation = match (command, &row) {
         (DomainCommand::Create(_, attempt), None) => Some(*attempt),
+        (DomainCommand::Create(change, attempt), Some(row)) if change.claims(&row.domain) => Some(*attempt),
         (DomainCommand::Create(_, attempt), Some(row)) if row.creation != Some(*attempt) => {
             return Ok(Applied::without_events(Err(DomainError::Exists.into())));
         }
@@ -58,7 +59,7 @@ fn changed(
     command: &DomainCommand,
 ) -> Result<Option<Domain>, Abort> {
     match (command, known) {
-        (DomainCommand::Create(..), Some(domain)) => Ok(Some(domain)),
+        (DomainCommand::Create(change, _), Some(domain)) if !change.claims(&domain) => Ok(Some(domain)),
         (DomainCommand::Configure(change) | DomainCommand::Create(change, _), known) => {
             let domain = known.unwrap_or_else(|| Domain::new(change.name.clone(), time));
             Ok(Some(configure(domain, change, time)?))
