@@ -1,16 +1,24 @@
-"""jmapc sends a draft to the other user, with a blind copy to its author, and files it in Sent (RFC 8621 §7)."""
+"""jmapc sends an attachment to the other user, with a blind copy to its author, and files it in Sent (RFC 8621 §7)."""
 
 import os
+from pathlib import Path
 
 from environment import USER, Account
-from jmapc import EmailAddress, EmailSubmission
+from jmapc import EmailAddress, EmailBodyPart, EmailSubmission
 from jmapc.methods import EmailSubmissionSet, IdentityGet
 from jmapc_client import Jmap
 
 client = Jmap()
 [identity] = client.call(IdentityGet()).data
+file = Path("gift.bin")
+file.write_bytes(b"\x00\xffgift")
+gift = EmailBodyPart(blob_id=client.upload_blob(file).id, name=file.name)
 draft = client.save_draft(
-    "hello", subject="Surprise", to=[EmailAddress(email=os.environ["OTHER_USER"])], bcc=[EmailAddress(email=USER)]
+    "hello",
+    subject="Surprise",
+    attachments=[gift],
+    to=[EmailAddress(email=os.environ["OTHER_USER"])],
+    bcc=[EmailAddress(email=USER)],
 )
 submission = EmailSubmissionSet(
     create={"letter": EmailSubmission(identity_id=identity.id, email_id=draft)},

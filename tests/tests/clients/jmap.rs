@@ -41,6 +41,7 @@ fn submission_passes_postfix_without_bcc() {
     for user in [&access.user, &access.other_user] {
         let message = arrived(access, user, "Subject: Surprise");
         assert!(message.contains("(Postfix)"), "{message}");
+        assert!(message.contains("AP9naWZ0"), "no attachment: {message}");
         assert!(!message.to_lowercase().contains("\nbcc:"), "{message}");
     }
 }

@@ -245,7 +245,7 @@ async fn deliver_one(
         })
         .await;
     let delivered = delivered.and_then(|delivered| match delivered {
-        DeliveryOutcome::Done | DeliveryOutcome::RejectedByScript(_) => Ok(delivered),
+        DeliveryOutcome::Done | DeliveryOutcome::RejectedByScript(_) | DeliveryOutcome::Loop => Ok(delivered),
         DeliveryOutcome::Refused(rejection) => Err(rejection.into()),
         DeliveryOutcome::Deferred(error) => Err(error),
     });

@@ -7,7 +7,7 @@ use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
 use mailstore::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
 };
-use mailstore::forwarding::Vacation;
+use mailstore::forwarding::VacationSwap;
 use mailstore::ports::{Caller, Emails, StoredBlob};
 use mailstore::{ModSeq, Reply, RequestId, StoreError};
 
@@ -95,11 +95,10 @@ impl Emails for Router {
         &self,
         caller: &Caller,
         request: RequestId,
-        vacation: Option<Vacation>,
+        swap: &VacationSwap,
     ) -> Result<(), StoreError> {
-        let vacation = &vacation;
         self.for_session(caller, |node| async move {
-            node.set_vacation(caller, request, vacation.clone()).await
+            node.set_vacation(caller, request, swap).await
         })
         .await
     }

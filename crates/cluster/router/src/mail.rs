@@ -260,9 +260,10 @@ impl Mail for Router {
         caller: &Caller,
         mailbox: &MailboxName,
         size: u64,
+        charged_bytes: Option<u64>,
     ) -> Result<(), StoreError> {
         self.for_session(caller, |node| async move {
-            node.check_append(caller, mailbox, size).await
+            node.check_append(caller, mailbox, size, charged_bytes).await
         })
         .await
     }

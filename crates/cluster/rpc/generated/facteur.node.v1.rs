@@ -290,6 +290,9 @@ pub struct CheckAppendRequest {
     pub mailbox: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub size: u64,
+    /// The bytes that must fit into the quota, if they differ from the size.
+    #[prost(uint64, optional, tag = "4")]
+    pub charged_bytes: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UploadPiece {
@@ -2336,10 +2339,25 @@ pub struct SubmitIfRequest {
 pub struct EmailProfile {
     #[prost(string, repeated, tag = "1")]
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, optional, tag = "2")]
-    pub vacation: ::core::option::Option<EmailVacation>,
     #[prost(bytes = "bytes", tag = "3")]
     pub upload_key: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "4")]
+    pub vacation: ::core::option::Option<EmailVacationState>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailVacationState {
+    #[prost(message, optional, tag = "1")]
+    pub enabled: ::core::option::Option<EmailVacation>,
+    /// The annotation with what JMAP has set.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub saved: ::core::option::Option<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailVacationSwap {
+    #[prost(message, optional, tag = "1")]
+    pub expected: ::core::option::Option<EmailVacationState>,
+    #[prost(message, optional, tag = "2")]
+    pub new: ::core::option::Option<EmailVacationState>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmailVacation {
@@ -2368,9 +2386,8 @@ pub struct SetEmailVacationRequest {
     pub caller: ::core::option::Option<Caller>,
     #[prost(bytes = "bytes", tag = "2")]
     pub encoded_request_id: ::prost::bytes::Bytes,
-    /// Absent to remove it.
-    #[prost(message, optional, tag = "3")]
-    pub vacation: ::core::option::Option<EmailVacation>,
+    #[prost(message, optional, tag = "4")]
+    pub swap: ::core::option::Option<EmailVacationSwap>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetEmailVacationResponse {}

@@ -40,7 +40,7 @@ pub use domain::{domain, domain_links, domain_members, named_domains};
 pub use email_index::{each_change_row, email_index, expunged_copy, indexed_emails, indexed_mailboxes};
 pub use expiry::expired_mailboxes;
 pub(crate) use expiry::{first_messages, saved_before};
-pub use forwarding::{forwarding, team_targets};
+pub use forwarding::{forwarding, team_targets, vacation_state};
 pub(crate) use imapsieve_event::has_other_imapsieve_script;
 pub use imapsieve_event::{has_imapsieve_events, imapsieve_script, next_imapsieve_event};
 pub use import::{import_status, imported, imported_from_elsewhere, uidls};
@@ -54,7 +54,8 @@ pub use offload::{
     pack_counters, packs,
 };
 pub use outgoing::{
-    has_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count, outgoing_queue,
+    has_outgoing, incomplete_outgoing, is_outgoing_held, next_outgoing, outgoing_after, outgoing_count,
+    outgoing_queue,
 };
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub use requests::recorded;

@@ -633,7 +633,7 @@ pub struct Vacation {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ForwardingCommand {
-    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "forwarding_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<forwarding_command::Kind>,
 }
 /// Nested message and enum types in `ForwardingCommand`.
@@ -655,7 +655,23 @@ pub mod forwarding_command {
         Rebind(super::Rebindings),
         #[prost(message, tag = "7")]
         MarkAsTarget(super::Unit),
+        #[prost(message, tag = "8")]
+        SwapVacation(super::VacationSwap),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VacationSwap {
+    #[prost(message, optional, tag = "1")]
+    pub expected: ::core::option::Option<VacationState>,
+    #[prost(message, optional, tag = "2")]
+    pub new: ::core::option::Option<VacationState>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VacationState {
+    #[prost(message, optional, tag = "1")]
+    pub enabled: ::core::option::Option<Vacation>,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub saved: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Team {
@@ -1505,6 +1521,9 @@ pub struct Delivered {
     /// Why the recipient's script rejected the message. Readers that do not know this field use `refused`.
     #[prost(string, optional, tag = "4")]
     pub unwanted: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether `unwanted` reports a forwarding loop instead. If this is absent, its text decides.
+    #[prost(bool, optional, tag = "5")]
+    pub is_loop: ::core::option::Option<bool>,
     #[prost(oneof = "delivered::Kind", tags = "1, 2, 3")]
     pub kind: ::core::option::Option<delivered::Kind>,
 }

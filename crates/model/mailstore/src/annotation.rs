@@ -41,6 +41,11 @@ impl EntryName {
         is_valid.then(|| Self(name.into()))
     }
 
+    /// Wraps a constant, which must be valid and in lower case.
+    pub(crate) fn known(name: &'static str) -> Self {
+        Self(name.into())
+    }
+
     /// Returns the name.
     #[must_use]
     pub fn as_str(&self) -> &str {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use crate::address::Address;
 use crate::flags::{FlagBits, Keyword, NamedFlags, SystemFlag};
-use crate::forwarding::Vacation;
+use crate::forwarding::VacationState;
 use crate::ids::{MailboxId, ModSeq, Uid};
 use crate::mailbox::SpecialUse;
 use crate::message::{EmailId, ThreadId};
@@ -275,7 +275,7 @@ pub struct Profile {
     /// Its login address, and then its aliases.
     pub addresses: Vec<Address>,
     /// Its vacation reply.
-    pub vacation: Option<Vacation>,
+    pub vacation: VacationState,
     /// The key that authenticates the IDs of its uploads.
     pub upload_key: Bytes,
 }

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+
 use crate::address::{Address, to_ascii_address};
+use crate::annotation::EntryName;
 use crate::error::StoreError;
 use crate::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
 use crate::target::{Binding, BoundTargets, Target};
@@ -52,6 +55,24 @@ pub struct Vacation {
     pub end: Option<Timestamp>,
 }
 
+/// A vacation reply as JMAP has it, which can also be disabled or have HTML.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct VacationState {
+    /// What delivery sends.
+    pub enabled: Option<Vacation>,
+    /// What JMAP has last set: the value of the owner's annotation [`VacationState::entry`].
+    pub saved: Option<Bytes>,
+}
+
+/// Replaces a [`VacationState`], unless it has changed since it was read.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct VacationSwap {
+    /// What was read.
+    pub expected: VacationState,
+    /// What replaces it.
+    pub new: VacationState,
+}
+
 /// A change of some targets of a team address. The others stay, also under concurrent changes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TargetChange<T = Address> {
@@ -70,6 +91,9 @@ pub enum ForwardingCommand {
     SetForward(Forward<Target>),
     /// Replaces or removes the vacation reply of an account.
     SetVacation(Option<Vacation>),
+    /// Replaces the vacation reply together with its annotation, or is rejected with
+    /// [`DecisionConflict`](crate::Rejection::DecisionConflict).
+    SwapVacation(Box<VacationSwap>),
     /// Creates a team address, turns an account that is being restored into one, or replaces the targets of one.
     MakeTeam {
         /// The address, if the account is to be created. One entry does both, so that no interruption leaves a mailbox.
@@ -177,8 +201,16 @@ impl ForwardingCommand {
             Self::SetForward(Forward { targets, .. }) | Self::MakeTeam { targets, .. } => any(targets),
             Self::ChangeTargets(change) => any(&change.added) || any(&change.removed),
             Self::Rebind(_) => true,
-            Self::SetVacation(_) | Self::MarkAsTarget => false,
+            Self::SetVacation(_) | Self::SwapVacation(_) | Self::MarkAsTarget => false,
         }
+    }
+}
+
+impl VacationState {
+    /// Returns the name of the annotation.
+    #[must_use]
+    pub fn entry() -> EntryName {
+        EntryName::known("/private/vendor/facteur/jmap/vacation")
     }
 }
 

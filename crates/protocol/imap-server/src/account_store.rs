@@ -362,10 +362,15 @@ impl AccountStore {
         .await
     }
 
-    pub(crate) async fn check_append(&self, mailbox: &MailboxName, size: u64) -> Result<(), StoreError> {
+    pub(crate) async fn check_append(
+        &self,
+        mailbox: &MailboxName,
+        size: u64,
+        charged_bytes: Option<u64>,
+    ) -> Result<(), StoreError> {
         let mail = &self.services.mail;
         self.call("check_append", |caller| async move {
-            mail.check_append(&caller, mailbox, size).await
+            mail.check_append(&caller, mailbox, size, charged_bytes).await
         })
         .await
     }

@@ -43,6 +43,11 @@ impl Status {
             DeliveryOutcome::RejectedByScript(reason) => {
                 Reply::new(ReplyCode::MAILBOX_UNAVAILABLE, Enhanced::NOT_AUTHORIZED, reason)
             }
+            DeliveryOutcome::Loop => Reply::new(
+                ReplyCode::MAILBOX_UNAVAILABLE,
+                Enhanced::NOT_AUTHORIZED,
+                DeliveryOutcome::LOOP_TEXT,
+            ),
             DeliveryOutcome::Deferred(error) => self.store_error(error),
         }
     }

@@ -233,7 +233,9 @@ fn delivered(result: &RecipientResult) -> DeliveryOutcome {
 fn outcome(delivered: &DeliveryOutcome) -> Outcome {
     match delivered {
         DeliveryOutcome::Done => Outcome::Taken,
-        DeliveryOutcome::Refused(_) | DeliveryOutcome::RejectedByScript(_) => Outcome::Refused,
+        DeliveryOutcome::Refused(_) | DeliveryOutcome::RejectedByScript(_) | DeliveryOutcome::Loop => {
+            Outcome::Refused
+        }
         DeliveryOutcome::Deferred(_) => Outcome::Unanswered,
     }
 }

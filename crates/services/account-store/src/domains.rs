@@ -1,8 +1,8 @@
 //! The domains of a group, and the domain's say in a quota.
 
 use consensus::CallCost;
-use mailstore::account::QuotaLimits;
-use mailstore::domain::{Domain, MemberCheck};
+use mailstore::account::{Account, QuotaChange, QuotaLimits};
+use mailstore::domain::{Domain, DomainError, MemberCheck};
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use topology::FeatureLevel;
@@ -46,14 +46,18 @@ impl AccountStore {
             .await
     }
 
-    /// Records the committed quota of an account of this node in its domain. If that fails, the next reconciliation does it.
-    pub async fn settle_quota(&self, account: AccountId) {
-        let settled = async {
-            let address = self.read_account(account, tables::account).await?.address;
-            self.router()?.settle_member(account, &address).await
-        };
-        if let Err(error) = Box::pin(settled).await {
-            tracing::debug!(%account, %error, "failed to record a quota in its domain");
+    /// Records a committed change of the quota in the domain. If that is unavailable, the next reconciliation does it.
+    ///
+    /// # Errors
+    /// [`DomainError::TooMuchAssigned`] if another account has taken the space meanwhile, and the change was undone.
+    pub async fn settle_quota(&self, before: &Account, change: QuotaChange) -> Result<(), StoreError> {
+        let settled = async { self.router()?.confirm_quota(before, change).await };
+        match Box::pin(settled).await {
+            Err(error) if error != DomainError::TooMuchAssigned.into() => {
+                tracing::debug!(account = %before.id, %error, "failed to record a quota in its domain");
+                Ok(())
+            }
+            settled => settled,
         }
     }
 }

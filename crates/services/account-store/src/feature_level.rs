@@ -199,7 +199,9 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
 fn needed_for_forwarding(command: &ForwardingCommand) -> FeatureLevel {
     match command {
         _ if command.has_bindings() => FeatureLevel::IDENTITIES,
-        ForwardingCommand::Rebind(_) | ForwardingCommand::MarkAsTarget => FeatureLevel::IDENTITIES,
+        ForwardingCommand::Rebind(_)
+        | ForwardingCommand::MarkAsTarget
+        | ForwardingCommand::SwapVacation(_) => FeatureLevel::IDENTITIES,
         ForwardingCommand::SetForward(_)
         | ForwardingCommand::SetVacation(_)
         | ForwardingCommand::MakeTeam { .. }

@@ -1,4 +1,4 @@
-//! Tells the webhook of deliveries that the quota refuses before they have an entry.
+//! Tells the webhook of mail that the quota refuses before it has an entry.
 
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::webhook::{EventKind, WebhookCommand};

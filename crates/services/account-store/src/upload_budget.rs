@@ -70,11 +70,12 @@ impl UploadBudget {
     /// Checks that the budget has room for this many bytes, without taking them.
     ///
     /// # Errors
-    /// [`ReachedLimit::UploadBudget`].
-    pub fn check(&self, bytes: u64) -> Result<(), StoreError> {
+    /// As [`take`](Self::take).
+    pub async fn check(&self, bytes: u64) -> Result<(), StoreError> {
         let Some(cost) = self.cost(bytes) else {
             return Ok(());
         };
+        self.check_whole_quota(bytes).await?;
         let now = self.store.environment().uptime();
         let wait = self.store.budgets().buckets.lock().wait(self.key, cost, now);
         self.verdict(wait.is_zero())
@@ -83,15 +84,14 @@ impl UploadBudget {
     /// Takes bytes that are about to be stored.
     ///
     /// # Errors
-    /// [`ReachedLimit::UploadBudget`], or [`Rejection::OverQuota`] once they add up to more than the whole quota.
-    pub fn take(&mut self, bytes: u64) -> Result<(), StoreError> {
+    /// [`ReachedLimit::UploadBudget`], or [`Rejection::OverQuota`] once they add up to more than the whole quota. The webhook
+    /// is told of the latter.
+    pub async fn take(&mut self, bytes: u64) -> Result<(), StoreError> {
         let Some(cost) = self.cost(bytes) else {
             return Ok(());
         };
         self.taken_bytes = self.taken_bytes.saturating_add(bytes);
-        if self.quota_bytes.is_some_and(|quota| self.taken_bytes > quota) {
-            return Err(Rejection::OverQuota.into());
-        }
+        self.check_whole_quota(self.taken_bytes).await?;
         let now = self.store.environment().uptime();
         let is_taken = self.store.budgets().buckets.lock().try_take(self.key, cost, now);
         self.verdict(is_taken)
@@ -101,6 +101,14 @@ impl UploadBudget {
     #[must_use]
     pub fn meter(self, upload: Box<dyn BlobUpload>) -> Box<dyn BlobUpload> {
         Box::new(MeteredUpload { budget: self, upload })
+    }
+
+    async fn check_whole_quota(&self, bytes: u64) -> Result<(), StoreError> {
+        if self.quota_bytes.is_none_or(|quota| bytes <= quota) {
+            return Ok(());
+        }
+        let refusal = Err(Rejection::OverQuota.into());
+        self.store.report_refusal(self.key.0, refusal).await
     }
 
     fn cost(&self, bytes: u64) -> Option<Cost> {
@@ -132,7 +140,7 @@ impl BlobUpload for MeteredUpload {
     }
 
     async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
-        self.budget.take(piece.raw().len() as u64)?;
+        self.budget.take(piece.raw().len() as u64).await?;
         self.upload.push_piece(piece).await
     }
 

@@ -1,10 +1,10 @@
 //! Changes the quota of an account, within what its domain may assign.
 
 use mailstore::StoreError;
-use mailstore::account::{Account, QuotaChange};
+use mailstore::account::{Account, QuotaChange, QuotaLimits};
 use mailstore::border::BorderError;
 use mailstore::command::AccountCommand;
-use mailstore::domain::{DomainError, MemberCheck};
+use mailstore::domain::{Domain, DomainError, Member, MemberCheck};
 use mailstore::forwarding::ForwardingError;
 use mailstore::query::AccountInfo;
 
@@ -33,24 +33,39 @@ impl AccountRouter {
             self.assign_quota(account, limits, MemberCheck::Limits).await?;
         }
         self.commit_quota(account, change).await?;
+        self.confirm_quota(account, change).await
+    }
+
+    /// Records a committed change in the domain. `account` is the state before it.
+    ///
+    /// An overlapping change may have settled the account since the space was reserved, and another account may have taken it.
+    ///
+    /// # Errors
+    /// [`DomainError::TooMuchAssigned`] in that case, after undoing the change; or a storage error.
+    pub async fn confirm_quota(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {
         if change.keeps_storage {
             return Ok(());
         }
-        // An overlapping change may have settled the account meanwhile, and another account may have taken the space.
-        let confirmed = match may_grow && new != old {
-            true => self.assign_quota(account, limits, MemberCheck::Limits).await,
-            false => Ok(()),
-        };
-        let is_taken = confirmed == Err(DomainError::TooMuchAssigned.into());
-        if is_taken {
-            let back = QuotaChange {
-                limits: account.limits,
-                ..change
-            };
-            self.commit_quota(account, back).await?;
-        }
         self.settle_member(account.id, &account.address).await?;
-        if is_taken { confirmed } else { Ok(()) }
+        let bytes = |limits: QuotaLimits| limits.storage_bytes.unwrap_or(u64::MAX);
+        if bytes(change.limits) <= bytes(account.limits) || Member::of(account).is_none() {
+            return Ok(());
+        }
+        let is_exceeded = |domain: Domain| {
+            let bytes_max = domain.settings.assigned_bytes_max;
+            bytes_max.is_some_and(|bytes_max| domain.assigned_bytes > u128::from(bytes_max))
+        };
+        if !self.domain_of(&account.address).await?.is_some_and(is_exceeded) {
+            return Ok(());
+        }
+        tracing::info!(account = %account.id, "undoing a change of a quota, because another account has taken the domain's space");
+        let back = QuotaChange {
+            limits: account.limits,
+            ..change
+        };
+        self.commit_quota(account, back).await?;
+        self.settle_member(account.id, &account.address).await?;
+        Err(DomainError::TooMuchAssigned.into())
     }
 
     async fn commit_quota(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {

@@ -207,10 +207,11 @@ impl Provisioner {
             self.store.assign_quota(account.id, limits).await?;
             self.store
                 .propose_for(Subject::Account(account.id), None, command)
-                .await
+                .await?;
+            self.store.settle_quota(account, change).await
         };
         match Box::pin(adapted).await {
-            Ok(_) => self.store.settle_quota(account.id).await,
+            Ok(()) => {}
             Err(StoreError::Rejected(Rejection::Domain(error))) => {
                 tracing::warn!(account = %account.id, %error, "the domain refuses the quota from the identity source; the account keeps its own");
             }

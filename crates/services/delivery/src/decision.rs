@@ -19,8 +19,8 @@ pub(crate) const DECISIONS_MAX: usize = 16;
 /// The disposition of a message, committed atomically.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Decision {
-    /// The ASCII reason given to the sender if the recipient rejects the message. If set, the other fields are ignored.
-    pub refusal: Option<String>,
+    /// Why the recipient rejects the message. If set, the other fields are ignored.
+    pub refusal: Option<RefusalReason>,
     /// The distinct mailboxes to store the message in; none discards it. Any number other than one requires
     /// [`FeatureLevel::DELIVERIES`](topology::FeatureLevel::DELIVERIES).
     pub keeps: Vec<Keep>,
@@ -47,6 +47,15 @@ pub struct Decision {
     pub shared: Vec<SharedKeep>,
     /// The script commands behind the decision.
     pub origins: ActionOrigins,
+}
+
+/// Why a recipient rejects a message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RefusalReason {
+    /// A script does, with this ASCII text for the sender.
+    Script(String),
+    /// It has returned to a team address that it has passed.
+    Loop,
 }
 
 /// The script name and line of each action, for the mail log.

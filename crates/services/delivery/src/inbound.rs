@@ -30,7 +30,7 @@ use replicas::random;
 use topology::FeatureLevel;
 
 use crate::copies::{attach_fallbacks, copy_for, delivery_of, store_generated_content};
-use crate::decision::{DECISIONS_MAX, Decision, Keep};
+use crate::decision::{DECISIONS_MAX, Decision, Keep, RefusalReason};
 use crate::fallback::Fallbacks;
 use crate::filter::DeliveryFilter;
 use crate::incoming::{Incoming, detail_names};
@@ -40,7 +40,7 @@ use crate::script_failures::ScriptFailures;
 use message_key::message_key;
 use siblings::{COPY, once_key};
 
-pub(crate) use expansion::{LOOP, Passing};
+pub(crate) use expansion::Passing;
 
 /// The error for a delivery to an account on a backend, if the caller did not check or the account has moved there
 /// since.
@@ -230,7 +230,10 @@ impl Inbound {
             // Nothing is committed, so a retry is decided again.
             if let Some(reason) = decision.refusal.take() {
                 DecisionLog::new(&decision).dropped(&base).log(incoming.account);
-                return Ok(DeliveryOutcome::RejectedByScript(reason));
+                return Ok(match reason {
+                    RefusalReason::Script(text) => DeliveryOutcome::RejectedByScript(text),
+                    RefusalReason::Loop => DeliveryOutcome::Loop,
+                });
             }
             let refusal = self.outbox.admit(incoming.account, &decision).await?;
             let decision = self

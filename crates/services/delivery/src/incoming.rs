@@ -15,8 +15,8 @@ use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
-use crate::decision::{Decision, Keep};
-use crate::inbound::{LOOP, Passing};
+use crate::decision::{Decision, Keep, RefusalReason};
+use crate::inbound::Passing;
 use crate::srs::SenderRewriting;
 
 /// A message being delivered to an account, as the delivery filter sees it.
@@ -168,11 +168,13 @@ impl Incoming<'_> {
     /// Takes content that scripts have generated from the upload budget, if a user has caused that.
     pub(crate) async fn charge_content(&self, bytes: u64) -> Result<(), StoreError> {
         match self.is_stored {
-            true => self
-                .store
-                .upload_budget(self.account, self.account)
-                .await?
-                .take(bytes),
+            true => {
+                self.store
+                    .upload_budget(self.account, self.account)
+                    .await?
+                    .take(bytes)
+                    .await
+            }
             false => Ok(()),
         }
     }
@@ -204,7 +206,7 @@ impl Incoming<'_> {
         if self.is_for_team() {
             let passed_on = self.passed_on().await?;
             return Ok(Decision {
-                refusal: passed_on.is_none().then(|| LOOP.to_owned()),
+                refusal: passed_on.is_none().then_some(RefusalReason::Loop),
                 passed_on,
                 ..Decision::default()
             });

@@ -36,7 +36,7 @@ mod transfers;
 mod webhooks;
 mod work_queue;
 
-pub use decision::{ActionOrigins, Decision, Keep, SharedKeep};
+pub use decision::{ActionOrigins, Decision, Keep, RefusalReason, SharedKeep};
 pub use filter::{DeliveryFilter, ImplicitKeep};
 pub use imapsieve::ImapSieve;
 pub use inbound::Inbound;

@@ -11,7 +11,7 @@ use mailstore::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
 };
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::forwarding::{ForwardingCommand, Vacation};
+use mailstore::forwarding::{ForwardingCommand, Vacation, VacationSwap};
 use mailstore::login::Protocols;
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
@@ -79,13 +79,16 @@ impl Emails for Node {
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
         self.store.authorise(caller, Right::Read)?;
         let upload_key = Box::pin(self.emails.upload_key(caller.owner)).await?;
-        let info = self
+        let owner = caller.owner;
+        let (info, vacation) = self
             .store
-            .read_account(caller.owner, tables::account_info)
+            .read_account(owner, move |rows| {
+                Ok((tables::account_info(rows)?, read::vacation_state(rows, owner)?))
+            })
             .await?;
         Ok(Profile {
             addresses: [info.account.address].into_iter().chain(info.aliases).collect(),
-            vacation: info.forwarding.vacation,
+            vacation,
             upload_key: Bytes::copy_from_slice(&upload_key),
         })
     }
@@ -108,16 +111,15 @@ impl Emails for Node {
         &self,
         caller: &Caller,
         request: RequestId,
-        vacation: Option<Vacation>,
+        swap: &VacationSwap,
     ) -> Result<(), StoreError> {
         self.authorise_edit(caller)?;
-        let vacation = vacation
-            .map(Vacation::checked)
-            .transpose()
-            .map_err(StoreError::limit)?;
-        let command = Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetVacation(
-            vacation,
-        )));
+        let mut swap = Box::new(swap.clone());
+        let checked = swap.new.enabled.map(Vacation::checked).transpose();
+        swap.new.enabled = checked.map_err(StoreError::limit)?;
+        let change = ForwardingCommand::SwapVacation(swap);
+        self.delivery.inbound.check_forwarding(&change).await?;
+        let command = Command::Account(AccountCommand::Forwarding(change));
         self.store
             .propose_if(caller.owner, own(caller, request)?, command, None)
             .await

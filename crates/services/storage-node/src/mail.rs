@@ -66,7 +66,9 @@ impl Mail for Node {
             .with_event_context((caller.owner, caller.actor), command)
             .await?;
         let mut budget = self.store.upload_budget(caller.owner, caller.actor).await?;
-        budget.take(contents.iter().map(|content| content.len() as u64).sum())?;
+        budget
+            .take(contents.iter().map(|content| content.len() as u64).sum())
+            .await?;
         let inline_blobs = self
             .store
             .stage_contents(self.store.group_of(caller.owner), contents)
@@ -268,6 +270,7 @@ impl Mail for Node {
         caller: &Caller,
         mailbox: &MailboxName,
         size: u64,
+        charged_bytes: Option<u64>,
     ) -> Result<(), StoreError> {
         self.store
             .authorise_in(caller, &MailboxRef::Name(mailbox.clone()), Rights::INSERT)
@@ -276,15 +279,18 @@ impl Mail for Node {
             .check_capacity(self.store.group_of(caller.owner), size)
             .await?;
         let mailbox = mailbox.clone();
-        self.store
+        let checked = self
+            .store
             .read_account(caller.owner, move |rows| {
-                tables::check_append(rows, &mailbox, size)
+                tables::check_append(rows, &mailbox, charged_bytes.unwrap_or(size))
             })
-            .await?;
+            .await;
+        self.store.report_refusal(caller.owner, checked).await?;
         self.store
             .upload_budget(caller.owner, caller.actor)
             .await?
             .check(size)
+            .await
     }
 
     async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
@@ -336,7 +342,13 @@ impl Node {
     ) -> Result<Reply, StoreError> {
         let command = self.store.authorise_change(caller, request, command).await?;
         let source = SpamTraining::source(&command);
-        let sets_limits = matches!(command, Command::Account(AccountCommand::SetLimits(_)));
+        let quota_change = match command {
+            Command::Account(AccountCommand::SetLimits(limits)) => Some((
+                self.store.read_account(caller.owner, tables::account).await?,
+                limits,
+            )),
+            _ => None,
+        };
         let command = self
             .delivery
             .imapsieve
@@ -347,8 +359,8 @@ impl Node {
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);
         }
-        if sets_limits {
-            self.store.settle_quota(caller.owner).await;
+        if let Some((before, limits)) = quota_change {
+            self.store.settle_quota(&before, limits.into()).await?;
         }
         if let (Some(source), Reply::Copied(copied)) = (source, &reply) {
             self.delivery

@@ -110,6 +110,7 @@ impl Node {
             self.store
                 .propose_for(Subject::Account(account), None, forget)
                 .await?;
+            tracing::info!(%account, pack = %pack.id, "removed the record of a pack, because the cluster has left its bucket");
         }
         Ok(())
     }

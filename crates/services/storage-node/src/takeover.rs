@@ -129,14 +129,24 @@ impl Node {
         {
             if let PackState::Live(contents) = pack.state
                 && blobs.contains(&contents.summaries)
-                && let Err(error) = self.take_back((group, account), &contents).await
             {
-                tracing::error!(%account, %error, "offloaded mail lacks its summaries, and cannot be recalled");
-                blobs.retain(|blob| *blob != contents.summaries);
+                if let Err(error) = self.take_back((group, account), &contents).await {
+                    tracing::error!(%account, pack = %pack.id, %error, "offloaded mail lacks its summaries, and cannot be recalled");
+                    blobs.retain(|blob| *blob != contents.summaries);
+                } else {
+                    tracing::info!(%account, pack = %pack.id, "retiring a pack whose summaries have not arrived from the other site");
+                }
             }
         }
         if !blobs.is_empty() {
             tracing::warn!(%account, bodies = blobs.len(), "discarding the newest messages, whose bodies have not arrived from the other site");
+            let missing = BTreeSet::from_iter(blobs.iter().copied());
+            let queue = self.store.read_messages(account, u64::MAX, move |rows| {
+                Ok(read::incomplete_outgoing(rows, saved_since, &missing)?)
+            });
+            for queued in queue.await? {
+                tracing::warn!(%account, number = queued.number.0, "discarding outgoing mail whose body has not arrived from the other site");
+            }
         }
         Ok((!blobs.is_empty()).then_some(NumberingCommand::Discard { saved_since, blobs }))
     }

@@ -321,6 +321,7 @@ impl SegmentCreation<'_> {
                 Ok(()) | Err(disk::Error::NotFound { .. }) => self.disk.sync_dir(self.dir)?,
                 Err(error) => return Err(error),
             }
+            tracing::debug!(segment = ?id, "removed an unfinished blob segment, because the disk is full");
         }
         created
     }

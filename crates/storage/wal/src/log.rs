@@ -240,6 +240,7 @@ impl SegmentStore {
                 Ok(()) | Err(disk::Error::NotFound { .. }) => self.disk.sync_dir(&self.dir)?,
                 Err(error) => return Err(error),
             }
+            tracing::debug!(segment = ?id, "removed an unfinished log segment, because the disk is full");
         }
         let active = created?;
         let used = SegmentUse {

@@ -18,7 +18,7 @@ use mailstore::emails::{
 };
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
-use mailstore::forwarding::Vacation;
+use mailstore::forwarding::VacationSwap;
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
@@ -153,7 +153,7 @@ forward! {
     fn search(caller: &Caller, mailbox: MailboxId, program: SearchProgram) -> SearchResult = call;
     fn threads(caller: &Caller, mailbox: MailboxId, program: ThreadProgram) -> Vec<ThreadMember> = call;
     fn filter(caller: &Caller, request: RequestId, program: FilterProgram) -> FilterResult = call;
-    fn check_append(caller: &Caller, mailbox: &MailboxName, size: u64) -> () = call;
+    fn check_append(caller: &Caller, mailbox: &MailboxName, size: u64, charged_bytes: Option<u64>) -> () = call;
     fn upload(caller: &Caller, size: u64) -> Box<dyn BlobUpload> = begin_upload;
     fn watch(caller: &Caller, mailbox: Option<MailboxId>) -> BoxStream<Event> = events;
 
@@ -217,7 +217,7 @@ forward! {
     fn submit_if(caller: &Caller, request: RequestId, command: Command, modseq: ModSeq) -> Reply = call;
     fn profile(caller: &Caller) -> Profile = call;
     fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes = call;
-    fn set_vacation(caller: &Caller, request: RequestId, vacation: Option<Vacation>) -> () = call;
+    fn set_vacation(caller: &Caller, request: RequestId, swap: &VacationSwap) -> () = call;
     fn may_send_as(caller: &Caller, address: String) -> bool = call;
     fn send(caller: &Caller, request: RequestId, submission: &Submission) -> Option<SendRefusal> = call;
 }

@@ -161,7 +161,7 @@ impl Session {
         flags: NamedFlags,
     ) -> Result<Appended, StoreError> {
         self.router
-            .check_append(&self.caller, mailbox, bytes.len() as u64)
+            .check_append(&self.caller, mailbox, bytes.len() as u64, None)
             .await?;
         let (stored, contents) = match bytes.len() <= PIECE_BYTES {
             true => (stored_blob_of(bytes), vec![Bytes::copy_from_slice(bytes)]),

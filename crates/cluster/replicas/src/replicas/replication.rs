@@ -273,6 +273,10 @@ impl Replication for Replicas {
         for group in self.inner.content.groups() {
             if placement.replica_here(group).is_none() {
                 self.inner.content.forget(group).await?;
+                tracing::info!(
+                    group = group.0,
+                    "deleted the blobs of a group that the topology no longer places on this node"
+                );
             }
         }
         Ok(())

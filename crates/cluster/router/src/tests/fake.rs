@@ -337,7 +337,7 @@ impl Mail for FakeNode {
         Err(DOWN)
     }
 
-    async fn check_append(&self, _: &Caller, _: &MailboxName, _: u64) -> Answer<()> {
+    async fn check_append(&self, _: &Caller, _: &MailboxName, _: u64, _: Option<u64>) -> Answer<()> {
         Err(DOWN)
     }
 

@@ -9,7 +9,7 @@ use mailstore::emails::{
     CountedMailbox, Counts, Email, EmailCopy, ObjectChanges, ObjectId, ObjectType, Profile, Selection,
     SendRefusal, Snapshot, State, States, Submission,
 };
-use mailstore::forwarding::Vacation;
+use mailstore::forwarding::{Vacation, VacationState, VacationSwap};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::ports::{Caller, Emails, StoredBlob};
@@ -42,8 +42,8 @@ calls! {
         = emails::PROFILE(caller) for Session via untimed;
     fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes as Chunks
         = emails::READ_UPLOAD(ReadUploadRequest { caller, upload => encoded_upload, offset }) for Session via bulk;
-    fn set_vacation(caller: &Caller, id: RequestId, vacation: Option<Vacation>) -> ()
-        = emails::SET_VACATION(SetEmailVacationRequest { caller, id => encoded_request_id, vacation }) for Session via requests;
+    fn set_vacation(caller: &Caller, id: RequestId, swap: &VacationSwap) -> ()
+        = emails::SET_VACATION(SetEmailVacationRequest { caller, id => encoded_request_id, swap }) for Session via requests;
     fn may_send_as(caller: &Caller, address: String) -> bool
         = emails::MAY_SEND_AS(MaySendAsRequest { caller, address }) for Session via slow;
     fn send(caller: &Caller, id: RequestId, submission: &Submission) -> Option<SendRefusal>
@@ -69,6 +69,8 @@ messages! {
     (u64, EmailId) [(index, id)] => AddedEmail { index, id };
     Profile => EmailProfile { addresses, vacation, upload_key };
     Vacation => EmailVacation { subject, text, start, end };
+    VacationState => EmailVacationState { enabled, saved };
+    VacationSwap => EmailVacationSwap { expected, new };
     Submission => EmailSubmission { content => encoded_content, sender, authors, recipients };
     () [()] => SetEmailVacationResponse {};
 }
@@ -83,6 +85,8 @@ wrappers! {
 }
 
 required_fields! {
+    VacationState => EmailVacationState: "vacation";
+    VacationSwap => EmailVacationSwap: "swap";
     Selection => EmailSelection: "selection";
     States => EmailStates: "states";
     EmailQuery => EmailQuery: "query";

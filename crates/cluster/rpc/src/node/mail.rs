@@ -69,8 +69,8 @@ calls! {
     fn filter(caller: &Caller, id: RequestId, program: FilterProgram) -> FilterResult
         = mail::FILTER(FilterRequest { caller, id => encoded_request_id, program => encoded_program })
         for Session via untimed;
-    fn check_append(caller: &Caller, mailbox: &MailboxName, size: u64) -> ()
-        = mail::CHECK_APPEND(CheckAppendRequest { caller, mailbox, size }) for Session via checks;
+    fn check_append(caller: &Caller, mailbox: &MailboxName, size: u64, charged_bytes: Option<u64>) -> ()
+        = mail::CHECK_APPEND(CheckAppendRequest { caller, mailbox, size, charged_bytes }) for Session via checks;
 
     client {
         async fn submit(&self, caller: &Caller, id: RequestId, command: Command) -> Result<Reply, StoreError> {

@@ -1,18 +1,22 @@
 //! Forwards, vacation replies and team addresses.
 
-use super::Abort;
 use super::workspace::Workspace;
+use super::{Abort, annotation};
 use crate::layout::{key, row};
 use crate::read;
 use mailstore::Rejection;
+use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::border::{AccountMarks, BorderCommand, BorderError};
 use mailstore::codec::proto;
 use mailstore::command::AccountCommand;
-use mailstore::forwarding::{Forwarding, ForwardingCommand, ForwardingError};
+use mailstore::forwarding::{Forwarding, ForwardingCommand, ForwardingError, VacationState, VacationSwap};
 use mailstore::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Result<(), Abort> {
     work.check_not_removed()?;
+    if let ForwardingCommand::SwapVacation(swap) = command {
+        swap_annotation(work, swap)?;
+    }
     let mut forwarding = read::forwarding(work.stored())?;
     change(&mut forwarding, &mut work.profile.marks, command)?;
     match forwarding == Forwarding::default() {
@@ -25,6 +29,25 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Resu
     Ok(())
 }
 
+/// Checks the condition of a swap, and replaces the annotation.
+fn swap_annotation(work: &mut Workspace<'_>, swap: &VacationSwap) -> Result<(), Abort> {
+    let user = work.profile.id;
+    if read::vacation_state(work.stored(), user)? != swap.expected {
+        return Err(Rejection::DecisionConflict.into());
+    }
+    let annotate = Annotate {
+        mailbox: None,
+        user,
+        changes: vec![AnnotationChange {
+            entry: VacationState::entry(),
+            value: swap.new.saved.clone(),
+        }],
+        special_use: None,
+        search: None,
+    };
+    annotation::annotate(work, &annotate).map(drop)
+}
+
 fn change(
     forwarding: &mut Forwarding,
     marks: &mut AccountMarks,
@@ -32,7 +55,11 @@ fn change(
 ) -> Result<(), Rejection> {
     let (forward, is_team) = (&mut forwarding.forward, marks.has(AccountMarks::TEAM));
     match command {
-        ForwardingCommand::SetForward(_) | ForwardingCommand::SetVacation(_) if is_team => {
+        ForwardingCommand::SetForward(_)
+        | ForwardingCommand::SetVacation(_)
+        | ForwardingCommand::SwapVacation(_)
+            if is_team =>
+        {
             return Err(ForwardingError::IsTeam.into());
         }
         ForwardingCommand::SetForward(new) => {
@@ -40,6 +67,7 @@ fn change(
             forward.keeps_copy = new.keeps_copy && !new.targets.is_empty();
         }
         ForwardingCommand::SetVacation(vacation) => forwarding.vacation.clone_from(vacation),
+        ForwardingCommand::SwapVacation(swap) => forwarding.vacation.clone_from(&swap.new.enabled),
         ForwardingCommand::MakeTeam {
             targets,
             is_from_source,

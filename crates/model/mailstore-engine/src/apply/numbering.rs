@@ -152,10 +152,8 @@ fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<Bl
         expunge::remove_messages(work, mailbox.id, &uids)?;
     }
     offload::retire_without_summaries(work, blobs)?;
-    for queued in read::outgoing_after(work.stored(), None, usize::MAX)? {
-        if queued.created >= saved_since && queued.mail.blobs().any(|blob| blobs.contains(&blob)) {
-            outgoing::remove(work, &queued);
-        }
+    for queued in read::incomplete_outgoing(work.stored(), saved_since, blobs)? {
+        outgoing::remove(work, &queued);
     }
     Ok(())
 }

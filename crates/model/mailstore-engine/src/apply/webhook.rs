@@ -11,7 +11,7 @@ use mailstore::codec::proto;
 use mailstore::error::TableError;
 use mailstore::limits::{WEBHOOK_BYTES_MAX, WEBHOOK_EVENTS_MAX};
 use mailstore::time::Timestamp;
-use mailstore::webhook::{EventNumber, EventQueue, LostEvents, WebhookCommand, WebhookEvent};
+use mailstore::webhook::{EventKind, EventNumber, EventQueue, LostEvents, WebhookCommand, WebhookEvent};
 
 pub(super) fn run(work: &mut Workspace<'_>, command: WebhookCommand) -> Result<(), Abort> {
     let before = read::event_queue(work.stored())?;
@@ -19,6 +19,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: WebhookCommand) -> Result<(
     match command {
         WebhookCommand::Acknowledge(last) => {
             remove_oldest(work, &mut queue, |event, _| event.number <= last)?;
+            queue.is_over_quota = before.is_over_quota;
             queue.lost = before.lost.filter(|lost| lost.through > last);
             queue.unreported = before.unreported.filter(|changes| changes.through > last);
         }
@@ -37,6 +38,8 @@ fn enqueue(
     mut queue: EventQueue,
     events: Vec<WebhookEvent>,
 ) -> Result<(), TableError> {
+    let adds_quota_exceed = events.iter().any(|event| event.kind == EventKind::QuotaExceed);
+    let stays_over_quota = queue.is_over_quota && adds_quota_exceed;
     for event in events {
         let number = next_number(&mut queue, event.time);
         let bytes = row::write(&proto::WebhookEvent::from(&WebhookEvent { number, ..event }));
@@ -46,6 +49,7 @@ fn enqueue(
     }
     if is_overfull(&queue) {
         remove_oldest(work, &mut queue, |_, queue| is_overfull(queue))?;
+        queue.is_over_quota |= stays_over_quota;
     }
     put_queue(work, &queue);
     work.notify(WorkEvent::WebhookQueued);
@@ -74,15 +78,23 @@ fn is_overfull(queue: &EventQueue) -> bool {
     queue.waiting > WEBHOOK_EVENTS_MAX || queue.bytes > WEBHOOK_BYTES_MAX
 }
 
-/// Removes stored events for as long as `is_due` holds, and counts them as lost.
+/// Removes stored events for as long as `is_due` holds, and counts them as lost. If the last `QuotaExceed` is among them, the
+/// next refusal is reported again.
 fn remove_oldest(
     work: &mut Workspace<'_>,
     queue: &mut EventQueue,
     is_due: impl Fn(&WebhookEvent, &EventQueue) -> bool,
 ) -> Result<(), TableError> {
+    let was_over_quota = queue.is_over_quota;
+    let mut is_removing = true;
     read::each_event(work.stored(), EventNumber::default(), &mut |event, bytes| {
-        if !is_due(&event, queue) {
-            return false;
+        is_removing = is_removing && is_due(&event, queue);
+        if event.kind == EventKind::QuotaExceed {
+            queue.is_over_quota = was_over_quota && !is_removing;
+        }
+        if !is_removing {
+            // Read on only to find a later `QuotaExceed`.
+            return queue.is_over_quota != was_over_quota;
         }
         queue.waiting = queue.waiting.saturating_sub(1);
         queue.bytes = queue.bytes.saturating_sub(bytes as u64);

@@ -1,10 +1,11 @@
 //! Forwards, vacation replies and the targets of team addresses.
 
 use super::{ReadError, account};
-use crate::layout::{key, row};
+use crate::layout::{key, raw_value, row};
 use crate::rows::ReadRows;
+use mailstore::AccountId;
 use mailstore::codec::proto;
-use mailstore::forwarding::Forwarding;
+use mailstore::forwarding::{Forwarding, VacationState};
 use mailstore::target::BoundTargets;
 
 /// Returns what an account does with its mail beside its script.
@@ -16,6 +17,18 @@ pub fn forwarding(rows: &dyn ReadRows) -> Result<Forwarding, ReadError> {
         Some(bytes) => Ok(row::read::<proto::Forwarding>(&bytes)?.try_into()?),
         None => Ok(Forwarding::default()),
     }
+}
+
+/// Returns the vacation reply together with its annotation.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn vacation_state(rows: &dyn ReadRows, owner: AccountId) -> Result<VacationState, ReadError> {
+    let saved = rows.get(&key::annotation(None, owner, &VacationState::entry()))?;
+    Ok(VacationState {
+        enabled: forwarding(rows)?.vacation,
+        saved: saved.map(|row| raw_value::decode(&row)).transpose()?,
+    })
 }
 
 /// Returns the targets of a team address; `None` for any other account.

@@ -1,5 +1,7 @@
 //! The outgoing queue.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::ReadError;
@@ -7,8 +9,10 @@ use super::account::{counters, profile_and_counters};
 use super::changes::scan;
 use crate::layout::{key, outgoing as rows_of_mail};
 use crate::rows::ReadRows;
+use mailstore::BlobId;
 use mailstore::error::DecodeError;
 use mailstore::outgoing::{Outgoing, OutgoingNumber, OutgoingQueue, Route};
+use mailstore::time::Timestamp;
 
 /// Returns whether the account has queued outgoing mail, due or not.
 ///
@@ -102,4 +106,18 @@ pub fn outgoing_after(
         Ok(found.len() < count)
     })?;
     found.iter().map(|row| entry(rows, row)).collect()
+}
+
+/// Returns the mail that was queued since a time and needs one of the missing blobs.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn incomplete_outgoing(
+    rows: &dyn ReadRows,
+    since: Timestamp,
+    missing: &BTreeSet<BlobId>,
+) -> Result<Vec<Outgoing>, ReadError> {
+    let mut queue = outgoing_after(rows, None, usize::MAX)?;
+    queue.retain(|queued| queued.created >= since && queued.mail.blobs().any(|blob| missing.contains(&blob)));
+    Ok(queue)
 }

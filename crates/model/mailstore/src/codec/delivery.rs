@@ -193,10 +193,15 @@ impl From<&DeliveryOutcome> for proto::Delivered {
             DeliveryOutcome::RejectedByScript(reason) => {
                 (refused(&Rejection::AccountNotActive), Some(reason.clone()))
             }
+            DeliveryOutcome::Loop => (
+                refused(&Rejection::AccountNotActive),
+                Some(DeliveryOutcome::LOOP_TEXT.to_owned()),
+            ),
             DeliveryOutcome::Deferred(error) => (Kind::Later(error.into()), None),
         };
         Self {
             kind: Some(kind),
+            is_loop: unwanted.is_some().then_some(*delivered == DeliveryOutcome::Loop),
             unwanted,
         }
     }
@@ -208,7 +213,10 @@ impl TryFrom<proto::Delivered> for DeliveryOutcome {
     fn try_from(delivered: proto::Delivered) -> Result<Self, DecodeError> {
         use proto::delivered::Kind;
         if let Some(reason) = delivered.unwanted {
-            return Ok(Self::RejectedByScript(reason));
+            return Ok(match delivered.is_loop.unwrap_or(reason == Self::LOOP_TEXT) {
+                true => Self::Loop,
+                false => Self::RejectedByScript(reason),
+            });
         }
         Ok(match delivered.kind.ok_or(DecodeError::Unknown("delivery"))? {
             Kind::Done(_) => Self::Done,

@@ -5,7 +5,9 @@ use super::proto;
 use super::proto::forwarding_command::Kind;
 use super::proto::target::Binding as WireBinding;
 use crate::error::DecodeError;
-use crate::forwarding::{Forward, Forwarding, ForwardingCommand, TargetChange, Vacation};
+use crate::forwarding::{
+    Forward, Forwarding, ForwardingCommand, TargetChange, Vacation, VacationState, VacationSwap,
+};
 use crate::target::{Binding, BoundTargets, Target};
 use crate::time::Timestamp;
 
@@ -132,12 +134,36 @@ impl TryFrom<proto::Vacation> for Vacation {
     }
 }
 
+impl From<&VacationState> for proto::VacationState {
+    fn from(state: &VacationState) -> Self {
+        Self {
+            enabled: state.enabled.as_ref().map(Into::into),
+            saved: state.saved.clone(),
+        }
+    }
+}
+
+impl TryFrom<proto::VacationState> for VacationState {
+    type Error = DecodeError;
+
+    fn try_from(state: proto::VacationState) -> Result<Self, DecodeError> {
+        Ok(Self {
+            enabled: optional(state.enabled)?,
+            saved: state.saved,
+        })
+    }
+}
+
 impl From<&ForwardingCommand> for proto::ForwardingCommand {
     fn from(command: &ForwardingCommand) -> Self {
         let kind = match command {
             ForwardingCommand::SetForward(forward) => Kind::SetForward(forward.into()),
             ForwardingCommand::SetVacation(Some(vacation)) => Kind::SetVacation(vacation.into()),
             ForwardingCommand::SetVacation(None) => Kind::EndVacation(proto::Unit {}),
+            ForwardingCommand::SwapVacation(swap) => Kind::SwapVacation(proto::VacationSwap {
+                expected: Some((&swap.expected).into()),
+                new: Some((&swap.new).into()),
+            }),
             ForwardingCommand::MakeTeam {
                 creates,
                 targets,
@@ -179,6 +205,10 @@ impl TryFrom<proto::ForwardingCommand> for ForwardingCommand {
                 Kind::SetForward(forward) => Self::SetForward(forward.try_into()?),
                 Kind::SetVacation(vacation) => Self::SetVacation(Some(vacation.try_into()?)),
                 Kind::EndVacation(_) => Self::SetVacation(None),
+                Kind::SwapVacation(swap) => Self::SwapVacation(Box::new(VacationSwap {
+                    expected: required(swap.expected, "expected")?,
+                    new: required(swap.new, "new")?,
+                })),
                 Kind::MakeTeam(team) => Self::MakeTeam {
                     creates: team.creates.as_deref().map(address).transpose()?,
                     targets: targets(&team.targets, team.bound)?,

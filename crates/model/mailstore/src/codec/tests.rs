@@ -292,6 +292,8 @@ master: None,
             ports::DeliveryOutcome::Done,
             ports::DeliveryOutcome::Refused(rejection),
             ports::DeliveryOutcome::RejectedByScript(String::new()),
+            ports::DeliveryOutcome::RejectedByScript(ports::DeliveryOutcome::LOOP_TEXT.to_owned()),
+            ports::DeliveryOutcome::Loop,
             ports::DeliveryOutcome::Deferred(error),
         ] {
             check(&delivered, encode_delivery_outcome, decode_delivery_outcome);

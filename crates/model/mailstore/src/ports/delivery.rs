@@ -101,8 +101,15 @@ pub enum DeliveryOutcome {
     Refused(Rejection),
     /// 550 with this text: the recipient's Sieve script rejected the message (RFC 5429).
     RejectedByScript(String),
+    /// 550: the message has returned to a team address that it has passed.
+    Loop,
     /// 4xx: the MTA should retry later.
     Deferred(StoreError),
+}
+
+impl DeliveryOutcome {
+    /// What the sender is told of a [`Loop`](Self::Loop). Peers of version 0.1.0 recognise it by this text.
+    pub const LOOP_TEXT: &str = "Mail forwarding loop";
 }
 
 /// Accepts mail from an MTA. Only a process with the `lmtp` role may call it, and it can only add mail.

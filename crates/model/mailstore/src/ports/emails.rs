@@ -10,7 +10,7 @@ use crate::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
 };
 use crate::error::StoreError;
-use crate::forwarding::Vacation;
+use crate::forwarding::VacationSwap;
 use crate::ids::{ModSeq, RequestId};
 use crate::reply::Reply;
 
@@ -104,15 +104,16 @@ pub trait Emails: Send + Sync {
         Err(UNSUPPORTED)
     }
 
-    /// Replaces the vacation reply.
+    /// Replaces the vacation reply, unless it has changed since it was read.
     ///
     /// # Errors
-    /// [`StoreError::Limit`] if it is invalid, or if the storage is unavailable.
+    /// [`StoreError::Limit`] if it is invalid, [`DecisionConflict`](crate::Rejection::DecisionConflict) if it has changed,
+    /// [`NoSmarthost`](crate::forwarding::ForwardingError::NoSmarthost) if no reply could leave, or if the storage is unavailable.
     async fn set_vacation(
         &self,
         _caller: &Caller,
         _request: RequestId,
-        _vacation: Option<Vacation>,
+        _swap: &VacationSwap,
     ) -> Result<(), StoreError> {
         Err(UNSUPPORTED)
     }

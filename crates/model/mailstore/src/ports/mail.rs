@@ -272,12 +272,18 @@ pub trait Mail: Send + Sync {
     }
 
     /// Checks that a message of `size` bytes can be appended now: mailbox existence, quota, size limit and disk space.
-    /// Called before a literal's `+`.
+    /// Called before a literal's `+`. `charged_bytes` is what must fit into the quota, if that is not `size`. A refusal by the
+    /// quota is reported to the webhook, so the caller must not ask for more than the command needs.
     ///
     /// # Errors
     /// The rejection that the APPEND would get.
-    async fn check_append(&self, caller: &Caller, mailbox: &MailboxName, size: u64)
-    -> Result<(), StoreError>;
+    async fn check_append(
+        &self,
+        caller: &Caller,
+        mailbox: &MailboxName,
+        size: u64,
+        charged_bytes: Option<u64>,
+    ) -> Result<(), StoreError>;
 
     /// Starts an upload of at most `size` bytes.
     ///

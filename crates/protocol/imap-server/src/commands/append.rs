@@ -19,6 +19,7 @@ use mailstore::ports::{BlobUpload, push_content};
 use mailstore::{Rejection, Reply, StoreError};
 
 use self::batch::{AppendBatch, Received};
+use self::builder::QuotaRoom;
 use super::{names, not_permitted};
 use crate::completion::{Code, CommandResult, Completion, Disconnect, Failure};
 use crate::connection::client::Input;
@@ -114,7 +115,8 @@ impl Destination {
             return Ok(());
         }
         let MailboxLocation { store, name, .. } = &self.location;
-        match store.check_append(name, size).await {
+        let charged_bytes = self.replaced.is_some().then_some(0);
+        match store.check_append(name, size, charged_bytes).await {
             Err(StoreError::Rejected(Rejection::OverQuota)) if self.replaced.is_some() => {}
             checked => checked.map_err(status::for_target)?,
         }
@@ -122,19 +124,21 @@ impl Destination {
         Ok(())
     }
 
-    /// Returns the account's remaining quota in bytes, including what the replaced message frees.
-    async fn free_bytes(&self) -> Result<u64, StoreError> {
+    /// Returns the quota that is left for a message that follows `earlier_bytes` in the command.
+    async fn quota_room(&self, earlier_bytes: u64) -> Result<Option<QuotaRoom>, StoreError> {
         let store = &self.location.store;
         let quota = store.quota().await?;
         let Some(limit) = quota.limits.storage_bytes else {
-            return Ok(u64::MAX);
+            return Ok(None);
         };
-        let left = limit.saturating_sub(quota.usage.storage_bytes);
-        let freed = match &self.replaced {
-            Some(old) => old.bytes(store).await?,
-            None => 0,
-        };
-        Ok(left.saturating_add(freed))
+        Ok(Some(QuotaRoom {
+            unused: limit.saturating_sub(quota.usage.storage_bytes),
+            earlier: earlier_bytes,
+            replaced: match &self.replaced {
+                Some(old) => old.bytes(store).await?,
+                None => 0,
+            },
+        }))
     }
 
     fn command(&self, mut messages: Vec<NewMessage>) -> MessageCommand {

@@ -456,8 +456,15 @@ impl Mail for Replica {
         self.call(self.store().filter(caller, request, program)).await
     }
 
-    async fn check_append(&self, caller: &Caller, mailbox: &MailboxName, size: u64) -> StoreResult<()> {
-        self.call(self.store().check_append(caller, mailbox, size)).await
+    async fn check_append(
+        &self,
+        caller: &Caller,
+        mailbox: &MailboxName,
+        size: u64,
+        charged_bytes: Option<u64>,
+    ) -> StoreResult<()> {
+        self.call(self.store().check_append(caller, mailbox, size, charged_bytes))
+            .await
     }
 
     /// As over gRPC, a non-leader is detected only when bytes arrive.

@@ -1,20 +1,20 @@
 //! The vacation reply (RFC 8621 §8), which is also that of the REST API.
 //!
 //! The account has a reply only while it is enabled. A private annotation keeps what JMAP has set: a disabled reply, and the HTML.
+//! One entry changes both.
 
 use mail_message::entity::html_text;
-use mailstore::forwarding::Vacation;
+use mailstore::forwarding::{Vacation, VacationState, VacationSwap};
 use mailstore::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::standard::{Get, Object, Set, SetResponse, differences, patched, property};
+use super::standard::{Get, Object, Set, SetResponse, differences, patched, property, without_conflict};
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::{Failure, MethodError, SetError};
 use crate::login::User;
 use crate::{dates, ids};
 
-const ENTRY: &str = "/private/vendor/facteur/jmap/vacation";
 const ID: &str = "singleton";
 const PROPERTIES: [&str; 7] = [
     "id",
@@ -77,19 +77,22 @@ impl Reply {
     }
 }
 
-async fn read(user: &User) -> Result<Value, MethodError> {
-    let (stored, active): (Reply, _) = (
-        user.stored(ENTRY).await?.unwrap_or_default(),
-        user.profile().await?.vacation,
-    );
-    let is_enabled = active.is_some();
-    let mut object = json!(match active {
+fn object(state: &VacationState) -> Value {
+    // IMAP can write the annotation too, so an invalid one counts as absent.
+    let saved = state.saved.as_deref().unwrap_or_default();
+    let saved: Reply = serde_json::from_slice(saved).unwrap_or_default();
+    let mut object = json!(match &state.enabled {
         // It has been set by other means since.
-        Some(active) if stored.vacation().ok().as_ref() != Some(&active) => Reply::of(active),
-        _ => stored,
+        Some(enabled) if saved.vacation().ok() != state.enabled => Reply::of(enabled.clone()),
+        _ => saved,
     });
-    (object["id"], object["isEnabled"]) = (ID.into(), is_enabled.into());
-    Ok(object)
+    object["id"] = ID.into();
+    object["isEnabled"] = state.enabled.is_some().into();
+    object
+}
+
+async fn read(user: &User) -> Result<Value, MethodError> {
+    Ok(object(&user.profile().await?.vacation))
 }
 
 pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
@@ -100,14 +103,15 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
 
 pub(super) async fn set(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request = Set::parse(call, arguments)?;
-    let (mut response, current) = (SetResponse::new(request.if_in_state), read(call.user).await?);
+    let mut response = SetResponse::new(request.if_in_state);
+    let current = read(call.user).await?;
     response.observe(call, ids::digest(&current))?;
     for name in request.create.into_keys() {
         response.record_creation(call, name, Err(SetError::bare("singleton").into()))?;
     }
     for (id, patch) in request.update {
         let updated = if id == ID {
-            Box::pin(update(call, current.clone(), &patch)).await
+            without_conflict!(Box::pin(update(call, &mut response, &patch)).await)
         } else {
             Err(SetError::not_found().into())
         };
@@ -124,7 +128,10 @@ pub(super) async fn set(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
     Ok(response.finish(ids::digest(&read(call.user).await?)))
 }
 
-async fn update(call: &mut Call<'_>, current: Value, patch: &Object) -> Result<Value, Failure> {
+async fn update(call: &mut Call<'_>, response: &mut SetResponse, patch: &Object) -> Result<Value, Failure> {
+    let expected = call.user.profile().await?.vacation;
+    let current = object(&expected);
+    response.observe(call, ids::digest(&current))?;
     let record = patched(current, patch, &PROPERTIES[1..])?;
     let reply = Reply {
         from_date: property(&record, "fromDate")?,
@@ -133,25 +140,28 @@ async fn update(call: &mut Call<'_>, current: Value, patch: &Object) -> Result<V
         text_body: property(&record, "textBody")?,
         html_body: property(&record, "htmlBody")?,
     };
-    let vacation = &property::<bool>(&record, "isEnabled")?.then_some(reply.vacation()?);
-    if vacation.is_some() && !call.user.may_submit().await.map_err(MethodError::from)? {
+    let enabled = property::<bool>(&record, "isEnabled")?.then_some(reply.vacation()?);
+    if enabled.is_some() && !call.user.may_submit().await.map_err(MethodError::from)? {
         return Err(SetError::new(
             "forbidden",
             "sending is switched off for this account or password",
         )
         .into());
     }
-    call.annotate(None, (ENTRY, Some(json!(reply).to_string())), None)
-        .await?;
+    let saved = Some(json!(reply).to_string().into());
+    let swap = &VacationSwap {
+        expected,
+        new: VacationState { enabled, saved },
+    };
     let (user, request) = (call.user, call.next_request());
     let emails = &user.service.parts.emails;
     call.changing(user.call("set_vacation", |caller| async move {
-        emails.set_vacation(&caller, request, vacation.clone()).await
+        emails.set_vacation(&caller, request, swap).await
     }))
     .await?;
     user.session
         .storage
         .audit("vacation_set")
         .finish(audit::Outcome::Ok, None);
-    Ok(differences(&read(user).await?, &record))
+    Ok(differences(&object(&swap.new), &record))
 }

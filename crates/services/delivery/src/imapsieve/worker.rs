@@ -163,7 +163,13 @@ impl ImapSieve {
                 reason: RunReason::Change(event, &user),
             };
             match self.run_scripts(sieve, script_target).await {
-                Ok((Outcome::Done, _)) => continue,
+                Ok((Outcome::Done, _)) => {
+                    tracing::debug!(
+                        account = %owner.account, number = event.number.0, uid = uid.get(),
+                        "dequeued an IMAPSIEVE message whose scripts have run"
+                    );
+                    continue;
+                }
                 Ok((Outcome::Gone | Outcome::Untouched | Outcome::Aborted(_), _)) => {}
                 Ok((Outcome::Failed(fault), _)) => sieve.log_script_error(owner.account, &fault),
                 Err(error) if gives_up(&error, failures) => {

@@ -19,12 +19,10 @@ use topology::FeatureLevel;
 
 use super::Inbound;
 use super::siblings::once_key;
-use crate::decision::{Decision, Keep};
+use crate::decision::{Decision, Keep, RefusalReason};
 use crate::incoming::Incoming;
 use crate::mail_log::{DecisionLog, describe_delivery, log_committed};
 
-/// The reason for which a team address refuses a message that has come back to it.
-pub(crate) const LOOP: &str = "Mail forwarding loop";
 /// The targets in one entry of the queue. Every SMTP server accepts that many recipients (RFC 5321 §4.5.3.1.8).
 const ENTRY_TARGETS_MAX: usize = 100;
 /// The entries that may wait for the smarthost or a full mailbox. The rest of the queue is left to the other targets.
@@ -92,7 +90,7 @@ impl Inbound {
         let mut targets: Vec<_> = passing.targets.iter().collect();
         targets.retain(|found| !is_filed || found.reach.account().is_some());
         match decision.passed_on.clone() {
-            _ if is_looping && is_team => decision.refusal = Some(LOOP.to_owned()),
+            _ if is_looping && is_team => decision.refusal = Some(RefusalReason::Loop),
             Some(_) if is_repeated && !is_looping => {}
             _ if passing.targets.is_empty() => return Err(Rejection::NoSuchAddress.into()),
             Some(mail) if !is_looping && !targets.is_empty() => {

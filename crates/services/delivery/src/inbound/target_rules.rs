@@ -29,6 +29,7 @@ impl Inbound {
                     || self.has_external(&forward.targets).await?
             }
             ForwardingCommand::SetVacation(vacation) => vacation.is_some(),
+            ForwardingCommand::SwapVacation(swap) => swap.new.enabled.is_some(),
             ForwardingCommand::MakeTeam {
                 creates,
                 targets,

@@ -86,8 +86,8 @@ impl Report<'_> {
             ),
             ReportRecipient::Owner(owner) => (
                 owner,
-                "Mail sent by your filters was not delivered",
-                "You are the only one notified that mail sent by your filters",
+                "Mail from your account was not delivered",
+                "You are the only one notified that mail from your account",
             ),
         };
         let mut text = format!(

@@ -23,7 +23,6 @@ use tokio_util::sync::CancellationToken;
 use super::original::Original;
 use super::send::{Attempt, attempt_timeout};
 use super::{BACKOFF, Outbox};
-use crate::inbound::LOOP;
 use crate::owner_notices::date;
 use crate::queues::AccountQueue;
 
@@ -283,9 +282,7 @@ fn refused(refusal: RecipientRefusal) -> RecipientResult {
 fn result_of(outcome: &DeliveryOutcome) -> RecipientResult {
     match outcome {
         DeliveryOutcome::Done => RecipientResult::Accepted { reports: false },
-        DeliveryOutcome::RejectedByScript(reason) if reason == LOOP => {
-            RecipientResult::Refused(Refusal::local("5.4.6"))
-        }
+        DeliveryOutcome::Loop => RecipientResult::Refused(Refusal::local("5.4.6")),
         DeliveryOutcome::RejectedByScript(_) => RecipientResult::Refused(Refusal::local("5.7.1")),
         DeliveryOutcome::Refused(Rejection::OverQuota) => refused(RecipientRefusal::OverQuota),
         DeliveryOutcome::Refused(Rejection::MessageTooLarge) => {

@@ -23,7 +23,7 @@ use super::environment::ScriptEnvironment;
 use super::site::NamedScript;
 use super::stored::{SYSTEM_FLAGS, ScriptTrigger};
 use super::{SieveFilter, generated, own_script};
-use crate::decision::{Decision, Keep, SharedKeep, failure_of};
+use crate::decision::{Decision, Keep, RefusalReason, SharedKeep, failure_of};
 use crate::incoming::Incoming;
 
 /// Limits the log lines about failed actions of one account.
@@ -105,7 +105,7 @@ impl<'a> DecisionBuilder<'a> {
     async fn refuse(mut self, reject: Reject) -> Result<Decision, StoreError> {
         self.decision.origins.is_rejected = true;
         match reject.report {
-            None => self.decision.refusal = Some(reject.reason),
+            None => self.decision.refusal = Some(RefusalReason::Script(reject.reason)),
             Some(report) => self.send(report).await?,
         }
         Ok(self.decision)

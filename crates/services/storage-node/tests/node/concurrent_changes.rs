@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use accounts::AccountRouter;
 use mailstore::account::{AccountState, QuotaChange, QuotaLimits};
-use mailstore::domain::Member;
+use mailstore::command::{AccountCommand, Command};
+use mailstore::domain::{DomainError, DomainSettings, Hosting, Member};
 use mailstore::login::{LoginRules, Protocols, RulesChange};
 use mailstore::ports::{AccountSelector, Administration, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::{AccountId, StoreError};
-use simulation::{World, WorldOptions};
+use simulation::{Session, World, WorldOptions};
 
 use crate::domains::{configure, domain};
+use crate::external_credentials::session_of;
 use crate::support::{PASSWORD, address};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -27,6 +29,7 @@ enum Change {
     Remove,
 }
 
+const MASTER: &str = "master@example.org";
 const CHANGES: [Change; 10] = [
     Change::Storage(2_000),
     Change::Storage(3_000),
@@ -197,6 +200,39 @@ async fn changes_in_pairs_both_hold_and_their_domains_count_the_result() {
     run.await;
 }
 
+async fn check_assigned(router: &AccountRouter, name: &str, ids: Vec<AccountId>, case: &str) {
+    let mut assigned = 0;
+    for id in ids {
+        let info = router
+            .account_show(&AccountSelector::Id(id))
+            .await
+            .expect("shown");
+        assigned += u128::from(info.account.limits.storage_bytes.expect("a quota"));
+    }
+    let counted = router
+        .domain_show(&domain(name))
+        .await
+        .expect("shown")
+        .assigned_bytes;
+    assert!(
+        assigned <= 10_000 && counted == assigned,
+        "{case}: {assigned}, counted {counted}"
+    );
+}
+
+/// Raises the quota as IMAP's SETQUOTA does, after 10 ms.
+async fn set_quota(session: &mut Session) -> Result<(), StoreError> {
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    let limits = QuotaLimits {
+        storage_bytes: Some(8_000),
+        ..QuotaLimits::default()
+    };
+    session
+        .submit(Command::Account(AccountCommand::SetLimits(limits)))
+        .await
+        .map(drop)
+}
+
 #[tokio::test(start_paused = true)]
 async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
     let mut world = World::new(&WorldOptions {
@@ -204,17 +240,27 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
         groups: 3,
         ..WorldOptions::single(2)
     });
+    for name in world.names().to_vec() {
+        let node = &mut world.machine_mut(&name).options.node;
+        node.masters = [address(MASTER)].into();
+        node.quota_masters = [address(MASTER)].into();
+    }
     world.boot_all().await.expect("the nodes boot");
+    world.add_account(MASTER, PASSWORD).await.expect("an account");
     let run = world.with_maintenance(async {
         let router = &world.router();
         let after = async |delay, change: Change, id| {
             tokio::time::sleep(Duration::from_millis(delay)).await;
             change.make(router, id).await
         };
-        let cases = [Change::Messages, Change::Storage(500)]
-            .into_iter()
-            .flat_map(|other| (0..60).map(move |delay| (other, delay)));
-        for (number, (other, delay)) in cases.enumerate() {
+        let cases = [
+            (Change::Messages, false),
+            (Change::Storage(500), false),
+            (Change::Storage(500), true),
+        ]
+        .into_iter()
+        .flat_map(|other| (0..60).map(move |delay| (other, delay)));
+        for (number, ((other, is_by_imap), delay)) in cases.enumerate() {
             let name = format!("d{number}.example");
             let mut ids = Vec::new();
             for user in ["one", "two"] {
@@ -230,29 +276,48 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
             })
             .await
             .expect("a limit");
+            let mut session = session_of(&world, &format!("one@{name}"), MASTER).await;
+            let raise = async {
+                match is_by_imap {
+                    true => set_quota(&mut session).await,
+                    false => after(10, Change::Storage(8_000), ids[0]).await,
+                }
+            };
             let _ = tokio::join!(
-                after(10, Change::Storage(8_000), ids[0]),
+                raise,
                 after(delay % 10, other, ids[0]),
                 after(8 + delay / 10 * 2, Change::Storage(8_000), ids[1])
             );
-            let mut assigned = 0;
-            for id in ids {
-                let info = router
-                    .account_show(&AccountSelector::Id(id))
-                    .await
-                    .expect("shown");
-                assigned += u128::from(info.account.limits.storage_bytes.expect("a quota"));
-            }
-            let counted = router
-                .domain_show(&domain(&name))
-                .await
-                .expect("shown")
-                .assigned_bytes;
-            assert!(
-                assigned <= 10_000 && counted == assigned,
-                "{other:?} {delay}: {assigned}, counted {counted}"
-            );
+            check_assigned(router, &name, ids, &format!("{other:?} {is_by_imap} {delay}")).await;
         }
     });
     run.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_one_administrator_adds_an_unclaimed_domain() {
+    let site = crate::customers::Site::new(1, 3, topology::FeatureLevel::NEWEST).await;
+    let router = &site.router;
+    for delay in 0..10 {
+        let name = &domain(&format!("d{delay}.example"));
+        let unclaimed = DomainSettings {
+            hosting: Hosting::Unclaimed,
+            ..DomainSettings::default()
+        };
+        router.domain_add(name, unclaimed).await.expect("created");
+        let add = async |delay, accounts| {
+            tokio::time::sleep(Duration::from_millis(delay)).await;
+            let settings = DomainSettings {
+                accounts_max: Some(accounts),
+                ..DomainSettings::default()
+            };
+            router.domain_add(name, settings.clone()).await.map(|()| settings)
+        };
+        let results: [_; 2] = tokio::join!(add(0, 1), add(delay, 2)).into();
+        let stored = router.domain_show(name).await.expect("shown").settings;
+        assert!(
+            results.contains(&Ok(stored)) && results.contains(&Err(DomainError::Exists.into())),
+            "{results:?}"
+        );
+    }
 }

@@ -34,6 +34,7 @@ const INFO: &str = "info@acme.example";
 pub(crate) struct Site {
     pub(crate) world: World,
     pub(crate) router: AccountRouter,
+    pub(crate) smarthost: FakeSmarthost,
     ports: Arc<Ports>,
 }
 
@@ -48,7 +49,8 @@ impl Site {
         for name in world.names().to_vec() {
             world.machine_mut(&name).options.feature_level = level;
         }
-        world.send_through(&(Arc::new(FakeSmarthost::default()) as _));
+        let smarthost = FakeSmarthost::default();
+        world.send_through(&(Arc::new(smarthost.clone()) as _));
         world.filter_deliveries(&(filter(&[]) as _));
         world.boot_all().await.expect("the nodes boot");
         let router = world
@@ -66,6 +68,7 @@ impl Site {
         Self {
             world,
             router,
+            smarthost,
             ports: Arc::new(ports),
         }
     }

@@ -278,7 +278,7 @@ fn limit_mailboxes(mailboxes: u64) -> Command {
     }))
 }
 
-async fn session_of(world: &World, acts_for: &str, user: &str) -> Session {
+pub(crate) async fn session_of(world: &World, acts_for: &str, user: &str) -> Session {
     let router = world.router();
     let login = by_password(&router, acts_for, user, PASSWORD)
         .await

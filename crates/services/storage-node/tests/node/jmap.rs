@@ -2,9 +2,11 @@
 
 mod access;
 mod changes;
+mod drafts;
 mod edits;
 mod reading;
 mod sending;
+mod vacation;
 
 use std::sync::Arc;
 use std::time::Duration;

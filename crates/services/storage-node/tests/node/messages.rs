@@ -308,7 +308,7 @@ async fn quota_is_checked_before_and_at_the_append() {
     assert_eq!(over, Err(Rejection::OverQuota.into()));
     let too_large = session
         .router
-        .check_append(&session.caller, &inbox(), 1 << 30)
+        .check_append(&session.caller, &inbox(), 1 << 30, None)
         .await;
     assert_eq!(too_large, Err(Rejection::MessageTooLarge.into()));
 }

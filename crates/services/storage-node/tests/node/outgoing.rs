@@ -321,7 +321,7 @@ async fn owner_is_notified_when_dsn_is_rejected() {
         panic!("{inbox:?}")
     };
     for part in [
-        "\r\nTo: <demo@example.org>\r\nSubject: Mail sent by your filters was not delivered\r\n",
+        "\r\nTo: <demo@example.org>\r\nSubject: Mail from your account was not delivered\r\n",
         "\r\nSubject: Undelivered mail returned to sender\r\n",
         "\r\nSubject: x\r\n",
     ] {

@@ -24,7 +24,10 @@ async fn full_disk_is_read_only_until_space_is_freed() {
         .expect("appended");
     let mailbox = mailbox_id(&session, "INBOX").await;
     world.first().disk.set_capacity_bytes(0);
-    let check = session.router.check_append(&session.caller, &inbox(), 10).await;
+    let check = session
+        .router
+        .check_append(&session.caller, &inbox(), 10, None)
+        .await;
     assert_eq!(check, Err(StoreError::NoSpace));
     assert_eq!(session.upload(&bytes).await, Err(StoreError::NoSpace));
     let create = MailboxCommand::Create {
@@ -148,7 +151,7 @@ async fn full_follower_redirects_to_the_leader() {
         subscribed: true,
     };
     let errors = [
-        node.check_append(caller, &inbox(), 10).await.err(),
+        node.check_append(caller, &inbox(), 10, None).await.err(),
         node.check_delivery(account, 10).await.err(),
         node.upload(caller, 10).await.err(),
         node.upload_to_group(group, 10, None).await.err(),

@@ -399,12 +399,7 @@ async fn loops_end_inside_and_outside_the_cluster() {
         "a copy, and a bounce"
     );
     let returned = format!("Received: by mta id B\r\n{}", office.sent()[0]);
-    assert_eq!(
-        office.receive(&returned, &[INFO]).await,
-        [DeliveryOutcome::RejectedByScript(
-            "Mail forwarding loop".to_owned()
-        )]
-    );
+    assert_eq!(office.receive(&returned, &[INFO]).await, [DeliveryOutcome::Loop]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -66,7 +66,7 @@ async fn token_is_bound_to_account_and_presenter() {
         };
         assert_eq!(router.quota(caller).await.err(), denied);
         let unseen = Some(StoreError::Rejected(Rejection::NoSuchMailbox));
-        let append = router.check_append(caller, &inbox(), 1).await.err();
+        let append = router.check_append(caller, &inbox(), 1, None).await.err();
         assert!(append == refused || append == unseen, "{append:?}");
         assert_eq!(router.upload(caller, 1).await.err(), denied);
         assert_eq!(router.watch(caller, None).await.err(), refused);

@@ -15,6 +15,7 @@ use storage_node::{WebhookHealth, WebhookOptions};
 use webhook::{Notice, Receiver, StatusCode, WebhookError};
 
 use crate::filtering::deliver_to;
+use crate::sharing_fixture::ImapClient;
 use crate::support::{DEMO, PASSWORD, by_address, mail};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -308,6 +309,87 @@ async fn refused_recipient_is_reported_once() {
         assert_eq!(receiver.0.lock().accepted, expected);
     });
     run.await;
+}
+
+fn literal(bytes: usize) -> String {
+    format!("{{{bytes}+}}\r\nA: b\r\n\r\n{}", "x".repeat(bytes - 8))
+}
+
+/// Runs a user's commands with 6,000 of 10,000 bytes used by the selected INBOX, and counts `QuotaExceed`.
+async fn quota_events(commands: impl AsyncFnOnce(&mut ImapClient, &mut crate::jmap::User)) -> usize {
+    let (world, receiver) = start(false, None).await;
+    let mut user = crate::jmap::User::start(&world);
+    let run = async {
+        let limits = QuotaLimits {
+            storage_bytes: Some(10_000),
+            ..QuotaLimits::default()
+        };
+        world
+            .router()
+            .account_set_limits(&by_address(DEMO), limits.into())
+            .await
+            .expect("limited");
+        let mut imap = ImapClient::log_in(&world, DEMO).await;
+        imap.ok(&format!("APPEND INBOX {}", literal(6_000))).await;
+        imap.ok("SELECT INBOX").await;
+        commands(&mut imap, &mut user).await;
+        tokio::time::sleep(MINUTE).await;
+    };
+    world.with_maintenance(Box::pin(run)).await;
+    receiver
+        .0
+        .lock()
+        .kinds
+        .iter()
+        .filter(|kind| *kind == "QuotaExceed")
+        .count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_way_in_which_the_quota_refuses_a_client_is_reported_once() {
+    for command in [
+        "APPEND INBOX {5000}".to_owned(),
+        format!("APPEND INBOX {}", literal(5_000)),
+        format!("APPEND INBOX {}", literal(11_000)),
+        format!("APPEND INBOX {0} {0}", literal(3_000)),
+        "APPEND INBOX CATENATE (TEXT {5000}".to_owned(),
+        "APPEND INBOX CATENATE (URL \"/INBOX/;UID=1\")".to_owned(),
+        format!("APPEND INBOX {} CATENATE (TEXT {{3000}}", literal(3_000)),
+        format!("REPLACE 1 INBOX {}", literal(11_000)),
+        format!("REPLACE 1 INBOX {}", literal(200_000)),
+        "REPLACE 1 INBOX CATENATE (TEXT {11000}".to_owned(),
+        "COPY 1 INBOX".to_owned(),
+    ] {
+        let events = quota_events(async |imap, _| {
+            imap.refused(&command, "OVERQUOTA").await;
+            imap.refused(&command, "OVERQUOTA").await;
+        });
+        assert_eq!(events.await, 1, "{command:.60}");
+    }
+    let events = quota_events(async |_, user| {
+        let target = format!("POST /jmap/upload/{}", user.0.account().await.expect("a session"));
+        assert_eq!(
+            user.0
+                .request(&target, &[0; 11_000])
+                .await
+                .expect("a response")
+                .status,
+            413
+        );
+    });
+    assert_eq!(events.await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_that_fits_is_no_refusal() {
+    let events = quota_events(async |imap, _| {
+        imap.ok("REPLACE 1 INBOX CATENATE (URL \"/INBOX/;UID=1\")").await;
+        imap.send("r REPLACE 1 INBOX {7000}\r\n").await;
+        imap.wait_for_line("+ ", "").await;
+        imap.send(&format!("{}\r\n", "x".repeat(7_000))).await;
+        imap.wait_for_line("r OK ", "").await;
+    });
+    assert_eq!(events.await, 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -140,9 +140,10 @@ impl Client {
                 history.answer(call, &Observed::Refused(rejection));
             }
             Some(DeliveryOutcome::Deferred(error)) => history.give_up(call, &error),
-            Some(DeliveryOutcome::Refused(_) | DeliveryOutcome::RejectedByScript(_)) | None => {
-                history.give_up(call, &StoreError::OutcomeUnknown)
-            }
+            Some(
+                DeliveryOutcome::Refused(_) | DeliveryOutcome::RejectedByScript(_) | DeliveryOutcome::Loop,
+            )
+            | None => history.give_up(call, &StoreError::OutcomeUnknown),
         }
     }
 

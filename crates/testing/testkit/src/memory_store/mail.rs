@@ -430,9 +430,10 @@ impl Mail for MemoryStore {
         caller: &Caller,
         mailbox: &MailboxName,
         size: u64,
+        charged_bytes: Option<u64>,
     ) -> Result<(), StoreError> {
         self.query_rows(caller, |_, rows| {
-            Ok(read::check_append(rows, mailbox, size).map_err(internal)??)
+            Ok(read::check_append(rows, mailbox, charged_bytes.unwrap_or(size)).map_err(internal)??)
         })
     }
 

@@ -323,6 +323,27 @@ fn refusal_is_reported_once_until_the_usage_changes_or_a_limit_is_raised() {
 }
 
 #[test]
+fn refusal_is_reported_again_only_if_its_event_was_dropped() {
+    let fixture = &mut with_complete_events();
+    set_limits(fixture, Some(10_000));
+    settle(fixture, WebhookCommand::ReportRefusal);
+    settle(fixture, WebhookCommand::Expire(Timestamp(u64::MAX)));
+    settle(fixture, WebhookCommand::ReportRefusal);
+    assert_eq!(take(fixture), ["QuotaExceed"]);
+    settle(fixture, WebhookCommand::ReportRefusal);
+    assert_eq!(queued(fixture), []);
+
+    for bytes in [11_000, 12_000] {
+        fixture.time.0 += 1_000;
+        set_limits(fixture, Some(bytes));
+        settle(fixture, WebhookCommand::ReportRefusal);
+    }
+    settle(fixture, WebhookCommand::Expire(queued(fixture)[2].time));
+    settle(fixture, WebhookCommand::ReportRefusal);
+    assert_eq!(take(fixture), ["QuotaWithin", "QuotaExceed"]);
+}
+
+#[test]
 fn changes_without_an_event_ask_to_read_the_account_again() {
     let fixture = &mut with_complete_events();
     deliver(fixture).unwrap();

@@ -12,7 +12,7 @@ use crate::domain::{
     DomainChange, DomainCommand, DomainField, DomainName, DomainPolicy, DomainSettings, Hosting, Member,
     MemberChange, MemberCheck,
 };
-use crate::forwarding::{Forward, ForwardingCommand, TargetChange, Vacation};
+use crate::forwarding::{Forward, ForwardingCommand, TargetChange, Vacation, VacationState, VacationSwap};
 use crate::links::{Link, LinkChange};
 use crate::login::{ProtocolSwitch, Protocols};
 use crate::sharing::SharingPolicy;
@@ -165,11 +165,21 @@ fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
             text,
             start,
             end,
-        });
+        })
+        .boxed();
+    let state = (proptest::option::of(vacation.clone()), any::<Option<Vec<u8>>>())
+        .prop_map(|(enabled, saved)| VacationState {
+            enabled,
+            saved: saved.map(Into::into),
+        })
+        .boxed();
     prop_oneof![
         (targets(), any::<bool>())
             .prop_map(|(targets, keeps_copy)| ForwardingCommand::SetForward(Forward { targets, keeps_copy })),
         proptest::option::of(vacation).prop_map(ForwardingCommand::SetVacation),
+        (state.clone(), state).prop_map(|(expected, new)| ForwardingCommand::SwapVacation(Box::new(
+            VacationSwap { expected, new }
+        ))),
         proptest::collection::vec((target(), target()), 0..3).prop_map(ForwardingCommand::Rebind),
         Just(ForwardingCommand::MarkAsTarget),
         (proptest::option::of(address()), targets(), any::<bool>()).prop_map(

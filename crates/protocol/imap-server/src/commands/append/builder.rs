@@ -2,20 +2,33 @@
 
 use std::sync::Arc;
 
+use mailstore::name::MailboxName;
 use mailstore::ports::content::{UPLOAD_BUFFER_BYTES_MAX, UPLOAD_CHUNK_BYTES_MAX};
 use mailstore::ports::{BlobUpload, push_content};
 use mailstore::{Rejection, StoreError};
 
 use super::batch::Received;
 use crate::account_store::AccountStore;
+use crate::connection::location::MailboxLocation;
+
+/// What decides whether a message fits into the storage quota, in bytes.
+pub(super) struct QuotaRoom {
+    /// What the account had left when the message began.
+    pub(super) unused: u64,
+    /// The earlier messages of the command.
+    pub(super) earlier: u64,
+    /// The message that REPLACE removes.
+    pub(super) replaced: u64,
+}
 
 /// A partly assembled message. Dropping it leaves nothing in the storage.
 pub(super) struct MessageBuilder {
     store: Arc<AccountStore>,
+    mailbox: MailboxName,
     /// Maximum size in bytes.
     bytes_max: u64,
-    /// The account's remaining quota in bytes.
-    free_bytes: u64,
+    /// `None` if the account has no storage quota.
+    room: Option<QuotaRoom>,
     /// Bytes added so far.
     bytes: u64,
     /// Bytes buffered until they fill a chunk or the upload starts.
@@ -24,11 +37,12 @@ pub(super) struct MessageBuilder {
 }
 
 impl MessageBuilder {
-    pub(super) fn new(store: Arc<AccountStore>, bytes_max: u64, free_bytes: u64) -> Self {
+    pub(super) fn new(target: &MailboxLocation, bytes_max: u64, room: Option<QuotaRoom>) -> Self {
         Self {
-            store,
+            store: Arc::clone(&target.store),
+            mailbox: target.name.clone(),
             bytes_max,
-            free_bytes,
+            room,
             bytes: 0,
             pending: Vec::new(),
             upload: None,
@@ -40,19 +54,27 @@ impl MessageBuilder {
     }
 
     /// Rejects an addition that would exceed the size limit or the quota.
-    pub(super) fn check(&self, bytes: u64) -> Result<(), Rejection> {
+    pub(super) async fn check(&mut self, bytes: u64) -> Result<(), StoreError> {
         let whole = self.bytes.saturating_add(bytes);
         if whole > self.bytes_max {
-            return Err(Rejection::MessageTooLarge);
+            return Err(Rejection::MessageTooLarge.into());
         }
-        match whole > self.free_bytes {
-            true => Err(Rejection::OverQuota),
-            false => Ok(()),
+        let Some(room) = &mut self.room else {
+            return Ok(());
+        };
+        let charged = (room.earlier + whole).saturating_sub(room.replaced);
+        if charged > room.unused {
+            // The storage refuses it and tells the webhook, unless room has been made meanwhile.
+            self.store
+                .check_append(&self.mailbox, whole, Some(charged))
+                .await?;
+            room.unused = charged;
         }
+        Ok(())
     }
 
     pub(super) async fn push(&mut self, data: &[u8]) -> Result<(), StoreError> {
-        self.check(data.len() as u64)?;
+        self.check(data.len() as u64).await?;
         self.bytes += data.len() as u64;
         self.pending.extend_from_slice(data);
         if self.upload.is_none() && self.pending.len() > UPLOAD_BUFFER_BYTES_MAX {

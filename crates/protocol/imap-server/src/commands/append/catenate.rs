@@ -63,10 +63,9 @@ async fn begin(
     let reserving = taken.reserve(UPLOAD_BUFFER_BYTES_MAX as u64);
     reserving.await.map_err(status::for_upload)?;
     destination.check(1, taken).await?;
-    let free_bytes = destination.free_bytes().await?.saturating_sub(taken.bytes);
+    let room = destination.quota_room(taken.bytes).await?;
     let bytes_max = u64::from(connection.services.options.command.append_bytes_max);
-    let store = Arc::clone(&destination.location.store);
-    Ok(MessageBuilder::new(store, bytes_max, free_bytes))
+    Ok(MessageBuilder::new(&destination.location, bytes_max, room))
 }
 
 /// Adds a TEXT part. Once requested, the literal is read to the end even if the storage fails.
@@ -75,8 +74,8 @@ async fn add_text(
     literal: Literal,
     message: &mut MessageBuilder,
 ) -> Result<(), Failure> {
-    if let Err(rejection) = message.check(literal.bytes) {
-        return Err(refuse(connection, rejection.into()));
+    if let Err(error) = message.check(literal.bytes).await {
+        return Err(refuse(connection, status::for_target(error)));
     }
     connection.client.framer.accept_message();
     if literal.synchronising {

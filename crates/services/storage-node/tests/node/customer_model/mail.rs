@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mailstore::domain::DomainSettings;
+use mailstore::emails::Submission;
 use mailstore::forwarding::{Forward, TargetChange};
 use mailstore::ports::{
-    AccountSelector, Administration, ForwardingAdministration, MtaDirectory, TenantAdministration,
+    AccountSelector, Administration, Emails, ForwardingAdministration, MtaDirectory, TenantAdministration,
 };
 use mailstore::{AccountId, StoreError};
-use simulation::Random;
+use simulation::{Random, Session};
 use topology::FeatureLevel;
 
 use crate::customers::{Site, new_account};
@@ -73,6 +74,7 @@ struct Model<'a> {
     broken: BTreeSet<Broken>,
     trace: Vec<String>,
     passed_on: usize,
+    has_jmap: bool,
 }
 
 fn domain_of(address: &str) -> &str {
@@ -366,12 +368,11 @@ impl Model<'_> {
             .values()
             .filter(|person| person.state == State::Active && !person.is_team);
         for user in users.take(2) {
-            let Ok(session) = self.site.world.session(&user.address, PASSWORD).await else {
+            let Ok(mut session) = self.site.world.session(&user.address, PASSWORD).await else {
                 continue;
             };
-            let may_submit =
-                mailstore::ports::Emails::may_send_as(&*session.router, &session.caller, to.to_owned()).await;
-            if may_submit != Ok(expected.contains(&address(&user.address))) {
+            let may_submit = submit_as(self.site, &mut session, to).await;
+            if self.has_jmap && may_submit != Ok(expected.contains(&address(&user.address))) {
                 self.trace.push(format!(
                     "BROKEN: {} may submit by JMAP: {may_submit:?}",
                     user.address
@@ -387,6 +388,23 @@ impl Model<'_> {
     }
 }
 
+/// Submits a message as JMAP does, and returns whether it has left.
+async fn submit_as(site: &Site, session: &mut Session, sender: &str) -> Result<bool, StoreError> {
+    let recipient = format!("{}@example.net", site.smarthost.taken().len());
+    let submission = Submission {
+        content: session.upload(b"Subject: one\r\n\r\n").await?,
+        sender: sender.to_owned(),
+        authors: vec![sender.to_owned()],
+        recipients: vec![recipient.clone()],
+    };
+    let request = session.request();
+    let refusal = Emails::send(&*session.router, &session.caller, request, &submission).await?;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let has_left = site.smarthost.recipients().contains(&recipient);
+    assert_eq!(has_left, refusal.is_none(), "{sender}: {refusal:?}");
+    Ok(has_left)
+}
+
 /// Returns the broken rules, the number of messages that were passed on, and the trace.
 async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String) {
     let site = &Site::new(seed, 1, level).await;
@@ -397,6 +415,7 @@ async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String
         broken: BTreeSet::new(),
         trace: Vec::new(),
         passed_on: 0,
+        has_jmap: level >= FeatureLevel::IDENTITIES,
     };
     let steps = async {
         for name in DOMAINS {

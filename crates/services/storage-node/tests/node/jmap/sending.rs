@@ -1,14 +1,15 @@
-//! Drafts, submission and vacation replies.
+//! Submission.
 
 use std::time::Duration;
 
+use mailstore::emails::Submission;
 use mailstore::forwarding::TargetChange;
 use mailstore::login::{AppPasswordName, ProtocolSwitch, Protocols};
-use mailstore::ports::{Administration, ForwardingAdministration};
+use mailstore::ports::{Administration, Emails, ForwardingAdministration};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{Site, User, only, text};
+use super::{Site, User, only};
 use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, address, by_address};
 
@@ -18,12 +19,16 @@ impl User {
         let email = self
             .import(&format!("{header}\r\nSubject: hello\r\n\r\ntext\r\n"))
             .await;
+        self.submit(&email, Value::Null).await
+    }
+
+    pub(super) async fn submit(&mut self, email: &str, envelope: Value) -> Value {
         let identity = self.ok("Identity/get", json!({})).await["list"][0]["id"].take();
-        let submission = json!({ "create": { "s": { "identityId": identity, "emailId": email } }, "onSuccessDestroyEmail": ["#s"] });
+        let submission = json!({ "create": { "s": { "identityId": identity, "emailId": email, "envelope": envelope } }, "onSuccessDestroyEmail": ["#s"] });
         let mut response = self.call("EmailSubmission/set", submission).await;
         assert_eq!(
             response["created"].is_null(),
-            self.email(&email, &["id"]).await.is_object(),
+            self.email(email, &["id"]).await.is_object(),
             "{response}"
         );
         assert!(response["type"].is_null(), "{response}");
@@ -32,62 +37,10 @@ impl User {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_draft_keeps_its_attachment_and_no_text_becomes_a_field() {
-    let mut site = Site::new(1).await;
-    let (drafts, hostile) = (site.user.mailbox("Drafts").await, "é\"\r\nBcc: eve@example.net");
-    let (mut blob, mut id) = (site.user.upload([0, 255, 10, 13]).await, None);
-    let draft = |blob: &str| {
-        json!({
-            "mailboxIds": { &drafts: true }, "keywords": { "$draft": true }, "subject": hostile,
-            "to": [{ "name": hostile, "email": "ada@example.net" }],
-            "textBody": [{ "partId": "1" }], "bodyValues": { "1": { "value": "Grüße\n" } },
-            "attachments": [{ "blobId": blob, "name": hostile, "type": "application/octet-stream" }],
-        })
-    };
-    for _ in 0..10 {
-        site.user
-            .ok("Email/set", json!({ "destroy": Vec::from_iter(id) }))
-            .await;
-        let created = text(
-            &site
-                .user
-                .ok("Email/set", json!({ "create": { "d": draft(&blob) } }))
-                .await["created"]["d"]["id"],
-        );
-        blob = text(&site.user.email(&created, &["attachments"]).await["attachments"][0]["blobId"]);
-        id = Some(created);
-    }
-    let id = id.expect("a draft");
-    assert_eq!(site.user.download(&blob).await.body, [0, 255, 10, 13]);
-    let email = site.user.email(&id, &["blobId", "subject", "bodyValues"]).await;
-    let raw = String::from_utf8(site.user.download(&text(&email["blobId"])).await.body).expect("text");
-    assert!(
-        !raw.contains("\nBcc")
-            && email["subject"] == "é\" Bcc: eve@example.net"
-            && email.to_string().contains("Grüße"),
-        "{raw}"
-    );
-
-    let mut oversized = draft(&blob);
-    oversized["bodyValues"]["1"]["value"] = "text\n".repeat(300_000).into();
-    for (successor, expected) in [(draft("missing"), "blobNotFound"), (oversized, "tooLarge")] {
-        let response = site
-            .user
-            .call(
-                "Email/set",
-                json!({ "create": { "d": successor }, "destroy": [id] }),
-            )
-            .await;
-        assert_eq!(response["notCreated"]["d"]["type"], expected);
-        assert_eq!(site.user.query(json!({})).await, std::slice::from_ref(&id));
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn mail_leaves_without_bcc_and_a_refusal_stores_no_copy() {
     let mut site = Site::new(1).await;
     let header = format!(
-        "From: {DEMO}\r\nTo: ada@example.net, nobody@example.net\r\nBCC: hidden@example.net,\r\n ada@example.net"
+        "From: {DEMO}\r\nTo: ada@example.net, nobody@example.net\r\nResent-Bcc: hidden@example.com\r\nBCC: hidden@example.net,\r\n ada@example.net"
     );
     assert_eq!(site.user.send(&header).await, Value::Null);
     sleep(Duration::from_secs(60)).await;
@@ -137,6 +90,7 @@ async fn nobody_sends_as_somebody_else() {
         ("demo@example.org, boss@example.org", "forbiddenFrom"),
         ("demo@example.org\r\nSender: boss@example.org", "forbiddenFrom"),
         ("demo@example.org\r\nfrom: boss@example.org", "invalidEmail"),
+        ("<demo+ boss@example.org>", "forbiddenFrom"),
         ("<demo@example.org> <boss@example.org>", "invalidEmail"),
         ("demo@example.org; boss@example.org", "invalidEmail"),
         ("boss@example.org <demo@example.org>", "invalidEmail"),
@@ -144,6 +98,10 @@ async fn nobody_sends_as_somebody_else() {
     ] {
         assert_eq!(site.user.send(&to(from)).await, expected, "{from}");
     }
+    let email = site.user.import(&format!("{}\r\n\r\n", to(DEMO))).await;
+    let envelope =
+        json!({ "mailFrom": { "email": "boss@example.org" }, "rcptTo": [{ "email": "ada@example.net" }] });
+    assert_eq!(site.user.submit(&email, envelope).await, "forbiddenMailFrom");
     let identity = site
         .user
         .call("Identity/set", json!({ "create": { "i": { "email": team } } }))
@@ -250,34 +208,66 @@ async fn a_submission_is_queued_once_whenever_its_leader_dies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_vacation_reply_is_that_of_the_administration() {
+async fn every_recipient_in_the_header_gets_the_message_or_nobody_does() {
     let mut site = Site::new(1).await;
-    let (router, demo) = (site.world.router(), by_address(DEMO));
-    let shown = async || {
-        router
-            .account_show(&demo)
-            .await
-            .expect("shown")
-            .forwarding
-            .vacation
+    for (header, refusal) in [
+        ("To: a@example.net; b@example.net;", None),
+        ("To: Friends: a@example.net;, \"b@home\" <b@example.net>,", None),
+        (
+            "To: undisclosed-recipients:;\r\nBcc: a@example.net, b@example.net (B)",
+            None,
+        ),
+        ("To: a@example.net b@example.net", Some("invalidEmail")),
+        ("Cc: A <a@example.net> B <b@example.net>", Some("invalidEmail")),
+        ("Bcc: Friends: a@example.net; b@example.net", Some("invalidEmail")),
+        ("To: <a@>, <b@example.net>", Some("invalidRecipients")),
+        (" Bcc: b@example.net\r\nTo: a@example.net", Some("invalidEmail")),
+        (
+            "From demo Thu Jan  1 00:00:00 2026\r\nTo: a@example.net",
+            Some("invalidEmail"),
+        ),
+    ] {
+        let before = site.smarthost.taken().len();
+        let result = site.user.send(&format!("{header}\r\nFrom: {DEMO}")).await;
+        assert_eq!(result.as_str(), refusal, "{header}");
+        sleep(Duration::from_secs(60)).await;
+        let expected = if refusal.is_none() {
+            "a@example.net b@example.net"
+        } else {
+            ""
+        };
+        assert_eq!(
+            site.smarthost.recipients()[before..].join(" "),
+            expected,
+            "{header}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_from_before_a_suspension_sends_nothing() {
+    let site = Site::new(1).await;
+    let mut session = site.world.session(DEMO, PASSWORD).await.expect("a login");
+    let submission = Submission {
+        content: session.upload(b"Subject: one\r\n\r\n").await.expect("stored"),
+        sender: DEMO.to_owned(),
+        authors: vec![DEMO.to_owned()],
+        recipients: vec!["ada@example.net".to_owned()],
     };
-    let change = |patch: Value| json!({ "update": { "singleton": patch } });
-    site.user
-        .ok(
-            "VacationResponse/set",
-            change(json!({ "isEnabled": true, "htmlBody": "<p>Away</p>" })),
-        )
-        .await;
-    let mut vacation = shown().await.expect("a reply");
-    assert_eq!(vacation.text.trim(), "Away");
-    vacation.text = "Back soon".to_owned();
-    router.vacation_set(&demo, Some(vacation)).await.expect("set");
-    site.user
-        .ok("VacationResponse/set", change(json!({ "isEnabled": false })))
-        .await;
-    let object = site.user.ok("VacationResponse/get", json!({})).await["list"][0].take();
-    assert_eq!(
-        (json!([object["isEnabled"], object["textBody"]]), shown().await),
-        (json!([false, "Back soon"]), None)
+    let router = site.world.router();
+    router
+        .account_suspend(&by_address(DEMO), true)
+        .await
+        .expect("suspended");
+    let request = session.request();
+    assert_ne!(
+        Emails::send(&*session.router, &session.caller, request, &submission).await,
+        Ok(None)
     );
+    router
+        .account_suspend(&by_address(DEMO), false)
+        .await
+        .expect("resumed");
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(site.smarthost.taken(), []);
 }
