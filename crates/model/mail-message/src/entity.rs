@@ -13,6 +13,7 @@ use crate::source::MessageSource;
 use crate::span::Span;
 use crate::summary::{node_names, subtree_ends};
 use crate::text::charset::decode;
+pub use crate::text::markup::html_to_plain;
 use crate::text::markup::strip_markup;
 
 /// A raw header field.

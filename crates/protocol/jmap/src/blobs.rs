@@ -140,6 +140,11 @@ impl Blob {
     }
 }
 
+/// Removes the byte order mark that editors add, which would become part of the first field's name.
+pub(crate) fn without_bom(message: &Bytes) -> Bytes {
+    message.slice_ref(message.strip_prefix("\u{feff}".as_bytes()).unwrap_or(message))
+}
+
 impl User {
     /// Opens a blob; `None` if the account has no such blob.
     pub(crate) async fn open_blob(
@@ -154,7 +159,7 @@ impl User {
         };
         let Some(mut blob) = opened else { return Ok(None) };
         for index in rest {
-            let message = blob.read(memory).await?;
+            let message = without_bom(&blob.read(memory).await?);
             let summary = Summary::of(&message).ok();
             let Some((body, encoding)) = summary.and_then(|summary| leaf(&summary.view(), *index)) else {
                 return Ok(None);

@@ -163,7 +163,8 @@ impl Outbox {
         if let Some(suppressed) = self.suppressed(ThrottledProblem::NoSmarthost) {
             tracing::warn!(
                 suppressed,
-                "a script sends mail but no smarthost is configured; keeping the message (set \
+                "a script sends mail but no smarthost is configured; nothing is sent or queued, and the account keeps \
+                 the incoming message (set \
                  `submission.smarthost`)"
             );
         }

@@ -10,6 +10,9 @@ const TAG_BYTES_MAX: usize = 2048;
 /// Elements whose content is neither markup nor text, each with what ends it.
 const RAW_ELEMENTS: [(&str, &str); 3] = [("script", "</script"), ("style", "</style"), ("title", "</title")];
 
+/// Ends a line of the rendered text, which a line end in the source does not.
+const LINE_SEPARATOR: char = '\u{2028}';
+
 /// Inline style declarations that hide an element.
 const HIDING_STYLES: [(&str, &str); 3] = [("display", "none"), ("visibility", "hidden"), ("opacity", "0")];
 
@@ -20,6 +23,18 @@ pub(crate) fn strip_markup(html: &str, out: &mut String) {
     filter.finish(out);
 }
 
+/// Returns an HTML document as plain text for a reader, with its lines and the targets of its links.
+pub fn html_to_plain(html: &str) -> String {
+    let mut text = String::new();
+    let mut filter = MarkupFilter::new(Scope::Layout);
+    filter.push(html, &mut text);
+    filter.finish(&mut text);
+    let collapse = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+    let mut lines = Vec::from_iter(text.split(LINE_SEPARATOR).map(collapse));
+    lines.dedup_by(|line, previous| line.is_empty() && previous.is_empty());
+    lines.join("\n").trim().to_owned()
+}
+
 /// Which text is extracted.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
@@ -28,6 +43,8 @@ pub(crate) enum Scope {
     All,
     /// Only what the reader sees and has not read before: no hidden elements and no quoted replies.
     Fresh,
+    /// All text, with a [`LINE_SEPARATOR`] between blocks, and its target after each link.
+    Layout,
 }
 
 /// Extracts the text of HTML that arrives in pieces. The result does not depend on where they are cut.
@@ -38,6 +55,8 @@ pub(crate) struct MarkupFilter {
     /// The unfinished tag or character reference.
     token: String,
     elements: OpenElements,
+    /// The target of the open link, for [`Scope::Layout`].
+    link: String,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -188,7 +207,30 @@ impl MarkupFilter {
             .extend(std::iter::repeat_n(' ', TAG_BYTES_MAX - self.token.len()));
     }
 
+    /// Notes the target at the start tag of a link, and appends it at the end tag unless the text has shown it.
+    fn write_link(&mut self, out: &mut String) {
+        let mut words = attributes(&self.token);
+        match words.next() {
+            Some(("a" | "A", _)) => {
+                let target = words.find(|(name, _)| name.eq_ignore_ascii_case("href"));
+                self.link.clear();
+                strip_markup(target.unwrap_or_default().1, &mut self.link);
+            }
+            Some(("/a" | "/A", _)) => {
+                let link = std::mem::take(&mut self.link);
+                let target = link.trim_start_matches("mailto:");
+                if !out.ends_with(target) {
+                    out.extend([" <", target, ">"]);
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn end_tag(&mut self, out: &mut String) -> State {
+        if self.scope == Scope::Layout && !self.elements.is_skipping() {
+            self.write_link(out);
+        }
         self.token.make_ascii_lowercase();
         let is_end = self.token.starts_with('/');
         let tag = self.token.trim_start_matches('/');
@@ -201,14 +243,18 @@ impl MarkupFilter {
             false => self.elements.close_implied(kind),
         }
         if kind.separates_words() && !self.elements.is_skipping() {
-            out.push(' ');
+            out.push(if self.scope == Scope::Layout {
+                LINE_SEPARATOR
+            } else {
+                ' '
+            });
         }
         if has_content && !kind.is_void() {
             match (kind, self.scope) {
                 (Kind::Unrendered, _) => self.elements.open(name, kind, true),
                 (_, Scope::Fresh) => self.elements.open(name, kind, is_hidden_or_quoted(attributes)),
                 // Nothing else is skipped, so nothing else needs tracking.
-                (_, Scope::All) => {}
+                (_, Scope::All | Scope::Layout) => {}
             }
         }
         let raw = RAW_ELEMENTS.iter().find(|(raw, _)| has_content && *raw == name);

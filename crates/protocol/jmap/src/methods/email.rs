@@ -3,6 +3,7 @@
 mod compose;
 mod edit;
 mod headers;
+mod line_ends;
 mod media_type;
 mod plan;
 mod properties;

@@ -59,10 +59,10 @@ impl Terms {
             SearchKey::Header { name, value } if name.eq_ignore_ascii_case("subject") => {
                 self.subject.extend(term(value))
             }
-            SearchKey::Body(text) => self.body.extend(term(text)),
+            SearchKey::Body(text) => self.body.extend(term(&collapsed(text))),
             SearchKey::Text(text) => {
                 self.subject.extend(term(text));
-                self.body.extend(term(text));
+                self.body.extend(term(&collapsed(text)));
             }
             _ => {}
         }
@@ -114,7 +114,7 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
             let subject = source
                 .subject
                 .and_then(|subject| mark(&subject, &terms.subject, (usize::MAX, usize::MAX)));
-            let text = Vec::from_iter(source.text.split_whitespace()).join(" ");
+            let text = collapsed(&source.text);
             let preview = mark(&text, &terms.body, (CONTEXT_BYTES, PREVIEW_BYTES_MAX));
             list.push(kept(
                 call,
@@ -126,6 +126,11 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
         ("list", list.into()),
         ("notFound", Some(not_found).filter(|ids| !ids.is_empty()).into()),
     ]))
+}
+
+/// Returns a text with one space between its words.
+fn collapsed(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
 }
 
 /// Returns each character with its offset, and its range in the folded text.

@@ -3,7 +3,7 @@
 //! The account has a reply only while it is enabled. A private annotation keeps what JMAP has set: a disabled reply, and the HTML.
 //! One entry changes both.
 
-use mail_message::entity::html_text;
+use mail_message::entity::html_to_plain;
 use mailstore::forwarding::{Vacation, VacationState, VacationSwap};
 use mailstore::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -62,7 +62,7 @@ impl Reply {
             .text_body
             .clone()
             .into_iter()
-            .chain(self.html_body.as_deref().map(html_text));
+            .chain(self.html_body.as_deref().map(html_to_plain));
         let vacation = Vacation {
             subject: self.subject.clone(),
             text: texts

@@ -13,10 +13,10 @@ use mail_message::limits::PARTS_MAX;
 use serde_json::{Value, json};
 
 use super::headers::{HeaderProperty, is_word, one_line};
+use super::line_ends::{as_attached_message, is_binary, is_plain_message};
 use super::media_type::{MediaType, is_token};
 use crate::call::Call;
 use crate::error::{Failure, MethodError, SetError};
-use crate::memory::Reservation;
 use crate::methods::standard::{Object, property};
 use crate::server::Service;
 use crate::{dates, ids};
@@ -64,7 +64,7 @@ pub(super) async fn compose(call: &Call<'_>, record: &Object) -> Result<Bytes, F
     };
     let mut root = builder
         .part(&structure)
-        .map_err(|description| SetError::property(body_property(record), description))?;
+        .map_err(|description| invalid_body(record, description))?;
     if let Some((name, _)) = root
         .headers
         .iter()
@@ -84,7 +84,7 @@ pub(super) async fn compose(call: &Call<'_>, record: &Object) -> Result<Bytes, F
     Ok(memory.attach(message))
 }
 
-fn as_too_large(error: MethodError) -> Failure {
+pub(super) fn as_too_large(error: MethodError) -> Failure {
     if error.is_too_large() {
         SetError::bare("tooLarge").into()
     } else {
@@ -92,11 +92,10 @@ fn as_too_large(error: MethodError) -> Failure {
     }
 }
 
-fn body_property(record: &Object) -> &'static str {
-    BODY_PROPERTIES
-        .into_iter()
-        .find(|name| record.get(*name).is_some_and(|value| !value.is_null()))
-        .unwrap_or("bodyStructure")
+fn invalid_body(record: &Object, description: &'static str) -> SetError {
+    let is_given = |name: &&str| record.get(*name).is_some_and(|value| !value.is_null());
+    let given = BODY_PROPERTIES.into_iter().filter(is_given);
+    SetError::new("invalidProperties", description).with("properties", given.collect())
 }
 
 fn message_fields(record: &Object, service: &Service) -> Result<Fields<'static>, SetError> {
@@ -164,9 +163,11 @@ fn structure(record: &Object) -> Result<Value, SetError> {
         [part]
             if part["type"]
                 .as_str()
-                .is_none_or(|own| own.eq_ignore_ascii_case(media_type)) =>
+                .is_none_or(|own| is_of_type(own, media_type)) =>
         {
-            part["type"] = media_type.into();
+            if !part["type"].as_str().is_some_and(|own| own.contains('/')) {
+                part["type"] = media_type.into();
+            }
             Ok(parts.pop())
         }
         _ => Err(SetError::property(
@@ -193,6 +194,10 @@ fn structure(record: &Object) -> Result<Value, SetError> {
             .then(|| json!({ "type": "text/plain", "partId": null }))
     });
     Ok(multipart("mixed", body.into_iter().chain(attached)).unwrap_or_default())
+}
+
+fn is_of_type(given: &str, name: &str) -> bool {
+    MediaType::parse(given, name).is_some_and(|given| given.name == name)
 }
 
 /// Returns a multipart of several parts, a single part itself, or nothing.
@@ -239,7 +244,7 @@ async fn read_blobs(
             {
                 Some(mut content) => {
                     if is_message {
-                        content = with_crlf(content, &call.memory)?;
+                        content = as_attached_message(content, &call.memory)?;
                     }
                     blobs.insert((id, is_message), content);
                 }
@@ -284,13 +289,15 @@ impl<'a> Builder<'a> {
         let (default, contents) = self.contents(part)?;
         let mut media_type = MediaType::parse(&text("type")?.unwrap_or_default(), default)
             .filter(|given| {
-                given.name.starts_with("multipart/") == matches!(contents, BodyPart::Multipart(_))
+                matches!(contents, BodyPart::Binary(_))
+                    || given.is_multipart() == matches!(contents, BodyPart::Multipart(_))
             })
             .ok_or("the type of a part is invalid, or does not fit its content")?;
         // An encapsulated message must not be encoded (RFC 2046 §5.2.1), so one that needs it is attached as a file.
         let is_message = media_type.is_message()
             && matches!(&contents, BodyPart::Binary(message) if is_plain_message(message));
-        if media_type.is_message() && !is_message {
+        let is_multipart_file = media_type.is_multipart() && matches!(contents, BodyPart::Binary(_));
+        if is_multipart_file || (media_type.is_message() && !is_message) {
             media_type.name = OCTETS.to_owned();
         }
         let parameter = match (&contents, text("charset")?) {
@@ -310,31 +317,17 @@ impl<'a> Builder<'a> {
         for (attribute, value) in media_type.parameters {
             content_type = content_type.attribute(attribute, value);
         }
-        let mut headers: Fields<'a> = vec![("Content-Type".into(), content_type.into())];
+        let (type_field, contents) = match content_type.is_text() || matches!(contents, BodyPart::Text(_)) {
+            true => with_safe_encoding(contents),
+            false => ("Content-Type", contents),
+        };
+        let mut headers: Fields<'a> = vec![(type_field.into(), content_type.into())];
         headers.extend(is_message.then(|| ("Content-Transfer-Encoding".into(), Raw::new("8bit").into())));
         headers.extend(
             describing_fields(part, name)
                 .ok_or("the disposition, cid, language or location of a part is invalid")?,
         );
-        for (property, value) in members
-            .iter()
-            .filter(|(name, value)| !PART_PROPERTIES.contains(&name.as_str()) && !value.is_null())
-        {
-            let header =
-                HeaderProperty::parse(property).ok_or("a property of a part is unknown, or cannot be set")?;
-            let is_same = |name: &str| name.eq_ignore_ascii_case(&header.field);
-            if headers.iter().any(|(name, _)| is_same(name)) || DERIVED_FIELDS.into_iter().any(is_same) {
-                return Err("a field of a part is given twice, or follows from its other properties");
-            }
-            let values = header
-                .write(value)
-                .ok_or("the value of a part's field is invalid")?;
-            headers.extend(
-                values
-                    .into_iter()
-                    .map(|value| (header.field.clone().into(), value)),
-            );
-        }
+        add_given_fields(members, &mut headers)?;
         Ok(MimePart { headers, contents })
     }
 
@@ -371,6 +364,44 @@ impl<'a> Builder<'a> {
     }
 }
 
+/// Returns the name for the Content-Type field and the content, such that text with a NUL or a stray carriage return gets Base64.
+///
+/// mail-builder would label it `7bit`, and has no option for the encoding. It recognises a text file only by the usual spelling of the name.
+fn with_safe_encoding(contents: BodyPart<'_>) -> (&'static str, BodyPart<'_>) {
+    match contents {
+        BodyPart::Text(text) if is_binary(text.as_bytes()) => (
+            "Content-type",
+            BodyPart::Binary(text.into_owned().into_bytes().into()),
+        ),
+        BodyPart::Binary(ref bytes) if is_binary(bytes) => ("Content-type", contents),
+        plain => ("Content-Type", plain),
+    }
+}
+
+/// Adds the `header:` properties of a part.
+fn add_given_fields(members: &Object, headers: &mut Fields<'_>) -> Result<(), &'static str> {
+    for (property, value) in members
+        .iter()
+        .filter(|(name, value)| !PART_PROPERTIES.contains(&name.as_str()) && !value.is_null())
+    {
+        let header =
+            HeaderProperty::parse(property).ok_or("a property of a part is unknown, or cannot be set")?;
+        let is_same = |name: &str| name.eq_ignore_ascii_case(&header.field);
+        if headers.iter().any(|(name, _)| is_same(name)) || DERIVED_FIELDS.into_iter().any(is_same) {
+            return Err("a field of a part is given twice, or follows from its other properties");
+        }
+        let values = header
+            .write(value)
+            .ok_or("the value of a part's field is invalid")?;
+        headers.extend(
+            values
+                .into_iter()
+                .map(|value| (header.field.clone().into(), value)),
+        );
+    }
+    Ok(())
+}
+
 fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'static>> {
     let (text, mut fields) = (|name| property::<Option<String>>(part, name).ok(), Fields::new());
     if let Some(kind) = text("disposition")? {
@@ -400,32 +431,4 @@ fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'stati
             .filter_map(|(name, value)| Some((name.into(), Raw::new(value?).into()))),
     );
     Some(fields)
-}
-
-/// Returns whether a message can be carried as it is (RFC 2045 §2.8).
-fn is_plain_message(message: &[u8]) -> bool {
-    let is_plain = |line: &[u8]| {
-        line.len() <= 1_000 && !line.contains(&0) && (line.ends_with(b"\r\n") || !line.ends_with(b"\n"))
-    };
-    message.split_inclusive(|byte| *byte == b'\n').all(is_plain)
-}
-
-/// Gives a file with the line ends of Unix those of a message. One whose header has CRLF is left as it is.
-pub(super) fn with_crlf(content: Bytes, memory: &Reservation) -> Result<Bytes, Failure> {
-    let lines = || content.split_inclusive(|byte| *byte == b'\n');
-    if lines().next().is_none_or(|first| first.ends_with(b"\r\n")) {
-        return Ok(content);
-    }
-    let size = content.len() + lines().count();
-    let (reserved, mut converted) = (
-        memory.sibling(size).map_err(as_too_large)?,
-        Vec::with_capacity(size),
-    );
-    for line in lines() {
-        match line.strip_suffix(b"\n").filter(|text| !text.ends_with(b"\r")) {
-            Some(text) => converted.extend(text.iter().chain(b"\r\n")),
-            None => converted.extend_from_slice(line),
-        }
-    }
-    Ok(reserved.attach(converted))
 }

@@ -13,7 +13,7 @@ pub(super) struct MediaType {
 }
 
 impl MediaType {
-    /// Returns `None` if the type is invalid, or a parameter is more than a token. Browsers give unknown files an empty type.
+    /// Returns `None` if the type or a parameter is invalid. Browsers give unknown files an empty type.
     pub(super) fn parse(text: &str, default: &str) -> Option<Self> {
         let mut pieces = text.split(';').map(str::trim).filter(|piece| !piece.is_empty());
         let name = pieces.next().unwrap_or(default).to_ascii_lowercase();
@@ -21,12 +21,17 @@ impl MediaType {
         let parameters = pieces.by_ref().take(PARAMETERS_MAX).map(|piece| {
             let (attribute, value) = piece.split_once('=')?;
             let value = value.trim_matches('"');
+            let is_text = !value.contains(|character: char| character.is_control() || character == '"');
             // With an asterisk, it could take the place of another one (RFC 2231).
-            let is_simple = is_token(attribute) && !attribute.contains('*') && is_token(value);
+            let is_simple = is_token(attribute) && !attribute.contains('*') && is_text;
             is_simple.then(|| (attribute.to_ascii_lowercase(), value.to_owned()))
         });
         let parameters = parameters.collect::<Option<_>>()?;
         (is_token(main) && is_token(sub) && pieces.next().is_none()).then_some(Self { name, parameters })
+    }
+
+    pub(super) fn is_multipart(&self) -> bool {
+        self.name.starts_with("multipart/")
     }
 
     pub(super) fn is_message(&self) -> bool {

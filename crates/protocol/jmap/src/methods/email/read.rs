@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::properties::{Described, Wanted, decode_text};
-use crate::blobs::BlobName;
+use crate::blobs::{BlobName, without_bom};
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
 use crate::ids;
@@ -215,6 +215,7 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
             not_found.push(id);
             continue;
         };
+        let content = without_bom(&content);
         let summary = Summary::of(&content).ok().filter(|_| is_message(&content));
         let Some((summary, root)) = summary
             .as_ref()

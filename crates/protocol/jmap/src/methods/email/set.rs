@@ -13,8 +13,9 @@ use mailstore::time::InternalDate;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::compose::{compose, with_crlf};
+use super::compose::compose;
 use super::edit::Edits;
+use super::line_ends::with_crlf;
 use super::plan::{Edit, SetPatch};
 use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
@@ -352,14 +353,7 @@ async fn import_one(
         )
         .await?;
     let content = content.ok_or_else(|| SetError::property("blobId", "there is no such blob"))?;
-    // Editors add a byte order mark, which would become part of the first field's name.
-    let content = content.slice(
-        if content.starts_with("\u{feff}".as_bytes()) {
-            3
-        } else {
-            0
-        }..,
-    );
+    let content = crate::blobs::without_bom(&content);
     if !super::read::is_message(&content) {
         return Err(SetError::new("invalidEmail", "the blob does not begin with a header field").into());
     }

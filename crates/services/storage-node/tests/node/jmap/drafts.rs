@@ -5,7 +5,15 @@ use serde_json::{Value, json};
 use super::{Site, User, text};
 use crate::support::DEMO;
 
+const OCTETS: &str = "application/octet-stream";
+
 impl User {
+    async fn check_transportable(&mut self, id: &str) {
+        let blob = text(&self.email(id, &["blobId"]).await["blobId"]);
+        let raw = String::from_utf8(self.download(&blob).await.body).expect("text");
+        assert!(!raw.replace("\r\n", "").contains(['\r', '\n', '\0']), "{raw:?}");
+    }
+
     async fn draft(&mut self, mut record: Value) -> String {
         record["mailboxIds"] = json!({ self.mailbox("Drafts").await: true });
         let response = self.ok("Email/set", json!({ "create": { "d": record } })).await;
@@ -106,13 +114,25 @@ async fn any_name_reads_back_and_can_be_sent() {
 async fn files_are_attached_with_the_types_that_clients_have() {
     let mut site = Site::new(1).await;
     for (given, content, field, stored) in [
-        ("", "a\n", "application/octet-stream", "a\n"),
+        ("", "a\n", OCTETS, "a\n"),
         (
             "Text/Plain; Charset=\"latin1\"",
             "a",
             "text/plain; charset=\"latin1\"",
             "a",
         ),
+        ("text/csv", "a\rb\r", "text/csv", "a\rb\r"),
+        ("text/plain", "a\0b\0", "text/plain", "a\0b\0"),
+        (
+            "video/webm;codecs=vp8,opus",
+            "a",
+            "video/webm; codecs=\"vp8,opus\"",
+            "a",
+        ),
+        ("multipart/related", "a", OCTETS, "a"),
+        ("message/rfc822", "\u{feff}A: b\n", "message/rfc822", "A: b\r\n"),
+        ("message/rfc822", "A\0\r\0\n\0", OCTETS, "A\0\r\0\n\0"),
+        ("message/rfc822", "A: b\rc\n", OCTETS, "A: b\rc\n"),
         ("text/csv", "a\nb\n", "text/csv", "a\nb\n"),
         (
             "text/calendar;method=REPLY",
@@ -126,15 +146,11 @@ async fn files_are_attached_with_the_types_that_clients_have() {
             "message/rfc822",
             "A: b\r\n\r\nc\r\n",
         ),
-        (
-            "message/rfc822",
-            "A: b\r\n\r\n\0",
-            "application/octet-stream",
-            "A: b\r\n\r\n\0",
-        ),
+        ("message/rfc822", "A: b\r\n\r\n\0", OCTETS, "A: b\r\n\r\n\0"),
     ] {
         let part = json!({ "blobId": site.user.upload(content).await, "type": given });
         let id = site.user.draft(json!({ "attachments": [part, part] })).await;
+        site.user.check_transportable(&id).await;
         let wanted = json!({ "ids": [id], "bodyProperties": ["blobId", "header:Content-Type:asText"] });
         let part = site.user.ok("Email/get", wanted).await["list"][0]["attachments"][0].take();
         assert_eq!(part["header:Content-Type:asText"], field);
@@ -152,4 +168,18 @@ async fn files_are_attached_with_the_types_that_clients_have() {
         .call("Email/set", json!({ "create": { "d": record } }))
         .await;
     assert_eq!(response["notCreated"]["d"]["type"], "invalidProperties");
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_text_reads_back_and_can_be_transported() {
+    let mut site = Site::new(1).await;
+    for (given, value) in [("", "a\rb"), ("text/plain; format=flowed", "a\0b\n")] {
+        let record = json!({ "textBody": [{ "partId": "t", "type": given }], "bodyValues": { "t": { "value": value } } });
+        let id = site.user.draft(record).await;
+        site.user.check_transportable(&id).await;
+        assert_eq!(
+            site.user.email(&id, &["bodyValues"]).await["bodyValues"]["0"]["value"],
+            value
+        );
+    }
 }

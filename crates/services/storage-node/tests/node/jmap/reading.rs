@@ -306,3 +306,21 @@ async fn a_huge_header_is_listed_but_not_scanned_for_hundreds_of_fields() {
         assert_eq!(response["type"], "requestTooLarge");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_byte_order_mark_hides_no_field_of_a_parsed_file() {
+    let mut site = Site::new(1).await;
+    let blob = site
+        .user
+        .upload("\u{feff}Content-Transfer-Encoding: base64\nSubject: one\n\ndGV4dA==\n")
+        .await;
+    let parsed = site.user.ok("Email/parse", json!({ "blobIds": [blob] })).await["parsed"][&blob].take();
+    assert_eq!(parsed["preview"], "text");
+    assert_eq!(
+        site.user
+            .download(&text(&parsed["textBody"][0]["blobId"]))
+            .await
+            .body,
+        b"text"
+    );
+}

@@ -20,6 +20,8 @@ fn change(patch: &Value) -> Value {
 async fn the_vacation_reply_is_that_of_the_administration() {
     let mut site = Site::new(1).await;
     let (router, demo) = (site.world.router(), by_address(DEMO));
+    let html = "<p>I am\n <b>away</b>.</p><p>See <A HREF='https://example.org/A?b&amp;c'>this</A><br>\
+        <a href=mailto:ada@example.org>ada@example.org</a></p>";
     let shown = async || {
         router
             .account_show(&demo)
@@ -29,13 +31,13 @@ async fn the_vacation_reply_is_that_of_the_administration() {
             .vacation
     };
     site.user
-        .ok(
-            SET,
-            change(&json!({ "isEnabled": true, "htmlBody": "<p>Away</p>" })),
-        )
+        .ok(SET, change(&json!({ "isEnabled": true, "htmlBody": html })))
         .await;
     let mut vacation = shown().await.expect("a reply");
-    assert_eq!(vacation.text.trim(), "Away");
+    assert_eq!(
+        vacation.text,
+        "I am away.\n\nSee this <https://example.org/A?b&c>\nada@example.org"
+    );
     vacation.text = "Back soon".to_owned();
     router.vacation_set(&demo, Some(vacation)).await.expect("set");
     site.user.ok(SET, change(&json!({ "isEnabled": false }))).await;
