@@ -1,12 +1,13 @@
 """What a portal does for its customers: addresses, switches, tokens, team addresses, forwards and vacation replies."""
 
 import itertools
+import json
 import sys
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from environment import PASSWORD, USER, message, until
-from rest_api import AUDIT_LOG, NEW, Client, add, assert_ends, audited, login, with_token
+from rest_api import AUDIT_LOG, NEW, Client, add, assert_ends, audited, facteur, login, with_token
 
 ROLES = ["read-only", "help-desk", "domain-admin", "site-admin"]
 FORWARD = {"targets": ["anna@example.net"], "keep_copy": True}
@@ -170,6 +171,31 @@ def test_purge_frees_the_addresses(site, customer, domain, anna):
     audited(actor="shop", action="account_purge", account=anna, result="ok")
 
 
+def test_repeated_restore_succeeds(customer, anna):
+    customer(204, f"DELETE /accounts/{anna}")
+    for _ in range(2):
+        customer(204, f"POST /accounts/{anna}/restore")
+    assert login(anna)
+
+
+def test_late_restore_says_that_the_retention_is_over(site, anna):
+    # A node purges nothing in its first five minutes, which is also the time limit of this script.
+    removed = json.loads(facteur("account", "remove", anna, "--keep", "1s", "--yes", "--output", "json"))
+    # The printed time has no fraction of a second.
+    end = datetime.fromisoformat(removed["purge_after"]) + timedelta(seconds=1)
+    until(True, lambda: datetime.now(UTC) > end)
+    problem = site(404, f"POST /accounts/{anna}/restore")
+    assert problem["code"] == "account_removed"
+    assert "its retention period is over" in problem["detail"]
+
+
+def test_alias_domain_cannot_be_suspended(site, domain):
+    alias = site(201, "POST /domains", {"name": f"alias-{domain}", "alias_of": domain})
+    path = f"/domains/{alias['name']}"
+    assert "is an alias" in site(409, f"PATCH {path}", {"suspended": True})["detail"]
+    assert site(200, f"GET {path}") == alias
+
+
 def test_switch_refuses_logins_and_only_the_site_undoes_its_own(site, customer, anna):
     switch, session = f"PATCH /accounts/{anna}/protocols", login(anna)
     expected = {"imap": False, "pop3": True, "managesieve": True, "submission": True}
@@ -260,6 +286,14 @@ def test_team_lives_through_every_change(customer, domain, anna):
     add(customer, info)
     for action in ("team_add", "team_change", "team_remove"):
         audited(actor=customer.name, action=action, account=info, result="ok")
+
+
+def test_repeated_team_creation_succeeds_only_if_identical(customer, domain, anna):
+    body = {"address": f"info@{domain}", "targets": [anna, "ben@example.net"]}
+    team = customer(201, "POST /teams", body)
+    assert customer(409, "POST /teams", body | {"targets": [anna]})["code"] == "address_taken"
+    assert customer(200, "POST /teams", body) == team
+    assert customer(200, f"GET /domains/{domain}")["teams"] == 1
 
 
 def test_team_takes_a_thousand_long_targets(customer, domain):

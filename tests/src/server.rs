@@ -136,6 +136,14 @@ impl Server {
         self.process.as_ref().map(Process::output).unwrap_or_default()
     }
 
+    /// Returns whether a line of its output since its last start contains all of these parts.
+    #[must_use]
+    pub fn has_logged(&self, parts: &[&str]) -> bool {
+        self.output()
+            .lines()
+            .any(|line| parts.iter().all(|part| line.contains(part)))
+    }
+
     /// Returns its PID.
     ///
     /// # Panics

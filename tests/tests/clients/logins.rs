@@ -246,3 +246,30 @@ fn master_user_logs_in_as_another_user() {
     alice.refused("CREATE seventh");
     alice.refused("SETQUOTA \"\" (MAILBOX 7)");
 }
+
+#[test]
+fn master_separator_is_refused_in_new_accounts_only() {
+    let (existing, mut server) = ("a*b@example.org", Server::start());
+    server.add_account(existing, PASSWORD, &[]);
+    server.stop();
+    server.reconfigure(|options| {
+        options
+            .set("auth", "master_users", &format!("[{}]", quoted(BOB)))
+            .set("auth", "master_separator", "\"*\"")
+    });
+    server.restart();
+    let ended = server.administer(
+        &["account", "add", "c*d@example.org", "--password-stdin"],
+        PASSWORD,
+    );
+    assert!(
+        !ended.status.success() && ended.errors.contains("auth.master_separator"),
+        "{ended}"
+    );
+    let bob = format!("{BOB}:{PASSWORD}");
+    let ended = curl(server.access(), &bob, "PLAIN", &["--sasl-authzid", existing]);
+    assert!(
+        ended.status.success() && ended.text().contains("INBOX"),
+        "{ended}"
+    );
+}

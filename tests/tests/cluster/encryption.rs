@@ -125,6 +125,10 @@ fn old_data_is_encrypted_and_keys_rotate_online() {
     append_to_inbox(&mut client, 50);
     await_reencryption(&server);
     assert_eq!(files_containing(&server.data(), MARKER), Vec::<PathBuf>::new());
+    wait::until("the deletion of the unencrypted segment to be logged", || {
+        let line = ["deleted a blob segment that holds nothing live segment=1"];
+        server.has_logged(&line).then_some(())
+    });
     // Rotate both the master key and the data key.
     keys_file(&scratch, &[&second, &first]);
     let rotated = server.administer(&["encryption", "rotate"], "");

@@ -1,7 +1,7 @@
 //! Old mail in S3 and in a directory, as an operator sets it up, repairs it and leaves it.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_tests::cluster::{Cluster, Plan};
@@ -55,6 +55,13 @@ fn packs(scratch: &Scratch) -> Vec<PathBuf> {
             .into_iter()
             .filter(|file| !file.ends_with("claim")),
     )
+}
+
+fn await_logged_deletion(server: &Server, pack: &Path, reason: &str) {
+    let id = format!("pack={}", pack.file_name().expect("a name").display());
+    wait::until("the pack's deletion to be logged", || {
+        server.has_logged(&["deleted a pack", &id, reason]).then_some(())
+    });
 }
 
 #[test]
@@ -175,12 +182,14 @@ fn a_lost_bucket_is_refilled_and_a_removed_account_leaves_it() {
 
     server.admin_ok(&["account", "remove", ACCOUNTS[0], "--keep", "0s", "--yes"]);
     server.admin_ok(&["offload", "run"]);
-    assert_eq!(packs(&scratch).len(), 1);
+    let retired = packs(&scratch);
+    assert_eq!(retired.len(), 1);
     server.stop();
     server.set_clock_ahead(Duration::from_hours(25));
     server.restart();
     server.admin_ok(&["offload", "run"]);
     assert_eq!(packs(&scratch), [] as [PathBuf; 0]);
+    await_logged_deletion(&server, &retired[0], "it is retired");
 }
 
 #[test]
@@ -203,6 +212,7 @@ fn only_an_old_object_without_a_record_is_an_orphan() {
                 .contains(deleted)
         );
     }
+    await_logged_deletion(&server, &young, "it is an orphan");
 }
 
 #[test]

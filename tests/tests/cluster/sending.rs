@@ -60,6 +60,14 @@ fn script_mail_is_sent_once_after_smarthost_and_leader_outage() {
     // Bob gets a single vacation reply.
     let expected = [2, 1, 0];
     wait::until("all sent mail to arrive", || (counts() == expected).then_some(()));
+    let listed = waiting.text();
+    for row in listed.lines().skip(1) {
+        let number = format!("number={} ", row.split_whitespace().nth(1).expect("a number"));
+        let line = ["mail of a script account=", &number, "result=sent"];
+        wait::until("the queue entry to be logged as sent", || {
+            cluster.nodes.iter().find(|node| node.has_logged(&line))
+        });
+    }
     cluster.nodes.get_mut(dead).expect("one of three").restart();
     cluster.settle();
     wait::until("an empty queue", || postfix.is_idle().then_some(()));

@@ -105,6 +105,22 @@ async fn accounts() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_restore_says_that_the_retention_is_over() {
+    let node = Node::empty().await;
+    node.add_account(DEMO).await;
+    let (router, cluster) = (node.world.router(), FakeCluster::default());
+    let remove = Case::typed("account remove demo@example.org --keep 1s --yes", &[]);
+    run_case(&remove, services(&router, &cluster)).await;
+    tokio::time::advance(Duration::from_secs(2)).await;
+    let restore = Case::typed("account restore demo@example.org", &[]);
+    let text = run_case(&restore, services(&router, &cluster)).await;
+    assert!(
+        text.contains("! facteur: the retention period of demo@example.org is over"),
+        "{text}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn accounts_from_file() {
     let node = Node::empty().await;
     check(&node, "account_file").await;

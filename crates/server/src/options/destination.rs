@@ -222,6 +222,18 @@ mod tests {
     }
 
     #[test]
+    fn spaces_around_the_s3_secret_are_trimmed() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, " the secret \n").expect("written");
+        let settings = settings_of(&[
+            ("backup.s3_key_id", "tests"),
+            ("backup.s3_secret_file", file.path().to_str().expect("UTF-8")),
+        ]);
+        let key = credentials(&settings.destinations()[0]).expect("an access key");
+        assert_eq!(key.secret.as_str(), "the secret");
+    }
+
+    #[test]
     fn invalid_destination_is_reported() {
         for location in ["backups", "s3://", "s3:///path"] {
             let problems = problems(&settings_of(&[("backup.destination", location)]));

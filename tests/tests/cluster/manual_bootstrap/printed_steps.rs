@@ -6,6 +6,7 @@ use std::path::Path;
 
 use cluster_tests::certificates::Certificates;
 use cluster_tests::ports::free_address;
+use cluster_tests::process::Process;
 use cluster_tests::program::ProgramOutput;
 use cluster_tests::server::PASSWORD;
 use cluster_tests::{Access, Imap, Program, Scratch, binary, lmtp, mail, wait};
@@ -150,10 +151,18 @@ fn added_node_with_another_cluster_secret_is_named() {
     expect(&deployment.administer("facteur cluster status"), 0, mismatch);
 }
 
+fn await_logged_replica_removal(nodes: &[Process]) {
+    wait::until("a replica's removal to be logged", || {
+        let is_removal =
+            |line: &str| line.contains("no longer placed here group=") && line.contains(" replica=");
+        nodes.iter().find(|node| node.output().lines().any(is_removal))
+    });
+}
+
 #[test]
 fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
     let deployment = Deployment::new();
-    let _nodes = NODES.map(|node| {
+    let nodes = NODES.map(|node| {
         deployment.add_passwd_file(node);
         deployment.start(node, &[])
     });
@@ -185,6 +194,7 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
     );
 
     expect(&deployment.administer(&format!("{apply} --force")), 0, "balanced");
+    await_logged_replica_removal(&nodes);
     for node in NODES {
         expect(
             &deployment.administer(&format!("facteur node drain {node} --no-wait")),
@@ -204,6 +214,10 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
     });
     wait::until("unknown users to be deferred", || {
         deliver(access.lmtp, USERS).starts_with("451 ").then_some(())
+    });
+    wait::until("a warning that names the other node", || {
+        let warning = "which node leads a group node=node-1 settings=identity.sources";
+        added.output().contains(warning).then_some(())
     });
 
     added.kill();

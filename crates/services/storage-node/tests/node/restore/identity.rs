@@ -1,14 +1,17 @@
 //! Mail and rights belong to an account, not to its address.
 
-use mailstore::ports::backup::RestoreRequest;
-use mailstore::ports::{AccountSelector, Administration, Mail};
+use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
+use mailstore::login::LoginRules;
+use mailstore::ports::backup::{Backups, RestoreRequest};
+use mailstore::ports::{AccountAdd, AccountSelector, Administration, Mail, NodeAdmin, SecretChange};
 use mailstore::undelete::{DeletedQuery, PointInTime};
 use mailstore::{AccountId, Rejection};
 use replicas::Environment;
+use storage_node::BackupService;
 
 use super::history::grant;
 use super::{Site, account, account_to, all_accounts};
-use crate::support::{DEMO, address, by_address, inbox, name};
+use crate::support::{DEMO, PASSWORD, address, by_address, inbox, name};
 
 const BOSS: &str = "boss@example.org";
 const OTHER: &str = "other@example.org";
@@ -263,4 +266,67 @@ async fn a_restore_keeps_mailbox_ids_and_reuses_none() {
     }
     restored.mailbox(create("New")).await.expect("created");
     assert!(mailbox_id(&restored, "New").await > mailbox_id(&session, "Unsaved").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn backups_of_a_reused_address_start_at_the_creation_of_its_account() {
+    let site = Site::new().await;
+    site.add(BOSS, &["Sent"]).await;
+    site.back_up().await;
+    site.purge(BOSS).await;
+    let current = site.add(BOSS, &["INBOX"]).await;
+    site.back_up().await;
+
+    let created = site.account(current).await.expect("the account").created;
+    let list = site.backups.backup_list(None, Some(&by_address(BOSS))).await;
+    let saved = &list.expect("a list").groups[0];
+    assert_eq!(saved.pitr_windows.first().map(|(since, _)| *since), Some(created));
+    assert!(saved.states.iter().all(|state| *state >= created), "{saved:?}");
+}
+
+/// Gives an account an address without checking it, as earlier versions did.
+async fn set_address_unchecked(site: &Site, account: AccountId, to: &str) {
+    let of_address = |command| (Subject::Address(address(to)), Command::Address(command));
+    for (subject, command) in [
+        of_address(AddressCommand::Reserve { account }),
+        of_address(AddressCommand::Activate { account }),
+        (
+            Subject::Account(account),
+            Command::Account(AccountCommand::SetAddress(address(to))),
+        ),
+    ] {
+        let node = &site.world.first_running().node;
+        node.propose(subject, None, command).await.expect("applied");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unusable_address_is_refused_for_new_accounts_only() {
+    for login in ["a*b@example.org", &format!("{}@example.org", "a".repeat(300))] {
+        let old = Site::new().await;
+        let id = old.add(BOSS, &["INBOX"]).await;
+        set_address_unchecked(&old, id, login).await;
+        let mut site = old.replace().await;
+        let router = site.world.router().with_master_separator(Some('*'));
+        site.backups = BackupService::new(&site.world.first_running().node, router.clone());
+
+        let new = AccountAdd {
+            address: address(login),
+            secret: SecretChange::password(PASSWORD),
+            limits: None,
+            login_rules: LoginRules::default(),
+            idempotency_key: None,
+        };
+        assert_eq!(
+            router.account_add(new).await,
+            Err(Rejection::UnusableAddress.into())
+        );
+
+        assert_eq!(site.stored_by(account(login)).await, 1);
+        let existing = by_address(login);
+        router.account_remove(&existing, None).await.expect("removed");
+        router.account_restore(&existing).await.expect("brought back");
+        site.session(login).await;
+        assert_eq!(site.places(login).await, ["INBOX"]);
+    }
 }
