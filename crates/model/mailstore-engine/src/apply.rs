@@ -218,7 +218,7 @@ fn apply_to_account(
                     Changes::default(),
                 )));
             }
-            if rejection == Rejection::OverQuota {
+            if matches!(rejection, Rejection::OverQuota | Rejection::ImpliedMessageLimit) {
                 report::refused(&mut work, command)?;
             }
             Err(rejection)

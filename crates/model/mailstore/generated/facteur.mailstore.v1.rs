@@ -2928,7 +2928,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3092,6 +3092,8 @@ pub mod command {
         AccountRenumber(super::Unit),
         #[prost(message, tag = "292")]
         AccountUpdateIndex(super::IndexUpdate),
+        #[prost(message, tag = "293")]
+        AccountSwapStorageLimit(super::StorageLimitSwap),
     }
 }
 /// Sets the limits that are not kept.
@@ -3105,6 +3107,14 @@ pub struct QuotaChange {
     pub keeps_messages: bool,
     #[prost(bool, tag = "4")]
     pub keeps_mailboxes: bool,
+}
+/// In bytes; absent for no limit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StorageLimitSwap {
+    #[prost(uint64, optional, tag = "1")]
+    pub expected: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "2")]
+    pub new: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NewAccount {

@@ -266,6 +266,13 @@ pub enum AccountCommand {
     SetLimits(QuotaLimits),
     /// Changes some of the quota limits.
     ChangeLimits(QuotaChange),
+    /// Replaces the storage limit, or is rejected with [`DecisionConflict`](crate::Rejection::DecisionConflict) if that has changed.
+    SwapStorageLimit {
+        /// The limit that was read, in bytes.
+        expected: Option<u64>,
+        /// What replaces it.
+        new: Option<u64>,
+    },
     /// Marks the account as removed and retains its data.
     Remove {
         /// The earliest time at which the data may be purged.

@@ -45,7 +45,7 @@ impl Status {
             }
             DeliveryOutcome::Loop => Reply::new(
                 ReplyCode::MAILBOX_UNAVAILABLE,
-                Enhanced::NOT_AUTHORIZED,
+                Enhanced::ROUTING_LOOP,
                 DeliveryOutcome::LOOP_TEXT,
             ),
             DeliveryOutcome::Deferred(error) => self.store_error(error),
@@ -264,6 +264,7 @@ mod tests {
         check(&STATUS.refusal(&RecipientRefusal::Temporary), "451 4.3.0 ");
         check(&STATUS.failure(&Failure::TooLarge), "552 5.3.4 ");
         check(&STATUS.failure(&Failure::Loop), "554 5.4.6 ");
+        check(&STATUS.delivered(&DeliveryOutcome::Loop), "550 5.4.6 ");
         check(
             &STATUS.failure(&Failure::Store(StoreError::NoSpace)),
             "452 4.3.1 ",

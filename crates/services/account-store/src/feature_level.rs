@@ -130,6 +130,7 @@ fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })
         | AccountCommand::ChangeLimits(_)
+        | AccountCommand::SwapStorageLimit { .. }
         | AccountCommand::FinishRestoration(..)
         | AccountCommand::ChangeLogin(LoginChange::ChangeRules(_))
         | AccountCommand::Webhook(WebhookCommand::ReportRefusal)

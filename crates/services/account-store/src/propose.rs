@@ -321,6 +321,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::RemoveAlias(_)
         | AccountCommand::SetLimits(_)
         | AccountCommand::ChangeLimits(_)
+        | AccountCommand::SwapStorageLimit { .. }
         | AccountCommand::Remove { .. }
         | AccountCommand::Restore
         | AccountCommand::Purge

@@ -108,7 +108,7 @@ impl AccountRouter {
     ///
     /// # Errors
     /// [`Rejection::Domain`] if the domain's settings do not allow it, or a storage error.
-    pub async fn assign_quota(
+    pub(crate) async fn assign_quota(
         &self,
         account: &Account,
         limits: QuotaLimits,

@@ -1,14 +1,20 @@
 //! Changes the quota of an account, within what its domain may assign.
 
-use mailstore::StoreError;
+use futures::future::BoxFuture;
 use mailstore::account::{Account, QuotaChange, QuotaLimits};
 use mailstore::border::BorderError;
 use mailstore::command::AccountCommand;
 use mailstore::domain::{Domain, DomainError, Member, MemberCheck};
 use mailstore::forwarding::ForwardingError;
+use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
+use mailstore::{Rejection, StoreError};
 
 use crate::AccountRouter;
+
+/// How often a change starts again because another has overtaken it.
+const ATTEMPTS_MAX: usize = 16;
+const CONFLICT: StoreError = StoreError::Rejected(Rejection::DecisionConflict);
 
 impl AccountRouter {
     pub(crate) async fn change_quota(
@@ -28,52 +34,118 @@ impl AccountRouter {
                 return Err(BorderError::SetBySource.into());
             }
         }
-        let may_grow = !change.keeps_storage && new.unwrap_or(u64::MAX) >= old.unwrap_or(u64::MAX);
-        if may_grow {
-            self.assign_quota(account, limits, MemberCheck::Limits).await?;
-        }
-        self.commit_quota(account, change).await?;
-        self.confirm_quota(account, change).await
+        self.apply_quota(account.clone(), change).await
     }
 
-    /// Records a committed change in the domain. `account` is the state before it.
-    ///
-    /// An overlapping change may have settled the account since the space was reserved, and another account may have taken it.
+    /// Changes the limits of an account that has just been read, for a caller who may do so.
     ///
     /// # Errors
-    /// [`DomainError::TooMuchAssigned`] in that case, after undoing the change; or a storage error.
-    pub async fn confirm_quota(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {
-        if change.keeps_storage {
-            return Ok(());
+    /// [`DomainError::TooMuchAssigned`], after which no limit has changed, or a storage error.
+    pub fn apply_quota(
+        &self,
+        account: Account,
+        change: QuotaChange,
+    ) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let id = account.id;
+            if !self.has_identities(&account.address).await? {
+                return self.replace_limits(&account, change).await;
+            }
+            // Only the storage limit can be refused, so it comes first.
+            if !change.keeps_storage {
+                self.set_storage_limit(account, change.limits.storage_bytes)
+                    .await?;
+            }
+            if !change.keeps_messages || !change.keeps_mailboxes {
+                let rest = QuotaChange {
+                    keeps_storage: true,
+                    ..change
+                };
+                self.propose_account(id, AccountCommand::ChangeLimits(rest))
+                    .await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Below feature level 12, an entry can only replace all limits.
+    async fn replace_limits(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {
+        let limits = change.applied_to(account.limits);
+        let [set, undo] = [limits, account.limits].map(AccountCommand::SetLimits);
+        match change.keeps_storage {
+            true => self.propose_account(account.id, set).await.map(drop),
+            false => self.commit_within_domain(account, limits, set, undo).await,
         }
-        self.settle_member(account.id, &account.address).await?;
-        let bytes = |limits: QuotaLimits| limits.storage_bytes.unwrap_or(u64::MAX);
-        if bytes(change.limits) <= bytes(account.limits) || Member::of(account).is_none() {
-            return Ok(());
+    }
+
+    /// Both the change and its undoing are conditional, so that neither overwrites a change which it has not seen.
+    async fn set_storage_limit(&self, mut account: Account, new: Option<u64>) -> Result<(), StoreError> {
+        let swap = |expected, new| AccountCommand::SwapStorageLimit { expected, new };
+        for _ in 0..ATTEMPTS_MAX {
+            let old = account.limits.storage_bytes;
+            let limits = QuotaLimits {
+                storage_bytes: new,
+                ..account.limits
+            };
+            let result = self
+                .commit_within_domain(&account, limits, swap(old, new), swap(new, old))
+                .await;
+            if result != Err(CONFLICT) {
+                return result;
+            }
+            account = self
+                .stored_account(&AccountSelector::Id(account.id))
+                .await?
+                .account;
         }
-        let is_exceeded = |domain: Domain| {
-            let bytes_max = domain.settings.assigned_bytes_max;
-            bytes_max.is_some_and(|bytes_max| domain.assigned_bytes > u128::from(bytes_max))
+        Err(StoreError::unavailable(
+            "other changes of the quota keep overtaking this one",
+        ))
+    }
+
+    /// Reserves the space for new limits, commits them, and checks the domain again: an overlapping change may have settled the account
+    /// meanwhile, and another account may have taken the space.
+    async fn commit_within_domain(
+        &self,
+        account: &Account,
+        limits: QuotaLimits,
+        set: AccountCommand,
+        undo: AccountCommand,
+    ) -> Result<(), StoreError> {
+        let counted = |limits| {
+            Member::with_limits(account, limits)
+                .storage_bytes
+                .unwrap_or(u64::MAX)
         };
-        if !self.domain_of(&account.address).await?.is_some_and(is_exceeded) {
+        let grows = Member::of(account).is_some() && counted(limits) > counted(account.limits);
+        if grows {
+            self.assign_quota(account, limits, MemberCheck::Limits).await?;
+        }
+        self.commit_and_settle(account, set).await?;
+        if !grows
+            || !self
+                .domain_of(&account.address)
+                .await?
+                .as_ref()
+                .is_some_and(is_overassigned)
+        {
             return Ok(());
         }
-        tracing::info!(account = %account.id, "undoing a change of a quota, because another account has taken the domain's space");
-        let back = QuotaChange {
-            limits: account.limits,
-            ..change
-        };
-        self.commit_quota(account, back).await?;
-        self.settle_member(account.id, &account.address).await?;
+        tracing::info!(account = %account.id, "undoing a change of a quota, because its domain no longer has the space");
+        self.commit_and_settle(account, undo).await?;
         Err(DomainError::TooMuchAssigned.into())
     }
 
-    async fn commit_quota(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {
-        let command = match self.has_identities(&account.address).await? {
-            true => AccountCommand::ChangeLimits(change),
-            // Below feature level 12, an entry can only replace all limits.
-            false => AccountCommand::SetLimits(change.applied_to(account.limits)),
-        };
-        self.propose_account(account.id, command).await.map(drop)
+    async fn commit_and_settle(&self, account: &Account, command: AccountCommand) -> Result<(), StoreError> {
+        let committed = self.propose_account(account.id, command).await.map(drop);
+        if committed.is_ok() || committed == Err(CONFLICT) {
+            self.settle_member(account.id, &account.address).await?;
+        }
+        committed
     }
+}
+
+fn is_overassigned(domain: &Domain) -> bool {
+    let bytes_max = domain.settings.assigned_bytes_max;
+    bytes_max.is_some_and(|bytes_max| domain.assigned_bytes > u128::from(bytes_max))
 }

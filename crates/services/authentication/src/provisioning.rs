@@ -199,17 +199,7 @@ impl Provisioner {
             keeps_messages: true,
             keeps_mailboxes: true,
         };
-        let command = Command::Account(match self.store.feature_level() >= FeatureLevel::IDENTITIES {
-            true => AccountCommand::ChangeLimits(change),
-            false => AccountCommand::SetLimits(limits),
-        });
-        let adapted = async {
-            self.store.assign_quota(account.id, limits).await?;
-            self.store
-                .propose_for(Subject::Account(account.id), None, command)
-                .await?;
-            self.store.settle_quota(account, change).await
-        };
+        let adapted = async { self.store.router()?.apply_quota(account.clone(), change).await };
         match Box::pin(adapted).await {
             Ok(()) => {}
             Err(StoreError::Rejected(Rejection::Domain(error))) => {

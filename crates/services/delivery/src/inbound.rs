@@ -229,6 +229,7 @@ impl Inbound {
             Box::pin(self.expand(incoming, &mut decision, inline_blobs)).await?;
             // Nothing is committed, so a retry is decided again.
             if let Some(reason) = decision.refusal.take() {
+                decision.origins.is_rejected = true;
                 DecisionLog::new(&decision).dropped(&base).log(incoming.account);
                 return Ok(match reason {
                     RefusalReason::Script(text) => DeliveryOutcome::RejectedByScript(text),

@@ -361,6 +361,7 @@ fn is_local_only(command: &Command) -> bool {
             | AccountCommand::RemoveAlias(_)
             | AccountCommand::SetLimits(_)
             | AccountCommand::ChangeLimits(_)
+            | AccountCommand::SwapStorageLimit { .. }
             | AccountCommand::Remove { .. }
             | AccountCommand::Restore
             | AccountCommand::Purge

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
 use futures::StreamExt;
+use mailstore::account::QuotaLimits;
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::command::AccountCommand;
 use mailstore::command::Command;
@@ -60,6 +61,9 @@ impl Mail for Node {
         contents: Vec<Bytes>,
     ) -> Result<Reply, StoreError> {
         let command = self.store.authorise_change(caller, request, command).await?;
+        if let Command::Account(AccountCommand::SetLimits(limits)) = command {
+            return self.set_limits(caller.owner, limits).await;
+        }
         let command = self
             .delivery
             .imapsieve
@@ -341,14 +345,10 @@ impl Node {
         modseq: Option<ModSeq>,
     ) -> Result<Reply, StoreError> {
         let command = self.store.authorise_change(caller, request, command).await?;
+        if let Command::Account(AccountCommand::SetLimits(limits)) = command {
+            return self.set_limits(caller.owner, limits).await;
+        }
         let source = SpamTraining::source(&command);
-        let quota_change = match command {
-            Command::Account(AccountCommand::SetLimits(limits)) => Some((
-                self.store.read_account(caller.owner, tables::account).await?,
-                limits,
-            )),
-            _ => None,
-        };
         let command = self
             .delivery
             .imapsieve
@@ -359,9 +359,6 @@ impl Node {
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);
         }
-        if let Some((before, limits)) = quota_change {
-            self.store.settle_quota(&before, limits.into()).await?;
-        }
         if let (Some(source), Reply::Copied(copied)) = (source, &reply) {
             self.delivery
                 .spam_training
@@ -369,6 +366,13 @@ impl Node {
                 .await;
         }
         Ok(reply)
+    }
+
+    /// Carries out an authorised SETQUOTA, within what the domain may assign.
+    async fn set_limits(&self, account: AccountId, limits: QuotaLimits) -> Result<Reply, StoreError> {
+        let account = self.store.read_account(account, tables::account).await?;
+        self.store.router()?.apply_quota(account, limits.into()).await?;
+        Ok(Reply::Done)
     }
 
     /// Reads a summary for an authorised caller, after refreshing a virtual mailbox.

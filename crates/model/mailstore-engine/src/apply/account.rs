@@ -113,6 +113,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         AccountCommand::RemoveAlias(alias) => remove_alias(work, alias)?,
         AccountCommand::SetLimits(limits) => work.profile.limits = *limits,
         AccountCommand::ChangeLimits(change) => work.profile.limits = change.applied_to(work.profile.limits),
+        AccountCommand::SwapStorageLimit { expected, new } => swap_storage_limit(work, *expected, *new)?,
         AccountCommand::Remove { purge_after } => remove(work, *purge_after)?,
         AccountCommand::Restore => restore(work)?,
         AccountCommand::Purge => purge(work)?,
@@ -319,4 +320,16 @@ fn keep_only_packs(work: &mut Workspace<'_>) {
         ..empty_counters(work.counters.log_time)
     };
     work.profile.credentials = Credentials::default();
+}
+
+fn swap_storage_limit(
+    work: &mut Workspace<'_>,
+    expected: Option<u64>,
+    new: Option<u64>,
+) -> Result<(), Rejection> {
+    if work.profile.limits.storage_bytes != expected {
+        return Err(Rejection::DecisionConflict);
+    }
+    work.profile.limits.storage_bytes = new;
+    Ok(())
 }

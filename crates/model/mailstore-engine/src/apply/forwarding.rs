@@ -104,6 +104,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::UpgradeCredentials { .. }
         | AccountCommand::SetLimits(_)
         | AccountCommand::ChangeLimits(_)
+        | AccountCommand::SwapStorageLimit { .. }
         | AccountCommand::ChangeBackend(_)
         | AccountCommand::ChangeLogin(_)
         | AccountCommand::Border(BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }) => {

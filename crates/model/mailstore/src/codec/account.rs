@@ -85,6 +85,9 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         AccountCommand::RemoveAlias(alias) => Kind::AccountRemoveAlias(alias.as_str().to_owned()),
         AccountCommand::SetLimits(limits) => Kind::AccountSetLimits(limits.into()),
         AccountCommand::ChangeLimits(change) => Kind::AccountChangeLimits(change.into()),
+        &AccountCommand::SwapStorageLimit { expected, new } => {
+            Kind::AccountSwapStorageLimit(proto::StorageLimitSwap { expected, new })
+        }
         AccountCommand::Remove { purge_after } => Kind::AccountRemovePurgeAfter(purge_after.0),
         AccountCommand::Restore => Kind::AccountRestore(proto::Unit {}),
         AccountCommand::Purge => Kind::AccountPurge(proto::Unit {}),
@@ -467,5 +470,11 @@ impl TryFrom<proto::AddressRecord> for AddressRecord {
             account: account_id(&record.account)?,
             state,
         })
+    }
+}
+
+impl From<proto::StorageLimitSwap> for AccountCommand {
+    fn from(proto::StorageLimitSwap { expected, new }: proto::StorageLimitSwap) -> Self {
+        Self::SwapStorageLimit { expected, new }
     }
 }

@@ -212,9 +212,8 @@ impl TryFrom<Kind> for Command {
             Kind::AccountAddAlias(text) => Self::Account(AccountCommand::AddAlias(address(&text)?)),
             Kind::AccountRemoveAlias(text) => Self::Account(AccountCommand::RemoveAlias(address(&text)?)),
             Kind::AccountSetLimits(limits) => Self::Account(AccountCommand::SetLimits(limits.into())),
-            Kind::AccountChangeLimits(change) => {
-                Self::Account(AccountCommand::ChangeLimits(change.try_into()?))
-            }
+            Kind::AccountChangeLimits(to) => Self::Account(AccountCommand::ChangeLimits(to.try_into()?)),
+            Kind::AccountSwapStorageLimit(swap) => Self::Account(swap.into()),
             Kind::AccountRemovePurgeAfter(time) => Self::Account(removal(Timestamp(time))),
             Kind::AccountRenewMailboxes(_) => Self::Account(AccountCommand::RenewUidValidity),
             Kind::AccountRestore(_) => Self::Account(AccountCommand::Restore),

@@ -82,6 +82,7 @@ impl Command {
             | AccountCommand::RemoveAlias(_)
             | AccountCommand::SetLimits(_)
             | AccountCommand::ChangeLimits(_)
+            | AccountCommand::SwapStorageLimit { .. }
             | AccountCommand::Remove { .. }
             | AccountCommand::Restore
             | AccountCommand::Purge

@@ -37,12 +37,8 @@ impl AccountStore {
             return Err(StoreError::Unauthorized);
         }
         if is_owner {
-            match &command {
-                Command::Mailbox(MailboxCommand::Grant(change)) => self.check_grantee(caller, change).await?,
-                Command::Account(AccountCommand::SetLimits(limits)) => {
-                    self.assign_quota(caller.owner, *limits).await?
-                }
-                _ => {}
+            if let Command::Mailbox(MailboxCommand::Grant(change)) = &command {
+                self.check_grantee(caller, change).await?;
             }
             return Ok(command);
         }

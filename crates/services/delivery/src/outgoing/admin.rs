@@ -227,7 +227,7 @@ impl Outbox {
                 .await?;
             let (number, sender) = (number.0, mail.sender.as_str());
             tracing::info!(
-                target: LOG_TARGET, %account, number, sender,
+                target: LOG_TARGET, %account, number, sender, discarded = removal.discard,
                 "an administrator removed a message from the outgoing queue"
             );
             Ok(())

@@ -283,10 +283,18 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
                     false => after(10, Change::Storage(8_000), ids[0]).await,
                 }
             };
-            let _ = tokio::join!(
+            let (raised, changed, _) = tokio::join!(
                 raise,
                 after(delay % 10, other, ids[0]),
                 after(8 + delay / 10 * 2, Change::Storage(8_000), ids[1])
+            );
+            let info = router
+                .account_show(&AccountSelector::Id(ids[0]))
+                .await
+                .expect("shown");
+            assert!(
+                changed.is_ok() && (raised.is_ok() || other.holds(&info)),
+                "{other:?} {delay}: {info:?}"
             );
             check_assigned(router, &name, ids, &format!("{other:?} {is_by_imap} {delay}")).await;
         }

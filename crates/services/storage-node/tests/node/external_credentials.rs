@@ -298,7 +298,8 @@ async fn only_quota_masters_set_limits() {
             assert_eq!(answer, refused, "{user} for {acts_for}");
         }
         let mut session = session_of(&world, DEMO, ADMIN).await;
-        assert_eq!(session.submit(limit_mailboxes(7)).await, Ok(Reply::Done));
+        let set = world.with_maintenance(session.submit(limit_mailboxes(7)));
+        assert_eq!(set.await, Ok(Reply::Done));
         let limits_of = async |account: &str| {
             let shown = world.router().account_show(&by_address(account)).await;
             shown.expect("an account").account.limits.mailboxes
@@ -339,7 +340,8 @@ async fn quota_permission_survives_token_renewal_and_restart() {
             panic!("no token")
         };
         session.caller.token = token;
-        assert_eq!(session.submit(limit_mailboxes(7)).await, Ok(Reply::Done));
+        let set = world.with_maintenance(session.submit(limit_mailboxes(7)));
+        assert_eq!(set.await, Ok(Reply::Done));
     }
 }
 

@@ -344,6 +344,21 @@ fn refusal_is_reported_again_only_if_its_event_was_dropped() {
 }
 
 #[test]
+fn refusal_by_the_implied_message_limit_is_reported() {
+    let fixture = &mut with_complete_events();
+    set_limits(fixture, Some(1_000_000));
+    fixture.policy.as_mut().unwrap().origin = Some(mailstore::policy::Origin::User);
+    let append = Command::Message(MessageCommand::Append {
+        mailbox: name("INBOX"),
+        messages: vec![message(1, NamedFlags::default()); 1_000],
+        create: false,
+    });
+    let refusal = (0..20).find_map(|_| fixture.run(append.clone()).err());
+    assert_eq!(refusal, Some(Rejection::ImpliedMessageLimit));
+    assert_eq!(take(fixture).pop().unwrap(), "QuotaExceed");
+}
+
+#[test]
 fn changes_without_an_event_ask_to_read_the_account_again() {
     let fixture = &mut with_complete_events();
     deliver(fixture).unwrap();

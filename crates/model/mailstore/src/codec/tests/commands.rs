@@ -133,6 +133,8 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         address().prop_map(AccountCommand::AddAlias),
         address().prop_map(AccountCommand::RemoveAlias),
         limits().prop_map(AccountCommand::SetLimits),
+        any::<[Option<u64>; 2]>()
+            .prop_map(|[expected, new]| AccountCommand::SwapStorageLimit { expected, new }),
         (limits(), any::<[bool; 3]>()).prop_map(
             |(limits, [keeps_storage, keeps_messages, keeps_mailboxes])| {
                 AccountCommand::ChangeLimits(crate::account::QuotaChange {
