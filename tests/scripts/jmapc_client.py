@@ -4,7 +4,9 @@ import os
 
 from environment import HOST, PASSWORD, USER
 from jmapc import Client, Email, EmailAddress, EmailBodyPart, EmailBodyValue
-from jmapc.methods import EmailSet, MailboxGet
+from jmapc.methods import CustomMethod, EmailSet, MailboxGet
+
+VACATION = "urn:ietf:params:jmap:vacationresponse"
 
 
 class Jmap(Client):
@@ -35,3 +37,10 @@ class Jmap(Client):
         response = self.call(EmailSet(create={"draft": draft}))
         assert not response.not_created, response
         return response.created["draft"].id
+
+    def vacation(self, verb, **arguments):
+        """Calls a method of VacationResponse, for which jmapc has no class."""
+        method = CustomMethod(data={"accountId": self.account_id, **arguments})
+        method.jmap_method = f"VacationResponse/{verb}"
+        method.using = {VACATION}
+        return self.call(method).data

@@ -32,3 +32,9 @@ assert list(filed.updated) == [draft], filed
 account = Account()
 assert account.found("Drafts", "ALL") == []
 assert account.found("Sent", f"UNDRAFT BCC {USER}") == [1]
+
+# The vacation reply.
+away = {"isEnabled": True, "subject": "Away", "textBody": "Back on Monday."}
+assert "singleton" in client.vacation("set", update={"singleton": away})["updated"]
+[reply] = client.vacation("get", ids=None)["list"]
+assert away.items() <= reply.items(), reply

@@ -6,12 +6,11 @@ from pathlib import Path
 
 from environment import USER, Account, message
 from jmapc import Comparator, EmailAddress, EmailBodyPart, EmailQueryFilterCondition, Ref
-from jmapc.methods import CustomMethod, EmailChanges, EmailGet, EmailQuery, EmailSet, ThreadGet
-from jmapc_client import Jmap
+from jmapc.methods import EmailChanges, EmailGet, EmailQuery, EmailSet, ThreadGet
+from jmapc_client import VACATION, Jmap
 from support import ATTACHMENT, LETTER
 
 MAIL = "urn:ietf:params:jmap:mail"
-VACATION = "urn:ietf:params:jmap:vacationresponse"
 
 
 def found(**condition):
@@ -20,14 +19,6 @@ def found(**condition):
     get = EmailGet(ids=Ref("/ids"), fetch_text_body_values=True)
     listed, got = (call.response for call in client.request([query, get], raise_errors=True))
     return sorted(got.data, key=lambda each: listed.ids.index(each.id))
-
-
-def vacation(verb, **arguments):
-    """Calls a method of VacationResponse, for which jmapc has no class."""
-    method = CustomMethod(data={"accountId": client.account_id, **arguments})
-    method.jmap_method = f"VacationResponse/{verb}"
-    method.using = {VACATION}
-    return client.call(method).data
 
 
 account = Account()
@@ -88,8 +79,6 @@ draft = email.message_from_bytes(octets, policy=email.policy.default)
 assert (draft["Subject"], draft.get_body().get_content()) == ("Grüße", "Schönen Dank")
 assert [(part.get_filename(), part.get_content()) for part in draft.iter_attachments()] == [("Äpfel.bin", ATTACHMENT)]
 
-# The vacation reply.
-away = {"isEnabled": True, "subject": "Away", "textBody": "Back on Monday."}
-assert "singleton" in vacation("set", update={"singleton": away})["updated"]
-[reply] = vacation("get", ids=None)["list"]
-assert away.items() <= reply.items(), reply
+# This server has no smarthost, so no vacation reply could leave.
+refused = client.vacation("set", update={"singleton": {"isEnabled": True}})
+assert refused["notUpdated"]["singleton"]["type"] == "forbidden", refused
