@@ -64,8 +64,12 @@ impl Reservation {
 
     /// Returns another one of the same request.
     pub(crate) fn sibling(&self, bytes: usize) -> Result<Self, MethodError> {
-        let mut sibling = Self::new(&self.account, &self.process);
-        sibling.request = Arc::clone(&self.request);
+        let mut sibling = Self {
+            account: Arc::clone(&self.account),
+            process: Arc::clone(&self.process),
+            request: Arc::clone(&self.request),
+            bytes: 0,
+        };
         sibling.grow(bytes).map(|()| sibling)
     }
 

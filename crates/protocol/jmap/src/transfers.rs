@@ -20,7 +20,7 @@ use crate::error::Problem;
 use crate::limits::WAIT_MAX;
 use crate::login::{User, turn};
 
-const OCTETS: &str = "application/octet-stream";
+pub(crate) const OCTETS: &str = "application/octet-stream";
 /// What a file name may not contain in a header (RFC 8187 §3.2.1).
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
 const NAME_CHARS_MAX: usize = 255;

@@ -264,7 +264,10 @@ mod tests {
         check(&STATUS.refusal(&RecipientRefusal::Temporary), "451 4.3.0 ");
         check(&STATUS.failure(&Failure::TooLarge), "552 5.3.4 ");
         check(&STATUS.failure(&Failure::Loop), "554 5.4.6 ");
-        check(&STATUS.delivered(&DeliveryOutcome::Loop), "550 5.4.6 ");
+        check(
+            &STATUS.delivered(&DeliveryOutcome::Loop),
+            "550 5.4.6 Mail forwarding loop",
+        );
         check(
             &STATUS.failure(&Failure::Store(StoreError::NoSpace)),
             "452 4.3.1 ",

@@ -16,6 +16,7 @@ use mailstore::emails::ObjectType;
 use super::standard;
 use crate::call::{Arguments, Call, MethodResult};
 pub(super) use headers::{Address, is_field};
+pub(super) use line_ends::has_stray_return;
 pub(crate) use query::SORTS;
 pub(super) use query::{all, parse_filter, query, query_changes};
 pub(super) use read::{Source, get, parse};

@@ -236,12 +236,7 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
         ));
     }
     // Other parsers may end a field where ours does not.
-    let has_stray_end = |raw: &[u8]| {
-        raw.split_inclusive(|byte| *byte == b'\r')
-            .skip(1)
-            .any(|rest| !rest.starts_with(b"\n"))
-    };
-    if header_fields(message).any(|field| has_stray_end(field.raw())) {
+    if header_fields(message).any(|field| email::has_stray_return(field.raw())) {
         return Err(invalid("a header field has a carriage return that ends no line"));
     }
     let mut fields = AUTHOR_FIELDS.iter().flat_map(|name| fields_named(message, name));

@@ -19,6 +19,7 @@ use crate::call::Call;
 use crate::error::{Failure, MethodError, SetError};
 use crate::methods::standard::{Object, property};
 use crate::server::Service;
+use crate::transfers::OCTETS;
 use crate::{dates, ids};
 
 const BODY_PROPERTIES: [&str; 5] = [
@@ -43,8 +44,6 @@ const PART_PROPERTIES: [&str; 11] = [
 ];
 /// The fields that other properties of a part decide.
 const DERIVED_FIELDS: [&str; 2] = ["content-type", "content-transfer-encoding"];
-
-const OCTETS: &str = "application/octet-stream";
 
 /// The content of parts, by their [`blob_key`].
 type Blobs = BTreeMap<(String, bool), Bytes>;

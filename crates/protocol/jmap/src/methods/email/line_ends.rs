@@ -9,8 +9,13 @@ use crate::memory::Reservation;
 
 /// Returns whether content has a NUL, or a carriage return that ends no line (RFC 2045 §2.7).
 pub(super) fn is_binary(content: &[u8]) -> bool {
-    let mut after_returns = content.split(|byte| *byte == b'\r').skip(1);
-    content.contains(&0) || after_returns.any(|rest| !rest.starts_with(b"\n"))
+    content.contains(&0) || content.ends_with(b"\r") || has_stray_return(content)
+}
+
+/// Returns whether a carriage return is followed by a byte other than a line feed.
+pub(in crate::methods) fn has_stray_return(content: &[u8]) -> bool {
+    let mut after_returns = content.split_inclusive(|byte| *byte == b'\r').skip(1);
+    after_returns.any(|rest| !rest.starts_with(b"\n"))
 }
 
 /// Returns whether a message can be carried as it is (RFC 2045 §2.8).

@@ -366,13 +366,13 @@ impl Model<'_> {
         let users = self
             .people
             .values()
-            .filter(|person| person.state == State::Active && !person.is_team);
+            .filter(|person| self.has_jmap && person.state == State::Active && !person.is_team);
         for user in users.take(2) {
             let Ok(mut session) = self.site.world.session(&user.address, PASSWORD).await else {
                 continue;
             };
             let may_submit = submit_as(self.site, &mut session, to).await;
-            if self.has_jmap && may_submit != Ok(expected.contains(&address(&user.address))) {
+            if may_submit != Ok(expected.contains(&address(&user.address))) {
                 self.trace.push(format!(
                     "BROKEN: {} may submit by JMAP: {may_submit:?}",
                     user.address
