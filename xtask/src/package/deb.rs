@@ -161,9 +161,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn release_candidate_sorts_before_release() {
+    fn pre_release_sorts_before_release() {
         assert_eq!(debian_version("1.2.3"), "1.2.3-1");
         assert_eq!(debian_version("1.2.3-rc.1"), "1.2.3~rc.1-1");
+        assert_eq!(debian_version("1.2.3-dev"), "1.2.3~dev-1");
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub fn check_sources(root: &Path, allows_dirty: bool) -> Result<()> {
     );
     let version = env!("CARGO_PKG_VERSION");
     for (file, line) in [
-        ("CHANGELOG.md", format!("## {version}")),
+        ("CHANGELOG.md", changelog_heading(version)),
         ("helm/facteur/Chart.yaml", format!("version: {version}")),
     ] {
         let text = fs::read_to_string(root.join(file)).with_context(|| format!("reading {file}"))?;
@@ -100,6 +100,15 @@ pub fn make(root: &Path, program: &Program, out: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Returns the heading of a version's changes. A development version gets its own section only when it is released.
+fn changelog_heading(version: &str) -> String {
+    if version.ends_with("-dev") {
+        "## Unreleased".to_owned()
+    } else {
+        format!("## {version}")
+    }
+}
+
 fn is_build_of(reported: &str, version: &str, revision: Option<&str>) -> bool {
     let (name, commit) = reported.split_once('+').unwrap_or((reported, ""));
     name == format!("facteur {version}")
@@ -155,12 +164,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_development_version_is_listed_as_unreleased() {
+        assert_eq!(changelog_heading("1.2.0-dev"), "## Unreleased");
+        assert_eq!(changelog_heading("1.2.0-rc.1"), "## 1.2.0-rc.1");
+        assert_eq!(changelog_heading("1.2.0"), "## 1.2.0");
+    }
+
+    #[test]
     fn binary_must_have_the_version_and_commit_of_the_sources() {
         let commit = Some("0123abcd4567");
         for (reported, revision, is_accepted) in [
             ("facteur 1.2.0+0123abcd", commit, true),
             ("facteur 1.2.0+ffffabcd", commit, false),
             ("facteur 1.2.0", commit, false),
+            ("facteur 1.2.0-dev+0123abcd", commit, false),
             ("facteur 1.1.0+0123abcd", commit, false),
             ("facteur 1.2.0+ffffabcd", None, true),
             ("facteur 1.1.0", None, false),

@@ -241,7 +241,8 @@ impl ClusterRun {
                 );
                 machine.options.gives_offload_commands = machine.name == "node-1";
             } else if has_operator && !options.has_queues && !options.has_sites && !options.has_jmap {
-                machine.options.feature_level = FeatureLevel(FeatureLevel::NEWEST.0 - 1);
+                // A fixed level, so that a recorded seed still replays its upgrade when a release adds a level.
+                machine.options.feature_level = FeatureLevel::BORDERS;
             }
             if has_operator && options.seed % 4 == 3 {
                 machine.options.node_gone_after = NODE_GONE_AFTER;
