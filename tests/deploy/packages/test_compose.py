@@ -12,9 +12,6 @@ import pytest
 from . import mail
 from .images import import_program
 from .podman import Podman, eventually
-from .retry import MAIL_DIFFERS, third_party
-
-pytestmark = third_party
 
 PROCESSES = {"storage-1", "storage-2", "storage-3", "proxy-1", "proxy-2"}
 
@@ -53,14 +50,6 @@ def cluster(
 
 
 @pytest.fixture(autouse=True)
-def fresh_on_retry(request: pytest.FixtureRequest, cluster: Cluster) -> None:
-    """Recreates the cluster for a retry: the first attempt may have left an account, mail or a killed node."""
-    if request.node.execution_count > 1:
-        cluster.compose("down", "--volumes", "--timeout=1")
-        cluster.compose("up", "--detach")
-
-
-@pytest.fixture(autouse=True)
 def logs(podman: Podman, cluster: Cluster) -> Iterator[None]:
     """Prints the process logs, which pytest shows on failure."""
     yield
@@ -87,8 +76,8 @@ def test_mail_is_served_after_storage_node_failure(podman: Podman, cluster: Clus
     mail.deliver(podman, 24)
     with mail.session(podman, 993) as client:
         stored = mail.messages(client)
-        assert stored[:-1] == [mail.MESSAGE] * 2, MAIL_DIFFERS
-        assert stored[-1].endswith(mail.MESSAGE), MAIL_DIFFERS
+        assert stored[:-1] == [mail.MESSAGE] * 2
+        assert stored[-1].endswith(mail.MESSAGE)
     cluster.compose("start", "storage-1")
 
 

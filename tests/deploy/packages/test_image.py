@@ -9,7 +9,6 @@ import pytest
 from . import mail
 from .images import build_image
 from .podman import Podman, eventually
-from .retry import MAIL_DIFFERS, third_party
 
 USER = "65532:65532"
 COMPONENTS = "usr/share/doc/facteur/components.cdx.json"
@@ -34,7 +33,6 @@ def test_binary_is_the_only_executable(files: Path) -> None:
     assert [name for name in names if not name.startswith(libraries)] == ["/usr/bin/facteur"]
 
 
-@third_party
 def test_runs_unprivileged(podman: Podman, image: str, files: Path) -> None:
     assert podman.inspect("image", image)["Config"]["User"] == USER
     data = (files / "var/lib/facteur").stat()
@@ -66,7 +64,6 @@ def serve(podman: Podman, image: str) -> Iterator[list[str]]:
     podman("volume", "rm", "--force", "mail", check=False)
 
 
-@third_party
 def test_mail_survives_container_replacement(podman: Podman, serve: list[str]) -> None:
     podman("run", *serve)
     eventually(lambda: mail.add_account(podman, "podman", "exec", "--interactive", "server", "facteur"))
@@ -77,8 +74,10 @@ def test_mail_survives_container_replacement(podman: Podman, serve: list[str]) -
     podman("rm", "server")
     podman("run", *serve)
 
-    def mail_is_there() -> None:
-        with mail.session(podman, 1993) as client:
-            assert mail.messages(client) == [mail.MESSAGE], MAIL_DIFFERS
+    def log_in() -> None:
+        with mail.session(podman, 1993):
+            pass
 
-    eventually(mail_is_there)
+    eventually(log_in)
+    with mail.session(podman, 1993) as client:
+        assert mail.messages(client) == [mail.MESSAGE]

@@ -9,7 +9,6 @@ import pytest
 
 from . import debian, mail
 from .podman import Podman, eventually
-from .retry import third_party
 
 
 def make_release(podman, repository, program, out, check=True):
@@ -45,7 +44,11 @@ def test_dependencies_are_listed_with_their_licences(release: Path, version: str
 
 
 def test_package_has_the_version(podman: Podman, release: Path, version: str) -> None:
-    assert podman.run("dpkg-deb", "--field", one(release, "facteur_*.deb"), "Version").stdout == f"{version}-1\n"
+    packaged = podman.run("dpkg-deb", "--field", one(release, "facteur_*.deb"), "Version").stdout
+    assert packaged == f"{version.replace('-', '~')}-1\n"
+    # The final release must upgrade its pre-releases.
+    final, _, pre_release = version.partition("-")
+    podman.run("dpkg", "--compare-versions", packaged.strip(), "lt" if pre_release else "eq", f"{final}-1")
 
 
 def test_chart_installs_the_image_of_its_version(release: Path, version: str) -> None:
@@ -55,7 +58,6 @@ def test_chart_installs_the_image_of_its_version(release: Path, version: str) ->
     assert f"helm.sh/chart: facteur-{version}" in text
 
 
-@third_party
 def test_image_can_be_loaded(podman: Podman, release: Path, version: str) -> None:
     podman("load", "--input", one(release, "*.image.tar"))
     reported = podman("run", "--rm", "--network=none", f"localhost/facteur:{version}", "--version")
