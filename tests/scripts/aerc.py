@@ -19,25 +19,26 @@ editor = sh -c 'echo "As ever" >> "$0"'
 [filters]
 text/plain = cat
 """
-ACCOUNT = f"""
+ACCOUNT = """
 [far]
-source = imaps://{quote(USER)}:{quote(PASSWORD)}@{HOST}:{IMAPS_PORT}
+source = imaps://{login}@{host}:{port}
 outgoing = sh -c 'cat > sent'
-from = Alice <{USER}>
+from = Alice <{user}>
 copy-to = Sent
 cache-headers = true
 """
 
 
-def configure():
-    """Writes aerc's configuration and returns its location."""
+def configure(port=IMAPS_PORT):
+    """Writes aerc's configuration."""
     for name in ("CACHE_HOME", "CONFIG_HOME", "DATA_HOME", "RUNTIME_DIR"):
         os.environ[f"XDG_{name}"] = str(Path.cwd())
     folder = Path("aerc")
     folder.mkdir()
     (folder / "aerc.conf").write_text(SETTINGS, encoding="utf-8")
     accounts = folder / "accounts.conf"
-    accounts.write_text(ACCOUNT, encoding="utf-8")
+    login = f"{quote(USER)}:{quote(PASSWORD)}"
+    accounts.write_text(ACCOUNT.format(login=login, host=HOST, port=port, user=USER), encoding="utf-8")
     accounts.chmod(0o600)
     os.environ["SSL_CERT_FILE"] = os.environ["AUTHORITY"]
 

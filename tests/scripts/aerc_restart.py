@@ -3,23 +3,28 @@
 from pathlib import Path
 
 from aerc import Aerc, configure, listed
+from environment import HOST, IMAPS_PORT, tls
 from support import Account, wait
+from wire_log import Recorder, server_faults
 
 # After reconnecting, aerc writes DONE and its next command from two goroutines to one unlocked buffer. If they overlap,
 # Go's bufio reports this error, and aerc sends nothing more.
 CLIENT_RACE = "short write"
 
-configure()
 account = Account()
 account.deposit("apples")
 account.logout()
-with Aerc() as aerc:
-    aerc.lists("apples")
-    Path("listed").touch()
-    wait("the server to be started again", Path("started").exists)
-    aerc.shows("the new message", lambda text: listed(text) == ["Pears", "apples"] or CLIENT_RACE in text)
-    if CLIENT_RACE in aerc.text():
-        Path("inconclusive").touch()
-    else:
-        aerc.do("quit")
-        aerc.ends()
+with Recorder((HOST, IMAPS_PORT), tls()) as recorder:
+    configure(recorder.port)
+    with Aerc() as aerc:
+        aerc.lists("apples")
+        Path("listed").touch()
+        wait("the server to be started again", Path("started").exists)
+        aerc.shows("the new message", lambda text: listed(text) == ["Pears", "apples"] or CLIENT_RACE in text)
+        if CLIENT_RACE in aerc.text():
+            # Responses may still be on their way.
+            wait("the server to answer all that aerc sent", lambda: not server_faults(recorder.connections[-1]))
+            Path("inconclusive").touch()
+        else:
+            aerc.do("quit")
+            aerc.ends()

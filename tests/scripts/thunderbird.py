@@ -1,8 +1,11 @@
 """Runs Debian's Thunderbird headless, driven through Marionette (JSON over a loopback socket)."""
 
 import base64
+import collections
+import contextlib
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -10,10 +13,14 @@ import tempfile
 import time
 from pathlib import Path
 
-from environment import IMAPS_PORT, PASSWORD, USER
+from environment import IMAPS_PORT, PASSWORD, USER, until
+from wire_log import print_tails
 
 PROGRAM = "/usr/lib/thunderbird/thunderbird"
 LIBRARY = Path(__file__).with_name("thunderbird.js")
+
+# The functions in Thunderbird's IMAP log that make up the wire log, with their labels there.
+EVENTS = {"SendData": "C", "CreateNewLineFromSocket": "S", "HandleIdleResponses": "IDLE"}
 
 # An account as the setup wizard would create it, with prompts and calls to Mozilla disabled.
 SETTINGS = {
@@ -63,6 +70,7 @@ class Thunderbird:
         arguments = ["--headless", "--no-remote", "--marionette", "--remote-allow-system-access", "--profile"]
         self.arguments = [PROGRAM, *arguments, self.profile]
         self.log = self.profile / "output.log"
+        self.imap_log = self.profile / "imap.moz_log"
 
     def __enter__(self):
         self.start()
@@ -78,14 +86,49 @@ class Thunderbird:
         if failure:
             self.process.kill()
             self.process.wait()
+            print_tails(self.wire_log())
         else:
             self.quit()
+
+    def wire_log(self):
+        """Returns what it has sent and read, and its decisions in IDLE, by connection state, such as "S-INBOX"."""
+        text = self.imap_log.read_text(errors="replace")
+        lines = collections.defaultdict(list)
+        for when, state, event, data in re.findall(r"(\S+) UTC .*?:127\.0\.0\.1:([^:\n]+):(\w+): (.*)", text):
+            if event in EVENTS:
+                lines[state].append(f"{when} {EVENTS[event]}: {data}")
+        return lines
+
+    def inbox_log(self):
+        """Returns the wire log while INBOX was selected."""
+        return self.wire_log()["S-INBOX"]
+
+    def wait_for_idle(self):
+        """Waits until it listens for updates of INBOX.
+
+        Thunderbird sends IDLE two seconds after its last command. It reads the continuation, asks to be woken by more
+        input, and only then notes that it is idling (nsImapProtocol::Idle). If an update arrives in between, as one
+        that was already pending can, it discards the wake-up and reads nothing more until its next command.
+        """
+        until(True, lambda: self.inbox_log()[-1].endswith("idle mode async waiting") and self.imap_threads_sleep())
+
+    def imap_threads_sleep(self):
+        """Returns whether every IMAP thread is blocked, and so has finished the step that it logged last."""
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
+            # Other threads come and go.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                _, name, state, *_ = (thread / "stat").read_text().split()
+                if name == "(IMAP)" and state != "S":
+                    return False
+        return True
 
     def start(self):
         """Starts it and waits for its main window."""
         environment = {
             "HOME": str(self.profile),
             "MOZ_CRASHREPORTER_DISABLE": "1",
+            "MOZ_LOG": "IMAP:3,timestamp,sync,append",
+            "MOZ_LOG_FILE": str(self.imap_log),
             # Apply Marionette's preferences, which disable requests to Mozilla's servers.
             "MOZ_REMOTE_SETTINGS_DEVTOOLS": "1",
         }

@@ -23,15 +23,24 @@ with Thunderbird() as window:
     uses = {name: name for name in ("Archive", "Drafts", "Junk", "Trash")} | {"INBOX": None, "Sent": "SentMail"}
     until(uses, lambda: uses if STAND_IN else window.do("mailboxes"))
 
+    # A click can be lost while Thunderbird is still listing mailboxes and downloading INBOX.
+    window.wait_for_idle()
     assert "From our orchard." in window.do("read", "Apples")
     stored("INBOX", "SEEN", 1)
 
     # No polling here: IDLE reports new mail, as well as other sessions' expunges and flag changes.
+    window.wait_for_idle()
     other.add(message("News", "Hot off the press."))
     shows(window, "Apples", "Pears", "Grapes", "News")
     # The new-mail notification shows a preview.
     until("Hot off the press.", lambda: window.do("preview", "News"))
-    other.remove("INBOX", "SUBJECT Grapes")
+    window.wait_for_idle()
+    other.mark("INBOX", "SUBJECT Grapes", "+", r"\Deleted")
+    shows(window, "Apples", "Pears", "News")
+    window.wait_for_idle()
+    other.client.expunge()
+    until(True, lambda: any(line.endswith("S: * 3 EXPUNGE") for line in window.inbox_log()))
+    window.wait_for_idle()
     shows(window, "Apples", "Pears", "News")
     other.mark("INBOX", "SUBJECT News", "+", r"\Answered")
     until(["answered"], lambda: window.do("marks", "News"))
