@@ -6,11 +6,14 @@ data only) and `expected.json`. `tests/released/f63cc04.tar.xz` holds the same i
 `tests/released/1a5e192b.tar.xz` holds the same in format 4, with fjall's tables, domains and an API token.
 `tests/released/302eee72.tar.xz` holds the same in format 5, with a team address, a forward, a vacation reply, and a
 mailbox that is offloaded to `bucket`. `tests/released/302eee72-sled.tar.xz` is like the first, in format 5: it has
-sled's tables and no encryption, so its bodies are packed chunks.
+sled's tables and no encryption, so its bodies are packed chunks. `tests/released/0d12d52b.tar.xz` is version 0.2.0.
+It is like `302eee72.tar.xz`, in format 6, with a JMAP index and a signature.
 """
 
+import base64
 import contextlib
 import hashlib
+import http.client
 import imaplib
 import json
 import re
@@ -32,6 +35,8 @@ ANNA = "anna@example.org"
 PASSWORDS = {"anna@example.org": "correct horse 1", "bjørn@example.org": "pass wørd", "old@example.org": "imported"}
 STATUS = "(MESSAGES UIDNEXT UIDVALIDITY UNSEEN HIGHESTMODSEQ SIZE MAILBOXID)"
 START_TIME_MAX = 60
+# The releases that wrote backups, and their feature levels.
+LEVELS = {"ed42646": 6, "f63cc04": 7, "1a5e192b": 10, "302eee72": 11, "0d12d52b": 12}
 
 
 def free_port() -> int:
@@ -168,7 +173,81 @@ def check_forwarding(server: Server, expected: dict[str, Any]) -> None:
         assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown | added
 
 
-@pytest.fixture(params=["ed42646", "f63cc04", "1a5e192b", "302eee72"])
+class JmapClient:
+    """Anna's JMAP client."""
+
+    def __init__(self, port: int) -> None:
+        self.port = port
+        session = json.loads(self.request("/.well-known/jmap"))
+        self.account = session["primaryAccounts"]["urn:ietf:params:jmap:mail"]
+
+    def request(self, path: str, body: str | None = None) -> bytes:
+        """Returns the response to a request that must succeed."""
+        credentials = base64.b64encode(f"{ANNA}:{PASSWORDS[ANNA]}".encode()).decode()
+        headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, START_TIME_MAX)) as connection:
+            connection.request("GET" if body is None else "POST", path, body, headers)
+            response = connection.getresponse()
+            content = response.read()
+        assert response.status == 200, content
+        return content
+
+    def call(self, method: str, *, fails: bool = False, **arguments: Any) -> dict[str, Any]:
+        """Returns the result of a method, or its error if it must fail."""
+        using = [f"urn:ietf:params:jmap:{name}" for name in ["core", "mail", "submission"]]
+        request = {"using": using, "methodCalls": [[method, {"accountId": self.account} | arguments, "0"]]}
+        [[name, result, _]] = json.loads(self.request("/jmap/api", json.dumps(request)))["methodResponses"]
+        assert name == ("error" if fails else method), result
+        return result
+
+    def emails(self) -> dict[str, Any]:
+        """Returns all Emails by ID, with the properties in `expected.json`."""
+        ids = self.call("Email/query")["ids"]
+        found = self.call("Email/get", ids=ids, properties=["blobId", "keywords", "mailboxIds", "threadId"])
+        return {email.pop("id"): email for email in found["list"]}
+
+    def identities(self) -> dict[str, Any]:
+        """Returns all identities by ID."""
+        return {identity.pop("id"): identity for identity in self.call("Identity/get")["list"]}
+
+    def digest(self, email: dict[str, Any]) -> str:
+        """Downloads an Email, and returns its SHA-256."""
+        return hashlib.sha256(self.request(f"/jmap/download/{self.account}/{email['blobId']}/mail.eml")).hexdigest()
+
+    def changes(self, state: str) -> list[list[str]]:
+        """Returns the Emails that were created, updated and destroyed since a state."""
+        changes = self.call("Email/changes", sinceState=state)
+        assert not changes["hasMoreChanges"]
+        return [changes[kind] for kind in ["created", "updated", "destroyed"]]
+
+
+def email_digests(expected: dict[str, Any]) -> dict[str, str]:
+    """Returns the SHA-256 of each of Anna's messages as IMAP served it, by EMAILID."""
+    mailboxes = expected["mail"][ANNA]["mailboxes"].values()
+    return {shown[4]: shown[-1] for mailbox in mailboxes for shown in mailbox["messages"].values()}
+
+
+def check_jmap_objects(client: JmapClient, expected: dict[str, Any]) -> None:
+    """Checks the IDs and the signature that a client kept, and that each blob is the message that IMAP served."""
+    kept, _ = expected["jmap"]
+    assert {"account": client.account, "emails": client.emails(), "identities": client.identities()} == kept
+    digests = email_digests(expected)
+    for name, email in kept["emails"].items():
+        assert client.digest(email) == digests[name], name
+
+
+def check_jmap_edits(client: JmapClient, kept: dict[str, Any], state: str) -> list[list[str]]:
+    """Creates, updates and destroys one Email each, and returns the changes since the kept state, which are these."""
+    updated, destroyed, *_ = kept["emails"]
+    draft = {"mailboxIds": kept["emails"][updated]["mailboxIds"], "subject": "After the upgrade"}
+    update = {updated: {"keywords/upgraded": True}}
+    result = client.call("Email/set", ifInState=state, create={"new": draft}, update=update, destroy=[destroyed])
+    changes = client.changes(state)
+    assert changes == [[result["created"]["new"]["id"]], [updated], [destroyed]]
+    return changes
+
+
+@pytest.fixture(params=list(LEVELS))
 def release(request: pytest.FixtureRequest) -> str:
     """A release that wrote backups."""
     return str(request.param)
@@ -181,6 +260,16 @@ def site(release: str, tmp_path: Path) -> tuple[Path, dict[str, Any]]:
     return tmp_path / "site", json.loads((tmp_path / "site/expected.json").read_text())
 
 
+def site_settings(root: Path) -> dict[str, Any]:
+    """The settings with which the release ran."""
+    settings = {"encryption.keys_file": root / "encryption.key", "undelete.retention": "3650d"}
+    settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"storage.engine": "fjall" if (root / "fjall").exists() else "sled"}
+    if (root / "bucket").exists():
+        settings |= {"offload.destination": root / "bucket"}
+    return settings
+
+
 @pytest.mark.parametrize("archive", ["13232bd", "302eee72-sled"])
 def test_data_directory_opens_unchanged(facteur: Path, archive: str, tmp_path: Path) -> None:
     extract(archive, tmp_path)
@@ -191,15 +280,10 @@ def test_data_directory_opens_unchanged(facteur: Path, archive: str, tmp_path: P
 @pytest.mark.parametrize("finalized", [False, True])
 def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dict[str, Any]], finalized: bool) -> None:
     root, expected = site
-    settings = {"encryption.keys_file": root / "encryption.key", "undelete.retention": "3650d"}
-    settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
-    settings |= {"storage.engine": "fjall" if (root / "fjall").exists() else "sled"}
-    if (root / "bucket").exists():
-        settings |= {"offload.destination": root / "bucket"}
-    with Server(facteur, root / "data", settings).running() as server:
+    with Server(facteur, root / "data", site_settings(root)).running() as server:
         if finalized:
             report = server.run("cluster", "finalize-upgrade")
-            assert ("Raised the feature level from 6" in report) == (release == "ed42646")
+            assert f"Raised the feature level from {LEVELS[release]} to " in report
         for kind, listed in expected.get("tenants", {}).items():
             added = {"hosted": True} if kind == "domain" else {}
             assert json.loads(server.run(kind, "list", "-o", "json")) == [item | added for item in listed]
@@ -223,6 +307,58 @@ def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: t
         check_forwarding(server, expected)
         check_mail(server.port, expected["mail"], restored=True)
         check_extras(server, expected["extras"])
+
+
+@pytest.mark.parametrize("release", ["0d12d52b"])
+def test_jmap_client_resumes_before_and_after_finalizing(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    root, expected = site
+    kept, state = expected["jmap"]
+    port = free_port()
+    with Server(facteur, root / "data", site_settings(root) | {"jmap.http": f"127.0.0.1:{port}"}).running() as server:
+        client = JmapClient(port)
+        for is_finalized in [False, True]:
+            if is_finalized:
+                assert "Raised the feature level" in server.run("cluster", "finalize-upgrade")
+            check_jmap_objects(client, expected)
+            assert client.call("Email/get", ids=[])["state"] == state
+            assert client.changes(state) == [[], [], []]
+        check_jmap_edits(client, kept, state)
+
+
+@pytest.mark.parametrize("release", ["0d12d52b"])
+def test_jmap_edits_before_finalizing_continue_the_log(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    root, expected = site
+    kept, state = expected["jmap"]
+    port = free_port()
+    with Server(facteur, root / "data", site_settings(root) | {"jmap.http": f"127.0.0.1:{port}"}).running() as server:
+        client = JmapClient(port)
+        changes = check_jmap_edits(client, kept, state)
+        assert "Raised the feature level" in server.run("cluster", "finalize-upgrade")
+        assert client.changes(state) == changes
+
+
+@pytest.mark.parametrize("release", ["0d12d52b"])
+def test_jmap_client_starts_again_after_a_restore(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    """A restore gives each copy of a message a new Email ID, and keeps all other IDs and the signature."""
+
+    def copies(email: dict[str, Any], digest: str) -> list[Any]:
+        # An Email's keywords combine the flags of its copies, which `check_mail` compares one by one.
+        return [(mailbox, digest, email["threadId"]) for mailbox in email["mailboxIds"]]
+
+    root, expected = site
+    kept, state = expected["jmap"]
+    port = free_port()
+    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}", "jmap.http": f"127.0.0.1:{port}"}
+    with Server(facteur, root / "new", settings).running() as server:
+        server.run("restore", "--all", "--from", expected["cluster"])
+        client = JmapClient(port)
+        assert (client.account, client.identities()) == (kept["account"], kept["identities"])
+        digests = email_digests(expected)
+        before = [copy for name, email in kept["emails"].items() for copy in copies(email, digests[name])]
+        after = [copy for email in client.emails().values() for copy in copies(email, client.digest(email))]
+        assert sorted(after) == sorted(before)
+        assert client.call("Email/changes", sinceState=state, fails=True)["type"] == "cannotCalculateChanges"
 
 
 @pytest.mark.parametrize("release", ["ed42646"])
