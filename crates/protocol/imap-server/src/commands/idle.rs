@@ -39,8 +39,8 @@ pub(super) async fn idle(connection: &mut Connection) -> CommandResult {
     Box::pin(notify::repeat_statuses(connection)).await?;
     let keepalive = connection.services.options.times.idle_keepalive;
     let mut next_keepalive = Instant::now() + keepalive;
-    connection.client.transport.flush().await?;
-    let mut again = send_updates(connection, None, next_keepalive).await?;
+    // Pending updates share a write with the continuation (docs/internals/client-expectations.md, 19).
+    let mut again = send_updates(connection, None, next_keepalive.min(resume_at())).await?;
     loop {
         connection.client.transport.flush().await?;
         connection.client.transport.release_memory();
@@ -87,7 +87,7 @@ fn repeat_count(connection: &mut Connection) {
     }
 }
 
-/// Sends pending updates. Waits for the storage only until `limit`, when a keepalive is due, and returns when to retry
+/// Sends pending updates. Waits for the storage only until `limit`, when something else is due, and returns when to retry
 /// if it did not respond.
 async fn send_updates(
     connection: &mut Connection,

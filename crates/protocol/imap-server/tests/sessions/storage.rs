@@ -275,6 +275,22 @@ async fn idle_survives_lost_watch() {
     }
 }
 
+/// docs/internals/client-expectations.md, 19.
+#[tokio::test(start_paused = true)]
+async fn pending_updates_arrive_together_with_the_start_of_idle() {
+    let server = Server::local();
+    let mut idling = server.selected().await;
+    append(&mut server.logged_in().await, "x").await;
+    // The retries make the storage take a moment.
+    server.store.fail_next(vec![LOST; 3]);
+    let sent = tokio::time::Instant::now();
+    idling.send(b"i IDLE\r\n").await;
+    idling.until("+").await;
+    let begun = tokio::time::Instant::now();
+    idling.until("* 1 EXISTS").await;
+    assert!(sent < begun && begun.elapsed().is_zero());
+}
+
 /// RFC 4314 §5.1.1: a user who loses the read right does not stay in IDLE forever.
 #[tokio::test(start_paused = true)]
 async fn idle_ends_when_read_right_is_revoked() {
