@@ -77,6 +77,28 @@ impl Jmap {
         self.calls(vec![(name, arguments)])
     }
 
+    /// Uploads a text, and returns the ID of its blob.
+    ///
+    /// # Errors
+    /// If it is refused.
+    pub fn upload(&mut self, content: &str) -> io::Result<Value> {
+        let response = self.request(&format!("POST /jmap/upload/{}", self.account), content)?;
+        response
+            .get("blobId")
+            .cloned()
+            .ok_or_else(|| io::Error::other(response.to_string()))
+    }
+
+    /// Returns the ID of the mailbox with a role.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn mailbox(&mut self, role: &str) -> io::Result<String> {
+        let found = self.call("Mailbox/query", json!({ "filter": { "role": role } }))?;
+        let id = found["ids"][0].as_str().map(str::to_owned);
+        id.ok_or_else(|| io::Error::other(found.to_string()))
+    }
+
     /// Turns the connection into an event source, and returns its lines.
     ///
     /// # Errors

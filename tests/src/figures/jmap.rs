@@ -1,5 +1,7 @@
 //! The latency of JMAP on one large account, and what its use costs IMAP.
 
+mod edits;
+
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -47,7 +49,7 @@ pub struct Options {
 /// # Panics
 /// If the server does not come up, or rejects a command.
 pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
-    let report = |name: &str, time: Duration, aim| {
+    let report_time = |name: &str, time: Duration, aim| {
         let (name, value) = (name.to_owned(), format!("{:.1} ms", time.as_secs_f64() * 1e3));
         report(BenchmarkResult { name, value, aim });
     };
@@ -58,7 +60,9 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         &format!("[\"{address}\"]"),
     ));
     log::timed("storing mail", || fill(&server, options.messages));
-    run(&mut server, address, &report).map_err(|error| error.to_string())
+    let measured = run(&mut server, address, &report_time)
+        .and_then(|()| edits::measure(server.access(), address, report));
+    measured.map_err(|error| error.to_string())
 }
 
 fn run(

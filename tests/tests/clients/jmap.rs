@@ -1,11 +1,15 @@
-//! The JMAP library jmapc; the scripts are in `tests/scripts`.
+//! JMAP, mostly with the library jmapc; its scripts are in `tests/scripts`.
 
 use std::net::SocketAddr;
 
+use cluster_tests::jmap::Jmap;
 use cluster_tests::mta_listeners::MtaListeners;
 use cluster_tests::ports::free_address;
 use cluster_tests::postfix::Postfix;
-use cluster_tests::{Scratch, Server, ServerOptions};
+use cluster_tests::server::PASSWORD;
+use cluster_tests::smarthost::Smarthost;
+use cluster_tests::{Scratch, Server, ServerOptions, wait};
+use serde_json::json;
 
 use crate::postfix::arrived;
 use crate::script;
@@ -44,4 +48,47 @@ fn submission_passes_postfix_without_bcc() {
         assert!(message.contains("AP9naWZ0"), "no attachment: {message}");
         assert!(!message.to_lowercase().contains("\nbcc:"), "{message}");
     }
+}
+
+/// Together they need several times the memory that JMAP has, so they take turns.
+#[test]
+fn users_who_send_large_messages_at_once_all_succeed() {
+    const USERS: usize = 8;
+    let address = free_address();
+    let smarthost = Smarthost::start();
+    let options = smarthost
+        .configure(ServerOptions::default())
+        .set("jmap", "http", &format!("[\"{address}\"]"))
+        .set("limits", "buffered_bytes_max", "\"16MiB\"")
+        .set("server", "memory_budget_bytes", "\"1GiB\"")
+        .set("limits", "append_bytes_max", "\"3MiB\"")
+        .set("lmtp", "message_bytes_max", "\"3MiB\"");
+    let server = Server::start_with(options);
+    let attachment = "0123456789".repeat(200_000);
+    let start = std::sync::Barrier::new(USERS);
+    let prepared = (0..USERS).map(|number| {
+        let user = format!("user-{number}@example.org");
+        server.add_account(&user, PASSWORD, &[]);
+        let mut client = Jmap::connect(address, &user).expect("a session");
+        let draft = json!({
+            "mailboxIds": { client.mailbox("drafts").expect("a mailbox"): true }, "from": [{ "email": user }],
+            "to": [{ "email": "ada@example.net" }], "attachments": [{ "blobId": client.upload(&attachment).expect("a blob") }],
+        });
+        let identity = client.call("Identity/get", json!({})).expect("identities")["list"][0]["id"].take();
+        let submission = json!({ "create": { "s": { "identityId": identity, "emailId": "#d" } } });
+        (client, vec![("Email/set", json!({ "create": { "d": draft } })), ("EmailSubmission/set", submission)])
+    });
+    std::thread::scope(|scope| {
+        for (mut client, calls) in Vec::from_iter(prepared) {
+            let start = &start;
+            scope.spawn(move || {
+                start.wait();
+                let response = client.calls(calls).expect("a response");
+                assert!(response["created"]["s"].is_object(), "{response}");
+            });
+        }
+    });
+    wait::until("all messages", || {
+        (smarthost.accepted().len() == USERS).then_some(())
+    });
 }

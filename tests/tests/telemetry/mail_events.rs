@@ -3,6 +3,8 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use cluster_tests::jmap::Jmap;
+use cluster_tests::ports::free_address;
 use cluster_tests::server::{ACCOUNTS, PASSWORD};
 use cluster_tests::services::Services;
 use cluster_tests::smarthost::Smarthost;
@@ -57,6 +59,38 @@ fn fallback_names_the_refused_transfer() {
         fixture.find(json!({"event": "copy_queued", "transaction": transaction(&fixture.deliver("share"))}));
     let refused = fixture.find(json!({"event": "transfer_refused", "object_id": queued["object_id"]}));
     fixture.find(json!({"event": "stored", "transfer": refused["transfer"], "to_uids": "1"}));
+}
+
+#[test]
+fn edits_by_jmap_are_logged_like_imap_commands() {
+    let address = free_address();
+    let services = Services::choose();
+    let options = services
+        .enable(ServerOptions::default())
+        .set("log", "format", "\"json\"")
+        .set("jmap", "http", &format!("[\"{address}\"]"));
+    let fixture = Fixture {
+        server: Server::start_with(options),
+        services,
+        has_addresses: false,
+    };
+    let mut client = Jmap::connect(address, ALICE).expect("a session");
+    let [inbox, sent, trash] =
+        ["inbox", "sent", "trash"].map(|role| client.mailbox(role).expect("a mailbox"));
+    let edits = json!({
+        "create": { "e": { "mailboxIds": { &inbox: true } } },
+        "update": { "#e": { "mailboxIds": { &sent: true, &trash: true } } },
+        "destroy": ["#e"],
+    });
+    client.call("Email/set", edits).expect("a response");
+    for (event, mailbox) in [
+        ("copied", &inbox),
+        ("moved", &inbox),
+        ("expunged", &sent),
+        ("expunged", &trash),
+    ] {
+        fixture.find(json!({"event": event, "protocol": "jmap", "mailbox_id": mailbox, "uids": "1"}));
+    }
 }
 
 fn check(has_addresses: bool) {

@@ -3,11 +3,13 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::command::Command;
+use mailstore::emails::edit::{EditRequest, Edited};
 use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
 use mailstore::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
 };
 use mailstore::forwarding::VacationSwap;
+use mailstore::policy::Guard;
 use mailstore::ports::{Caller, Emails, StoredBlob};
 use mailstore::{ModSeq, Reply, RequestId, StoreError};
 
@@ -71,6 +73,33 @@ impl Emails for Router {
         self.for_session(caller, |node| async move {
             node.submit_if(caller, request, command.clone(), modseq).await
         })
+        .await
+    }
+
+    async fn submit_guarded(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        command: Command,
+        guard: &Guard,
+    ) -> Result<Reply, StoreError> {
+        let command = &command;
+        self.for_session(caller, |node| async move {
+            node.submit_guarded(caller, request, command.clone(), guard).await
+        })
+        .await
+    }
+
+    async fn edit(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        edit: &EditRequest,
+    ) -> Result<Result<Edited, SendRefusal>, StoreError> {
+        self.for_session(
+            caller,
+            |node| async move { node.edit(caller, request, edit).await },
+        )
         .await
     }
 

@@ -2336,6 +2336,47 @@ pub struct SubmitIfRequest {
     pub modseq: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmitGuardedRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub encoded_command: ::prost::bytes::Bytes,
+    /// A facteur.mailstore.v1.Guard.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub encoded_guard: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EditEmailsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "3")]
+    pub edit: ::core::option::Option<EmailEditRequest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailEditRequest {
+    /// A facteur.mailstore.v1.EmailEdits.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub encoded_edits: ::prost::bytes::Bytes,
+    /// The modification sequence that the account must have.
+    #[prost(uint64, optional, tag = "2")]
+    pub modseq: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "3")]
+    pub submission: ::core::option::Option<EmailSubmission>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EditEmailsResponse {
+    /// As in SendEmailResponse.
+    #[prost(uint32, optional, tag = "1")]
+    pub refusal: ::core::option::Option<u32>,
+    /// A facteur.mailstore.v1.Edited, unless there is a refusal.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_edited: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmailProfile {
     #[prost(string, repeated, tag = "1")]
     pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -2343,6 +2384,9 @@ pub struct EmailProfile {
     pub upload_key: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "4")]
     pub vacation: ::core::option::Option<EmailVacationState>,
+    /// The size of the largest message that the smarthost accepts, if that is known.
+    #[prost(uint64, optional, tag = "5")]
+    pub sendable_bytes_max: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EmailVacationState {
@@ -2473,6 +2517,14 @@ pub mod emails {
     );
     pub const SEND_EMAIL: Method<super::SendEmailRequest, super::SendEmailResponse> = Method::new(
         "/facteur.node.v1.Emails/SendEmail",
+    );
+    /// These two need feature level 13.
+    pub const SUBMIT_GUARDED: Method<
+        super::SubmitGuardedRequest,
+        super::EncodedResponse,
+    > = Method::new("/facteur.node.v1.Emails/SubmitGuarded");
+    pub const EDIT_EMAILS: Method<super::EditEmailsRequest, super::EditEmailsResponse> = Method::new(
+        "/facteur.node.v1.Emails/EditEmails",
     );
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

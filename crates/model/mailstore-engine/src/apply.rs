@@ -16,10 +16,12 @@ mod border;
 mod copy_move;
 mod domain;
 mod email_index;
+mod emails;
 mod eviction;
 mod expunge;
 mod forwarding;
 mod group_header;
+mod guard;
 mod imapsieve_event;
 mod import;
 mod keywords;
@@ -59,7 +61,7 @@ use mailstore::event::Event;
 use mailstore::forwarding::ForwardingCommand;
 use mailstore::ids::AccountId;
 use mailstore::limits::QUOTA_WARNING_HYSTERESIS_PERCENT;
-use mailstore::policy::EntryPolicy;
+use mailstore::policy::{EntryPolicy, Guard};
 use mailstore::reply::Reply;
 use webhook::journal::Journal;
 use webhook::report::{self, Outline};
@@ -218,7 +220,7 @@ fn apply_to_account(
                     Changes::default(),
                 )));
             }
-            if matches!(rejection, Rejection::OverQuota | Rejection::ImpliedMessageLimit) {
+            if report::is_of_quota(&rejection) {
                 report::refused(&mut work, command)?;
             }
             Err(rejection)
@@ -252,12 +254,15 @@ fn run_with_policy(
     command: &Command,
     policy: Option<&EntryPolicy>,
 ) -> Result<Reply, Abort> {
-    let expected = policy.and_then(|policy| policy.expected_modseq);
-    if expected.is_some_and(|expected| expected != work.counters.modseq) {
-        return Err(Rejection::DecisionConflict.into());
+    if let Some(policy) = policy {
+        guard::check(work, &policy.guard)?;
+    }
+    if let Command::Emails(command) = command {
+        // Each of its steps passes through this function.
+        return emails::run(work, command, policy);
     }
     // An annotation of the account raises no modification sequence by itself, so two such entries would both pass.
-    if expected.is_some()
+    if policy.is_some_and(|policy| policy.guard != Guard::default())
         && matches!(command, Command::Mailbox(mailstore::command::MailboxCommand::Annotate(annotate)) if annotate.mailbox.is_none())
     {
         work.next_modseq()?;
@@ -282,6 +287,8 @@ fn run(work: &mut Workspace<'_>, command: &Command) -> Result<Reply, Abort> {
         Command::Address(_) => Err(Rejection::NoSuchAddress.into()),
         Command::Domain(_) => Err(Rejection::from(DomainError::Missing).into()),
         Command::Slots(_) | Command::Rows(_) => Err(Rejection::SlotStep.into()),
+        // Its steps are never edits themselves.
+        Command::Emails(_) => Err(Rejection::NotPermitted.into()),
         Command::Account(command) => account::run(work, command),
         Command::Transfer(command) => transfer::run(work, command),
         // Allowed in every account state.

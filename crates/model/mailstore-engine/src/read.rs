@@ -35,6 +35,7 @@ pub use account::{
 };
 pub use annotation::{annotations, annotations_of_others};
 pub use blobs::{holds_message, live_blobs, state_hash};
+pub(crate) use changes::mailboxes;
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
 pub use domain::{domain, domain_links, domain_members, named_domains};
 pub use email_index::{each_change_row, email_index, expunged_copy, indexed_emails, indexed_mailboxes};

@@ -5,6 +5,7 @@
 
 mod chunks;
 mod memory;
+mod overlay;
 
 use bytes::Bytes;
 
@@ -12,6 +13,7 @@ pub use crate::layout::key::kind::ROW_KINDS;
 pub use chunks::into_chunks;
 pub use mailstore::error::RowsError;
 pub use memory::MemoryRows;
+pub(crate) use overlay::{Overlay, Writes};
 
 /// Returns the offset at which user-supplied text starts in a row key, if it has any. That text extends to the end of
 /// the key. Everything else in keys is numbers, ids and protocol-defined names.

@@ -799,14 +799,14 @@ pub struct PackCountersRow {
     #[prost(bool, tag = "3")]
     pub is_purged: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reply {
-    #[prost(oneof = "reply::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210")]
+    #[prost(oneof = "reply::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210, 220")]
     pub kind: ::core::option::Option<reply::Kind>,
 }
 /// Nested message and enum types in `Reply`.
 pub mod reply {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
         Done(super::Unit),
@@ -832,6 +832,53 @@ pub mod reply {
         /// From feature level 6 on.
         #[prost(message, tag = "210")]
         Restored(super::Restored),
+        /// From feature level 13 on.
+        #[prost(message, tag = "220")]
+        Edited(super::Edited),
+    }
+}
+/// The outcome of edits of Emails.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Edited {
+    #[prost(message, repeated, tag = "1")]
+    pub refusals: ::prost::alloc::vec::Vec<EditRefusal>,
+    /// By how much they have raised the account's modification sequence.
+    #[prost(uint64, tag = "2")]
+    pub modseq_steps: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub relocations: ::prost::alloc::vec::Vec<Relocation>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EditRefusal {
+    /// 0: creation, 1: update, 2: destruction.
+    #[prost(uint32, tag = "1")]
+    pub operation: u32,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub email_id: ::prost::bytes::Bytes,
+    #[prost(enumeration = "Rejection", tag = "3")]
+    pub rejection: i32,
+}
+/// Messages that have been copied or moved from a mailbox, or expunged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Relocation {
+    #[prost(uint32, tag = "1")]
+    pub source: u32,
+    /// Empty for an expunge.
+    #[prost(string, tag = "2")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(oneof = "relocation::Kind", tags = "3, 4, 5")]
+    pub kind: ::core::option::Option<relocation::Kind>,
+}
+/// Nested message and enum types in `Relocation`.
+pub mod relocation {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "3")]
+        Copied(super::Copied),
+        #[prost(message, tag = "4")]
+        Moved(super::Copied),
+        #[prost(message, tag = "5")]
+        Expunged(super::Expunged),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -928,14 +975,14 @@ pub struct RejectionMessage {
     #[prost(enumeration = "Rejection", tag = "1")]
     pub rejection: i32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
     #[prost(oneof = "outcome::Kind", tags = "1, 2")]
     pub kind: ::core::option::Option<outcome::Kind>,
 }
 /// Nested message and enum types in `Outcome`.
 pub mod outcome {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
         Reply(super::Reply),
@@ -1755,6 +1802,8 @@ pub enum LoginRule {
     Unspecified = 0,
     Protocol = 1,
     Network = 2,
+    /// Accompanies LOGIN_FAILURE_UNAVAILABLE, which is all that version 0.2.0 reads.
+    Backend = 3,
 }
 impl LoginRule {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1766,6 +1815,7 @@ impl LoginRule {
             Self::Unspecified => "LOGIN_RULE_UNSPECIFIED",
             Self::Protocol => "LOGIN_RULE_PROTOCOL",
             Self::Network => "LOGIN_RULE_NETWORK",
+            Self::Backend => "LOGIN_RULE_BACKEND",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1774,6 +1824,7 @@ impl LoginRule {
             "LOGIN_RULE_UNSPECIFIED" => Some(Self::Unspecified),
             "LOGIN_RULE_PROTOCOL" => Some(Self::Protocol),
             "LOGIN_RULE_NETWORK" => Some(Self::Network),
+            "LOGIN_RULE_BACKEND" => Some(Self::Backend),
             _ => None,
         }
     }
@@ -2873,6 +2924,124 @@ pub struct EntryPolicy {
     /// From feature level 12 on. The command is rejected if the account has another modification sequence.
     #[prost(uint64, optional, tag = "7")]
     pub expected_modseq: ::core::option::Option<u64>,
+    /// From feature level 13 on. The command is rejected unless all of them hold.
+    #[prost(message, repeated, tag = "8")]
+    pub conditions: ::prost::alloc::vec::Vec<Condition>,
+}
+/// The last two fields of an EntryPolicy, as a proxy sends them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Guard {
+    #[prost(uint64, optional, tag = "1")]
+    pub modseq: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "2")]
+    pub conditions: ::prost::alloc::vec::Vec<Condition>,
+}
+/// A fact about an account on which a command depends.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Condition {
+    #[prost(oneof = "condition::Kind", tags = "1, 2, 3, 4")]
+    pub kind: ::core::option::Option<condition::Kind>,
+}
+/// Nested message and enum types in `Condition`.
+pub mod condition {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Named(super::MailboxBinding),
+        /// The name below which there is no mailbox.
+        #[prost(string, tag = "2")]
+        Childless(::prost::alloc::string::String),
+        /// The mailbox in which every message has the flag `\Deleted`.
+        #[prost(uint32, tag = "3")]
+        Empty(u32),
+        #[prost(message, tag = "4")]
+        Annotation(super::ExpectedAnnotation),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MailboxBinding {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub mailbox: u32,
+}
+/// An annotation of the account, as its owner sees it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpectedAnnotation {
+    #[prost(string, tag = "1")]
+    pub entry: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// Edits of Emails, and a message to send before them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EditCommand {
+    #[prost(message, optional, tag = "1")]
+    pub edits: ::core::option::Option<EmailEdits>,
+    #[prost(message, optional, tag = "2")]
+    pub outgoing: ::core::option::Option<OutgoingMail>,
+    /// The account's modification sequence when the leader found the copies.
+    #[prost(uint64, tag = "3")]
+    pub located_at: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub copies: ::prost::alloc::vec::Vec<MailboxMessages>,
+    /// Whether the site has IMAPSIEVE scripts, and mailboxes to which none of them applies.
+    #[prost(bool, tag = "5")]
+    pub has_site_scripts: bool,
+    #[prost(uint32, repeated, tag = "6")]
+    pub unscripted: ::prost::alloc::vec::Vec<u32>,
+    /// Whether expunged copies are retained, and what their owner may do with them.
+    #[prost(bool, tag = "7")]
+    pub retains: bool,
+    #[prost(string, optional, tag = "8")]
+    pub shown_in: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "9")]
+    pub purge: bool,
+    #[prost(message, optional, tag = "10")]
+    pub trash_allowance: ::core::option::Option<QuotaUsage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MailboxMessages {
+    #[prost(uint32, tag = "1")]
+    pub mailbox: u32,
+    #[prost(message, optional, tag = "2")]
+    pub uids: ::core::option::Option<UidSet>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmailEdits {
+    #[prost(message, repeated, tag = "1")]
+    pub create: ::prost::alloc::vec::Vec<NewEmail>,
+    #[prost(message, repeated, tag = "2")]
+    pub update: ::prost::alloc::vec::Vec<EmailPatch>,
+    /// EMAILIDs.
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub destroy: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "4")]
+    pub keeps_drafts: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewEmail {
+    #[prost(message, optional, tag = "1")]
+    pub message: ::core::option::Option<NewMessage>,
+    #[prost(uint32, repeated, tag = "2")]
+    pub mailboxes: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmailPatch {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub email_id: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "2")]
+    pub replaces_mailboxes: bool,
+    #[prost(uint32, repeated, tag = "3")]
+    pub added_mailboxes: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "4")]
+    pub removed_mailboxes: ::prost::alloc::vec::Vec<u32>,
+    #[prost(bool, tag = "5")]
+    pub replaces_keywords: bool,
+    #[prost(string, repeated, tag = "6")]
+    pub added_keywords: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub removed_keywords: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// An inline blob: small content carried in a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2928,7 +3097,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3094,6 +3263,9 @@ pub mod command {
         AccountUpdateIndex(super::IndexUpdate),
         #[prost(message, tag = "293")]
         AccountSwapStorageLimit(super::StorageLimitSwap),
+        /// From feature level 13 on.
+        #[prost(message, tag = "300")]
+        EditEmails(super::EditCommand),
     }
 }
 /// Sets the limits that are not kept.
@@ -4257,7 +4429,7 @@ pub struct AddressRow {
     #[prost(uint64, tag = "3")]
     pub log_time: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RequestRow {
     #[prost(uint64, tag = "1")]
     pub sequence: u64,

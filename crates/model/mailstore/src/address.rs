@@ -1,5 +1,6 @@
 //! Login names and mail addresses, and the records that map them to accounts.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use idna::punycode;
@@ -21,6 +22,9 @@ const CATCH_ALL: &str = "*";
 
 /// The label separator of Chinese and Japanese keyboards. SASLprep maps the others to it or to `.`.
 const IDEOGRAPHIC_FULL_STOP: char = '。';
+
+/// The characters that SASLprep maps to `@`.
+const COMPATIBILITY_AT_SIGNS: [char; 2] = ['\u{fe6b}', '\u{ff20}'];
 
 /// A login name or mail address as it is stored: lower case, without surrounding whitespace.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -186,6 +190,34 @@ pub fn to_ascii_address(address: &str) -> Option<String> {
     let (local, domain) = split_address(address)?;
     let prepared = Address::prepared(&format!("x@{domain}")).filter(|_| local.is_ascii())?;
     Some(format!("{local}@{}", prepared.ascii_domain()?))
+}
+
+/// Returns an address as it is written in envelopes and header fields: with A-labels if it then needs no SMTPUTF8
+/// (RFC 6531 §3.2). It is unchanged if its local part is not ASCII, or its domain is not a host name.
+#[must_use]
+pub fn with_ascii_domain(address: &str) -> Cow<'_, str> {
+    match split_at_unicode_domain(address) {
+        Some((local, domain)) if local.is_ascii() => Cow::Owned(format!("{local}@{domain}")),
+        _ => Cow::Borrowed(address),
+    }
+}
+
+/// Returns a text that is the same for an address in any case, and with any spelling of its domain.
+#[must_use]
+pub fn comparison_key(address: &str) -> String {
+    match split_at_unicode_domain(address) {
+        Some((local, domain)) => format!("{local}@{domain}").to_lowercase(),
+        None => address.to_lowercase(),
+    }
+}
+
+/// Splits an address whose domain is a host name with U-labels.
+fn split_at_unicode_domain(address: &str) -> Option<(&str, DomainName)> {
+    let (local, domain) = split_address(address)?;
+    if domain.is_ascii() || domain.contains(COMPATIBILITY_AT_SIGNS) {
+        return None;
+    }
+    Some((local, DomainName::for_new_domain(domain)?))
 }
 
 /// Returns whether an HTTP client may shorten a path that ends in this name, and so address another resource
@@ -386,6 +418,37 @@ mod tests {
         check("Info@BÜCHER.example", Some("Info@xn--bcher-kva.example"));
         check("jürgen@example.org", None);
         check("jürgen", None);
+    }
+
+    /// RFC 6531 §3.2.
+    #[test]
+    fn domain_is_written_as_a_labels_after_an_ascii_local_part() {
+        for (text, expected) in [
+            ("Info@BÜCHER.example", "Info@xn--bcher-kva.example"),
+            ("\"a@b\"@bücher.example", "\"a@b\"@xn--bcher-kva.example"),
+            ("info@例え。テスト", "info@xn--r8jz45g.xn--zckzah"),
+            ("info@עברית.example", "info@xn--5dbqzzl.example"),
+        ] {
+            assert_eq!(with_ascii_domain(text), expected);
+        }
+        for unchanged in [
+            "",
+            "jürgen",
+            "Info@Example.ORG",
+            "jürgen@bücher.example",
+            // Normalisation would turn these characters into `@` and `>`.
+            "info@bücher\u{ff20}example.org",
+            "info@example.org\u{ff1e}",
+        ] {
+            assert_eq!(with_ascii_domain(unchanged), unchanged);
+        }
+    }
+
+    #[test]
+    fn spellings_of_an_address_have_one_comparison_key() {
+        for text in ["Jürgen@BÜCHER.example", "JÜRGEN@XN--bcher-kva.example"] {
+            assert_eq!(comparison_key(text), "jürgen@xn--bcher-kva.example");
+        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod backend;
 mod border;
 mod delivery;
 mod domain;
+mod email_edit;
 mod email_index;
 mod entry;
 #[doc(hidden)]
@@ -54,12 +55,14 @@ use crate::address::AddressRecord;
 use crate::annotation::{Annotation, AnnotationQuery};
 use crate::command::{Command, Entry, Subject};
 use crate::domain::Domain;
+use crate::emails::edit::{Edited, Edits};
 use crate::error::{DecodeError, Rejection, StoreError};
 use crate::event::Event;
 use crate::filter::{FilterProgram, FilterResult};
 use crate::ids::RequestId;
 use crate::links::Link;
 use crate::outgoing::QueuedMail;
+use crate::policy::Guard;
 use crate::ports;
 use crate::query;
 use crate::reply::Reply;
@@ -176,6 +179,9 @@ forms! {
     encode_delivery_outcome decode_delivery_outcome "the result of a delivery" ports::DeliveryOutcome => Delivered;
     encode_outcome decode_outcome "the outcome of a command" Outcome => Outcome;
     encode_queued_mail decode_queued_mail "an entry of the outgoing queue" QueuedMail => QueuedMail;
+    encode_guard decode_guard "the guard of a command" Guard => Guard;
+    encode_edits decode_edits "edits of Emails" Edits => EmailEdits;
+    encode_edited decode_edited "the outcome of edits of Emails" Edited => Edited;
 }
 
 /// Encodes a new password. The buffer is zeroised when the last reference is dropped.

@@ -16,6 +16,7 @@ use crate::backend::BackendChange;
 use crate::body_key::BodyKey;
 use crate::border::BorderCommand;
 use crate::domain::{DomainCommand, DomainId, DomainPolicy};
+use crate::emails::edit::EditCommand;
 use crate::fallback::Fallback;
 use crate::flags::{FlagOperation, NamedFlags};
 use crate::forwarding::ForwardingCommand;
@@ -121,6 +122,8 @@ pub enum Command {
     Mailbox(MailboxCommand),
     /// Changes messages.
     Message(MessageCommand),
+    /// Edits Emails, and sends one.
+    Emails(Box<EditCommand>),
     /// Changes transfers to or from another account.
     Transfer(TransferCommand),
     /// Changes Sieve scripts.
@@ -152,8 +155,17 @@ impl Command {
     /// Returns an upper bound on the messages that the command changes, if that is known without reading the mailbox.
     #[must_use]
     pub fn messages_max(&self) -> Option<u64> {
-        let Self::Message(command) = self.without_context() else {
-            return None;
+        let command = match self.without_context() {
+            Self::Message(command) => command,
+            Self::Emails(command) => {
+                let added = command.edits.targets().map(|mailboxes| mailboxes.len() as u64);
+                return Some(
+                    added
+                        .chain(command.located.copies.values().map(UidSet::len))
+                        .sum(),
+                );
+            }
+            _ => return None,
         };
         match command {
             MessageCommand::Append { messages, .. } => Some(messages.len() as u64),
@@ -171,15 +183,17 @@ impl Command {
         }
     }
 
-    /// Returns the command with this Trash allowance, if it is a COPY.
+    /// Returns the command with this Trash allowance, if it can copy messages.
     #[must_use]
     pub fn with_trash_allowance(mut self, allowance: QuotaUsage) -> Self {
         let without_context = match &mut self {
             Self::ImapSieveEvent(ImapSieveCommand::Trigger(_, command)) => &mut **command,
             other => other,
         };
-        if let Self::Message(MessageCommand::Copy { trash_allowance, .. }) = without_context {
-            *trash_allowance = allowance;
+        match without_context {
+            Self::Message(MessageCommand::Copy { trash_allowance, .. }) => *trash_allowance = allowance,
+            Self::Emails(command) => command.trash_allowance = allowance,
+            _ => {}
         }
         self
     }

@@ -3,6 +3,7 @@
 //! An *Email* is all visible copies of one EMAILID. A copy is invisible if it has `\Deleted`, or is in a virtual mailbox or in deleted
 //! mail.
 
+pub mod edit;
 pub mod index;
 pub mod query;
 
@@ -21,12 +22,14 @@ use crate::ports::StoredBlob;
 
 /// The keyword of `\Seen`.
 pub const SEEN: &str = "$seen";
+/// The keyword of `\Draft`.
+pub const DRAFT: &str = "$draft";
 /// The private annotation that holds the `sortOrder` of a mailbox.
 pub const SORT_ORDER_ENTRY: &str = "/private/vendor/facteur/jmap/sort-order";
 /// The system flags that are keywords in JMAP (RFC 8621 §4.1.1).
 const SYSTEM_KEYWORDS: [(SystemFlag, &str); 4] = [
     (SystemFlag::Answered, "$answered"),
-    (SystemFlag::Draft, "$draft"),
+    (SystemFlag::Draft, DRAFT),
     (SystemFlag::Flagged, "$flagged"),
     (SystemFlag::Seen, SEEN),
 ];
@@ -239,15 +242,18 @@ impl Email {
     /// Returns the keywords of all its copies. It is only seen if each of them is.
     #[must_use]
     pub fn keywords(&self) -> BTreeSet<&str> {
-        let is_seen = self
-            .copies
+        EmailCopy::keywords_of_all(&self.copies)
+    }
+}
+
+impl EmailCopy {
+    /// Returns the [keywords](Email::keywords) of the Email that has these copies.
+    #[must_use]
+    pub fn keywords_of_all(copies: &[Self]) -> BTreeSet<&str> {
+        let is_seen = copies
             .iter()
             .all(|copy| copy.keywords.iter().any(|keyword| keyword == SEEN));
-        let all = self
-            .copies
-            .iter()
-            .flat_map(|copy| &copy.keywords)
-            .map(String::as_str);
+        let all = copies.iter().flat_map(|copy| &copy.keywords).map(String::as_str);
         all.filter(|keyword| is_seen || *keyword != SEEN).collect()
     }
 }
@@ -278,6 +284,8 @@ pub struct Profile {
     pub vacation: VacationState,
     /// The key that authenticates the IDs of its uploads.
     pub upload_key: Bytes,
+    /// The size of the largest message that the smarthost accepts, if that is known.
+    pub sendable_bytes_max: Option<u64>,
 }
 
 /// A message that a user sends.

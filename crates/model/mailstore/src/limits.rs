@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use crate::account::QuotaUsage;
+
 /// Maximum number of mailboxes per account.
 pub const MAILBOXES_MAX: u32 = 10_000;
 /// Maximum number of virtual mailboxes per account. Each may have rows for all of the account's messages, which do not
@@ -23,6 +25,19 @@ pub const IMPORT_UIDS_RESERVED: u32 = 1_024;
 pub const IMPORT_UID_HEADROOM: u32 = 1 << 24;
 /// Maximum number of messages that one STORE, COPY or MOVE can address.
 pub const COMMAND_MESSAGES_MAX: usize = 1_000_000;
+/// Maximum number of Emails that one entry creates, updates and destroys.
+pub const EDITED_EMAILS_MAX: usize = 1_000;
+/// Maximum number of mailboxes that it files them into, added up over those Emails. Each can take a command of its own.
+pub const EDITED_PLACES_MAX: usize = 4_000;
+/// Maximum number of mailboxes of an Email that an edit files into a further one.
+pub const MAILBOXES_PER_EMAIL_MAX: usize = 100;
+/// Maximum size of a draft or sent message that JMAP stores for an account that is full, in bytes.
+pub const SHORT_MESSAGE_BYTES_MAX: u32 = 256 * 1024;
+/// How far such messages may take an account beyond its quota. They draw on the same overdraft as copies to Trash.
+pub const WRITING_ALLOWANCE: QuotaUsage = QuotaUsage {
+    storage_bytes: 2 * 1024 * 1024,
+    messages: 100,
+};
 /// Maximum number of messages that one entry auto-expunges.
 pub const EXPIRED_MESSAGES_MAX: u64 = 10_000;
 /// Maximum number of restorable deleted mailboxes per account; equal to the mailbox limit. Beyond it, the oldest

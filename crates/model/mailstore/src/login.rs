@@ -140,6 +140,8 @@ pub enum LoginRule {
     Protocol,
     /// The account does not allow the client's network.
     Network,
+    /// A backend still serves the account, and the protocol cannot be passed through.
+    Backend,
 }
 
 impl LoginRules {

@@ -1,6 +1,10 @@
 //! The leader's settings that affect an entry. They travel with it, so that all replicas apply the same ones.
 
+use bytes::Bytes;
+
+use crate::annotation::EntryName;
 use crate::command::{Command, MailboxCommand};
+use crate::ids::{MailboxId, ModSeq};
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
 use crate::undelete::{Deletion, UndeleteCommand};
@@ -28,8 +32,39 @@ pub struct EntryPolicy {
     /// Whether the webhook follows the rules of feature level 12: large events are split, refusals and changes without an event are
     /// reported, and no event delays a purge.
     pub has_complete_events: bool,
-    /// The modification sequence that the account must have, or the command is rejected with `DecisionConflict`. From feature level 12 on.
-    pub expected_modseq: Option<crate::ids::ModSeq>,
+    /// What must hold, or the command is rejected with `DecisionConflict`.
+    pub guard: Guard,
+}
+
+/// What a command expects of its account. The default expects nothing.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Guard {
+    /// The account's modification sequence, which any change of its mail raises. From feature level 12 on.
+    pub modseq: Option<ModSeq>,
+    /// Facts that only related changes affect. From feature level 13 on.
+    pub conditions: Vec<Condition>,
+}
+
+impl Guard {
+    /// Returns the guard that expects only a modification sequence, if there is one.
+    #[must_use]
+    pub fn at(modseq: Option<ModSeq>) -> Self {
+        let conditions = Vec::new();
+        Self { modseq, conditions }
+    }
+}
+
+/// A fact about an account.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Condition {
+    /// This name is that of this mailbox.
+    Named(MailboxName, MailboxId),
+    /// No mailbox is below this name, except virtual ones.
+    Childless(MailboxName),
+    /// This mailbox has no message without `\Deleted`.
+    Empty(MailboxId),
+    /// The owner sees this value in an annotation of the account.
+    Annotation(EntryName, Option<Bytes>),
 }
 
 /// Who caused an entry.
@@ -68,7 +103,7 @@ impl EntryPolicy {
             events: self.events,
             records_release: self.records_release,
             has_complete_events: self.has_complete_events,
-            expected_modseq: None,
+            guard: Guard::default(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The replies of `apply`. They are recorded under the request id, so that a retry gets the same reply.
 
+use crate::emails::edit::Edited;
 use crate::ids::{MailboxId, ModSeq, Uid, UidValidity};
 use crate::import::ImportReply;
 use crate::message::MessageState;
@@ -42,6 +43,8 @@ pub enum Reply {
     },
     /// A mailbox or messages were imported.
     Imported(ImportReply),
+    /// Emails were edited.
+    Edited(Edited),
 }
 
 /// The reply to APPEND (APPENDUID, RFC 4315 §3).

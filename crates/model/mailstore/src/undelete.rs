@@ -79,6 +79,10 @@ impl Command {
                 import.undelete = Some(self_service.clone());
                 return Self::Import(ImportCommand::Tracked(import));
             }
+            Self::Emails(mut command) => {
+                command.undelete = Some(self_service.clone());
+                return Self::Emails(command);
+            }
             other => return other,
         };
         Self::Undelete(UndeleteCommand::Keep {

@@ -23,6 +23,11 @@ pub trait ScriptContext {
         true
     }
 
+    /// Returns an address as it is written in outgoing mail, where its domain may need A-labels (RFC 6531 §3.2).
+    fn written_address(&self, address: &str) -> String {
+        address.to_owned()
+    }
+
     /// Returns whether the script at this index is the site's, which may send as any address.
     fn is_site_script(&self, _index: usize) -> bool {
         false

@@ -63,7 +63,7 @@ impl FeatureLevel {
     pub const BORDERS: Self = Self(11);
     /// Binds the targets of team addresses and forwards to accounts, and adds domains that are not hosted, takeovers and a second site.
     pub const IDENTITIES: Self = Self(12);
-    /// The level of version 0.3.0. It stays open for new entries until that version is released.
+    /// Adds atomic edits of Emails, and commands that are guarded by less than the whole account.
     pub const EMAIL_EDITS: Self = Self(13);
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::EMAIL_EDITS;

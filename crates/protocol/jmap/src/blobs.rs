@@ -12,7 +12,7 @@ use mailstore::emails::{Email, Selection};
 use mailstore::message::EmailId;
 use mailstore::ports::{BoxStream, StoredBlob, store_content};
 use mailstore::query::ContentRange;
-use mailstore::{BlobId, StoreError};
+use mailstore::{BlobId, Rejection, StoreError};
 use std::sync::Arc;
 
 use crate::error::MethodError;
@@ -25,7 +25,7 @@ const UPLOAD_FIELDS_BYTES: usize = 32 + 4 + 8;
 const UPLOAD_ID_BYTES: usize = UPLOAD_FIELDS_BYTES + 16;
 /// Maximum number of messages that enclose a part.
 const NESTING_MAX: usize = 16;
-const GONE: StoreError = StoreError::unavailable("the message was removed while it was read");
+const GONE: StoreError = StoreError::Rejected(Rejection::NoSuchMessage);
 
 pub(crate) type Pieces = BoxStream<Result<Bytes, StoreError>>;
 
@@ -47,6 +47,22 @@ impl BlobName {
     pub(crate) fn of_email(id: EmailId) -> Self {
         let (root, parts) = (Root::Email(id), Vec::new());
         Self { root, parts }
+    }
+
+    /// Returns the Email that is or contains the blob.
+    pub(crate) fn email(&self) -> Option<EmailId> {
+        match self.root {
+            Root::Email(id) => Some(id),
+            Root::Upload(_) => None,
+        }
+    }
+
+    /// Returns the size that the ID claims for the upload that is or contains the blob.
+    pub(crate) fn upload_size(&self) -> Option<u32> {
+        match &self.root {
+            Root::Email(_) => None,
+            Root::Upload(id) => Some(upload_in(id).size),
+        }
     }
 
     pub(crate) fn part(&self, index: usize) -> Self {
@@ -179,9 +195,15 @@ impl User {
         let Some(name) = BlobName::parse(id) else {
             return Ok(None);
         };
-        match Box::pin(self.open_blob(&name, memory)).await? {
-            Some(blob) => blob.read(memory).await.map(Some),
-            None => Ok(None),
+        let read = || async {
+            match Box::pin(self.open_blob(&name, memory)).await? {
+                Some(blob) => blob.read(memory).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        match read().await {
+            Err(error) if error == MethodError::REMOVED => read().await,
+            outcome => outcome,
         }
     }
 
@@ -239,10 +261,7 @@ impl User {
     }
 
     async fn open_upload(&self, id: &[u8; UPLOAD_ID_BYTES]) -> Result<Option<Blob>, MethodError> {
-        let upload = StoredBlob {
-            blob: BlobId(std::array::from_fn(|index| id[index])),
-            size: u32::from_be_bytes(std::array::from_fn(|index| id[32 + index])),
-        };
+        let upload = upload_in(id);
         let time = i64::from_be_bytes(std::array::from_fn(|index| id[36 + index]));
         let age_max = self.service.options.upload_age_max.as_secs().cast_signed();
         // Hashes are compared in constant time.
@@ -273,6 +292,12 @@ impl User {
                 Ok(Some((piece, offset.saturating_add(length))))
             }
         });
+        let mut pieces = pieces.boxed();
+        let first = match pieces.try_next().await {
+            Err(StoreError::Rejected(Rejection::ContentLost)) => return Ok(None),
+            first => first?,
+        };
+        let pieces = stream::iter(first.map(Ok)).chain(pieces);
         Ok(Some(Blob::exact(upload.size as usize, pieces.boxed())))
     }
 
@@ -292,6 +317,13 @@ impl User {
             Vec::new(),
         );
         BlobName { root, parts }
+    }
+}
+
+fn upload_in(id: &[u8; UPLOAD_ID_BYTES]) -> StoredBlob {
+    StoredBlob {
+        blob: BlobId(std::array::from_fn(|index| id[index])),
+        size: u32::from_be_bytes(std::array::from_fn(|index| id[32 + index])),
     }
 }
 

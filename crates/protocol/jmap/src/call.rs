@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use mailstore::annotation::{
     Annotate, AnnotationChange, AnnotationQuery, AnnotationScope, EntryDepth, EntryName,
 };
 use mailstore::command::{Command, MailboxCommand};
 use mailstore::emails::{Profile, Selection, Snapshot};
 use mailstore::name::MailboxName;
+use mailstore::policy::Guard;
 use mailstore::{ModSeq, Reply, RequestId, StoreError};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -15,6 +17,7 @@ use serde_json::{Map, Value};
 use crate::error::{Failure, MethodError};
 use crate::login::User;
 use crate::memory::Reservation;
+use crate::server::StorageSupport;
 
 pub(crate) type Arguments = Map<String, Value>;
 pub(crate) type MethodResult = Result<Value, MethodError>;
@@ -103,24 +106,31 @@ impl<'a> Call<'a> {
         Ok(result?)
     }
 
-    /// Commits a command; with a modification sequence, only if the account still has it.
+    /// Commits a command, unless the account has changed in a way that the guard excludes.
     pub(crate) async fn submit(
         &mut self,
         command: Command,
-        modseq: Option<ModSeq>,
+        guard: Guard,
         context: logins::ChangeContext,
     ) -> Result<Reply, Failure> {
         let (user, request, sent) = (self.user, self.next_request(), &command);
         let parts = &user.service.parts;
+        let guard = &guard;
         let submitted = user.call("submit", |caller| async move {
-            match modseq {
-                Some(modseq) => {
+            match (guard.modseq, &guard.conditions[..]) {
+                (None, []) => parts.mail.submit(&caller, request, sent.clone()).await,
+                (Some(modseq), []) => {
                     parts
                         .emails
                         .submit_if(&caller, request, sent.clone(), modseq)
                         .await
                 }
-                None => parts.mail.submit(&caller, request, sent.clone()).await,
+                _ => {
+                    parts
+                        .emails
+                        .submit_guarded(&caller, request, sent.clone(), guard)
+                        .await
+                }
             }
         });
         let reply = self.changing(submitted).await?;
@@ -136,7 +146,7 @@ impl<'a> Call<'a> {
         &mut self,
         mailbox: Option<MailboxName>,
         (entry, value): (&str, Option<String>),
-        modseq: Option<ModSeq>,
+        guard: Guard,
     ) -> Result<(), Failure> {
         let value = value.map(Into::into);
         let annotate = Annotate {
@@ -151,7 +161,7 @@ impl<'a> Call<'a> {
         };
         self.submit(
             Command::Mailbox(MailboxCommand::Annotate(annotate)),
-            modseq,
+            guard,
             Default::default(),
         )
         .await
@@ -171,6 +181,11 @@ pub(crate) fn own_modseq(reply: &Reply) -> Option<ModSeq> {
 }
 
 impl User {
+    /// Returns whether the storage takes edits in one entry, and guards that are narrower than the account.
+    pub(crate) fn has_atomic_edits(&self) -> bool {
+        (self.service.parts.support)() == StorageSupport::Atomic
+    }
+
     pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {
         let (emails, selection) = (&self.service.parts.emails, &selection);
         Ok(self
@@ -195,8 +210,8 @@ impl User {
             .await?)
     }
 
-    /// Returns a private annotation of the account. IMAP can write it too, so an invalid one counts as absent.
-    pub(crate) async fn stored<T: DeserializeOwned>(&self, entry: &str) -> Result<Option<T>, MethodError> {
+    /// Returns a private annotation of the account.
+    pub(crate) async fn annotation(&self, entry: &str) -> Result<Option<Bytes>, MethodError> {
         let query = &AnnotationQuery {
             scope: AnnotationScope::Server,
             entries: EntryName::parse(entry).into_iter().collect(),
@@ -208,8 +223,6 @@ impl User {
                 mail.annotations(&caller, query).await
             })
             .await?;
-        Ok(found
-            .first()
-            .and_then(|found| serde_json::from_slice(&found.value).ok()))
+        Ok(found.into_iter().next().map(|found| found.value))
     }
 }

@@ -15,6 +15,8 @@ pub(crate) type Text = Cow<'static, str>;
 pub(crate) const CANNOT_SEND: &str = "this server is not set up to send mail";
 const UNAVAILABLE: &str = "serverUnavailable";
 const TOO_LARGE: &str = "requestTooLarge";
+const FORBIDDEN: &str = "forbidden";
+const NO_ACCOUNT: &str = "accountNotFound";
 
 /// The failure of a whole request (RFC 9457).
 #[derive(Debug)]
@@ -101,6 +103,8 @@ impl From<MethodError> for Problem {
         let status = match error.kind {
             UNAVAILABLE => StatusCode::SERVICE_UNAVAILABLE,
             TOO_LARGE => StatusCode::PAYLOAD_TOO_LARGE,
+            FORBIDDEN => StatusCode::FORBIDDEN,
+            NO_ACCOUNT => StatusCode::NOT_FOUND,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, error.description.unwrap_or_default())
@@ -121,6 +125,12 @@ pub(crate) struct MethodError {
 }
 
 impl MethodError {
+    /// The mailbox of a message has been deleted between two reads. A repetition finds the other copies, or no Email.
+    pub(crate) const REMOVED: Self = Self {
+        kind: UNAVAILABLE,
+        description: Some(Cow::Borrowed("the message was removed while it was read")),
+    };
+
     pub(crate) const fn bare(kind: &'static str) -> Self {
         Self {
             kind,
@@ -176,6 +186,14 @@ impl From<StoreError> for MethodError {
         logins::log_error(&error);
         match error {
             StoreError::Limit(limit) => Self::too_large(limit.to_string()),
+            StoreError::Rejected(Rejection::NoSuchMessage | Rejection::NoSuchMailbox) => Self::REMOVED,
+            StoreError::Rejected(Rejection::NoSuchAccount) => Self::bare(NO_ACCOUNT),
+            StoreError::Rejected(Rejection::ContentLost) | StoreError::ContentUnavailable => {
+                Self::new("serverFail", Rejection::ContentLost.to_string())
+            }
+            StoreError::Rejected(rejection) if rejection.kind() == ErrorKind::Client => {
+                Self::new(FORBIDDEN, rejection.to_string())
+            }
             error if error.kind() == ErrorKind::Internal => {
                 Self::new("serverFail", "an internal error has occurred")
             }
@@ -200,6 +218,21 @@ impl SetError {
 
     pub(crate) fn not_found() -> Self {
         Self::bare("notFound")
+    }
+
+    pub(crate) fn no_mailbox() -> Self {
+        Self::property(
+            "mailboxIds",
+            "an Email is in at least one mailbox, and all must exist",
+        )
+    }
+
+    /// A client replaces a draft by one call that creates and destroys.
+    pub(crate) fn kept_draft() -> Self {
+        Self::new(
+            "forbidden",
+            "the draft is kept, because a creation in the same call has failed",
+        )
     }
 
     pub(crate) fn property(name: &str, description: impl Into<Text>) -> Self {
@@ -275,5 +308,25 @@ impl From<StoreError> for Failure {
             StoreError::OutcomeUnknown => return Self::Call(MethodError::from(error).after_changes()),
             _ => return Self::Call(error.into()),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_passing_condition_is_called_unavailable() {
+        for (error, kind, status) in [
+            (Rejection::NoSuchAccount.into(), "accountNotFound", 404),
+            (Rejection::AccountNotActive.into(), "forbidden", 403),
+            (Rejection::ContentLost.into(), "serverFail", 500),
+            (StoreError::limit("too long"), "requestTooLarge", 413),
+            (Rejection::BeingRestored.into(), "serverUnavailable", 503),
+            (StoreError::Overloaded, "serverUnavailable", 503),
+        ] {
+            assert_eq!(MethodError::from(error.clone()).kind, kind, "{error}");
+            assert_eq!(Problem::from(error).status, status);
+        }
     }
 }

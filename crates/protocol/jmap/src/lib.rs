@@ -1,7 +1,7 @@
 //! JMAP (RFC 8620), with mail, submission and vacation replies (RFC 8621) and quotas (RFC 9425).
 //!
-//! A proxy keeps only a short-lived cache of logins. It reads through the `Emails` port, and changes mail with IMAP's commands, each on
-//! the condition that the account is still as it was read. Quotas, undelete, IMAPSIEVE and webhooks therefore need no knowledge of JMAP.
+//! A proxy keeps only a short-lived cache of logins. It reads through the `Emails` port, and sends a client's edits to the account's
+//! leader, which commits them in one entry.
 //!
 //! Out of scope: the index of Emails and its log, which the account's leader keeps.
 //!
@@ -17,6 +17,7 @@ mod ids;
 mod limits;
 mod login;
 mod memory;
+mod message_memory;
 mod methods;
 mod references;
 mod request;
@@ -25,4 +26,4 @@ mod session;
 mod transfers;
 
 pub use request::check_request;
-pub use server::{JmapOptions, JmapParts, server};
+pub use server::{JmapOptions, JmapParts, StorageSupport, server};

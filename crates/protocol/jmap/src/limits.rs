@@ -12,8 +12,6 @@ pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 8;
 pub(crate) const CALLS_MAX: usize = 64;
 /// `maxObjectsInGet` and `maxObjectsInSet`.
 pub(crate) const OBJECTS_MAX: usize = 4_096;
-/// `maxMailboxesPerEmail`, when JMAP changes them.
-pub(crate) const MAILBOXES_PER_EMAIL_MAX: usize = 100;
 /// Maximum number of properties that one call asks for.
 pub(crate) const PROPERTIES_MAX: usize = 256;
 /// Maximum nesting of a filter, and maximum number of its conditions, and of those that search text.
@@ -40,3 +38,5 @@ pub(crate) const HEADER_READ_BYTES_MAX: u32 = 1 << 20;
 pub(crate) const HEADERS_READ_BYTES_MAX: u32 = 2 << 20;
 /// Maximum size of a message's headers, with each counted once for every property that scans it. No other task runs on the thread meanwhile.
 pub(crate) const HEADER_SCAN_BYTES_MAX: usize = 64 << 20;
+/// How often something is planned or read again because another client has changed it meanwhile.
+pub(crate) const CONFLICTS_MAX: usize = 10;

@@ -23,15 +23,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zeroize::Zeroizing;
 
-use crate::error::Problem;
+use crate::error::{Failure, MethodError, Problem, SetError};
 use crate::limits::{CONCURRENT_REQUESTS_MAX, EVENT_SOURCES_MAX, OPEN_REQUESTS_MAX, WAIT_MAX};
 use crate::memory::{Budget, Reservation, SPARED_SHARES};
-use crate::server::Service;
+use crate::server::{Service, StorageSupport};
 
 /// How long new requests use a login.
 const SESSION_AGE_MAX: Duration = Duration::from_mins(5);
-/// One account has at most this share of the memory, but enough for so many copies of the largest message.
-const ACCOUNT_SHARES: usize = 4;
+/// One account has at most this share of the memory of requests, but enough for so many copies of the largest message.
+const ACCOUNT_SHARES: usize = 2;
 const MESSAGE_COPIES: usize = 5;
 
 /// Requests with the same credentials take turns here, so that they cause one login.
@@ -60,6 +60,8 @@ pub(crate) struct AccountShare {
     pub(crate) requests: Arc<Semaphore>,
     pub(crate) uploads: Arc<Semaphore>,
     pub(crate) event_sources: Arc<Semaphore>,
+    /// Only one of its requests at a time works on large messages, or waits for their memory.
+    pub(crate) large_messages: Arc<Semaphore>,
     memory: Arc<Budget>,
     open: Arc<Semaphore>,
 }
@@ -168,7 +170,7 @@ impl FromRequestParts<Arc<Service>> for User {
                 "send a password with Basic, or an access token with Bearer",
             )
         })?;
-        if !(service.parts.is_supported)() {
+        if (service.parts.support)() == StorageSupport::None {
             return Err(Problem::unavailable(
                 "JMAP needs `facteur cluster finalize-upgrade`",
             ));
@@ -336,6 +338,7 @@ impl Service {
             requests: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
             uploads: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
             event_sources: Arc::new(Semaphore::new(EVENT_SOURCES_MAX)),
+            large_messages: Arc::new(Semaphore::new(1)),
             memory: Budget::new(bytes_max.min(self.memory.bytes_max - self.memory.bytes_max / SPARED_SHARES)),
             open: Arc::new(Semaphore::new(OPEN_REQUESTS_MAX)),
         });
@@ -375,19 +378,25 @@ impl User {
     }
 
     /// Returns whether a submission server would accept the request's credentials, which may be an app password only for reading.
-    pub(crate) async fn may_submit(&self) -> Result<bool, StoreError> {
+    pub(crate) async fn may_submit(&self) -> Result<bool, Failure> {
         let logins = &self.service.submission_logins;
         match self
             .credentials
             .log_in(&self.service, logins, self.client)
-            .await?
+            .await
+            .map_err(MethodError::from)?
         {
             Ok(admitted) => {
                 logins.authentication.logout(&admitted.login.caller()).await;
                 Ok(admitted.login.account == self.account())
             }
-            Err(LoginFailure::Unavailable | LoginFailure::Limited(_) | LoginFailure::TooManySessions(_)) => {
-                Err(StoreError::unavailable("the login for sending cannot be decided"))
+            // Sessions are counted last, after the credentials and the login rules have passed.
+            Err(LoginFailure::TooManySessions(_)) => Ok(true),
+            Err(failure @ LoginFailure::Limited(_)) => {
+                Err(SetError::new("rateLimit", logins::explain(failure)).into())
+            }
+            Err(LoginFailure::Unavailable) => {
+                Err(StoreError::unavailable("the login for sending cannot be decided").into())
             }
             Err(_) => Ok(false),
         }

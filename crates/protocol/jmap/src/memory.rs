@@ -1,4 +1,5 @@
-//! Bounds the memory of requests: that of each, of an account's, and of all.
+//! Bounds the memory of requests and responses: that of each, of an account's, and of all. Nobody waits for it, because a slow client
+//! can hold it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -50,6 +51,10 @@ pub(crate) struct Reservation {
     /// The bytes of this reservation and its siblings.
     request: Arc<AtomicUsize>,
     bytes: usize,
+    /// Memory that is set aside for the siblings.
+    credit: Option<Arc<Budget>>,
+    /// The credit from which this one has its bytes, instead of from the budgets.
+    lender: Option<Arc<Budget>>,
 }
 
 impl Reservation {
@@ -59,7 +64,14 @@ impl Reservation {
             process: Arc::clone(process),
             request: Arc::default(),
             bytes: 0,
+            credit: None,
+            lender: None,
         }
+    }
+
+    /// Lets later siblings use this much [memory for messages](crate::message_memory) before they need any other.
+    pub(crate) fn grant(&mut self, bytes: usize) {
+        self.credit = Some(Budget::new(bytes));
     }
 
     /// Returns another one of the same request.
@@ -69,12 +81,20 @@ impl Reservation {
             process: Arc::clone(&self.process),
             request: Arc::clone(&self.request),
             bytes: 0,
+            credit: None,
+            lender: None,
         };
+        if self.credit.as_ref().is_some_and(|credit| credit.take(bytes, 0)) {
+            sibling.lender.clone_from(&self.credit);
+            sibling.bytes = bytes;
+            return Ok(sibling);
+        }
         sibling.grow(bytes).map(|()| sibling)
     }
 
     /// Fails for good if one request asks for more than an account may have, and for now if others have it.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), MethodError> {
+        debug_assert!(self.lender.is_none(), "a sibling keeps its size");
         if self.request.load(Ordering::Relaxed).saturating_add(bytes) > self.account.bytes_max {
             return Err(MethodError::too_large(
                 "the request needs too much memory; ask for less at once",
@@ -112,9 +132,13 @@ impl Reservation {
 
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let freed = self.bytes.saturating_sub(bytes);
-        self.account.release(freed);
-        self.process.release(freed);
-        self.request.fetch_sub(freed, Ordering::Relaxed);
+        if let Some(lender) = &self.lender {
+            lender.release(freed);
+        } else {
+            self.account.release(freed);
+            self.process.release(freed);
+            self.request.fetch_sub(freed, Ordering::Relaxed);
+        }
         self.bytes -= freed;
     }
 
@@ -172,5 +196,17 @@ mod tests {
         assert_eq!([is_final(&one), is_final(&other)], [Some(true), Some(false)]);
         drop(held);
         assert_eq!([is_final(&one), is_final(&other)], [None, None]);
+    }
+
+    #[test]
+    fn granted_memory_is_there_whatever_others_hold() {
+        let (account, process) = (Budget::new(100), Budget::new(1_000));
+        let [mut sender, other] = [(); 2].map(|()| Reservation::new(&account, &process));
+        let _held = other.sibling(100).expect("room");
+        sender.grant(500);
+        for _ in 0..2 {
+            let _message = sender.sibling(450).expect("granted");
+            assert!(sender.sibling(60).is_err());
+        }
     }
 }

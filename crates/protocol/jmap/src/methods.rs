@@ -72,6 +72,9 @@ const METHODS: &[Method] = methods! {
     "Quota/queryChanges" in QUOTA = quota::query_changes;
 };
 
+/// The methods that find Emails, and then read the content of their copies.
+const CONTENT_READERS: [&str; 2] = ["Email/get", "SearchSnippet/get"];
+
 impl Method {
     /// Returns a method of a capability that the request uses. Mail implies the core and submission, which clients leave out.
     pub(crate) fn named(name: &str, call: &Call<'_>) -> Option<Self> {
@@ -87,7 +90,15 @@ impl Method {
     }
 
     pub(crate) async fn run(self, call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
-        let mut response = (self.handler)(call, arguments).await?;
+        let again = CONTENT_READERS.contains(&self.name).then(|| arguments.clone());
+        let reserved = call.memory.bytes();
+        let mut response = match ((self.handler)(call, arguments).await, again) {
+            (Err(error), Some(arguments)) if error == MethodError::REMOVED => {
+                call.memory.shrink_to(reserved);
+                (self.handler)(call, arguments).await?
+            }
+            (response, _) => response?,
+        };
         if self.capability != CORE {
             response["accountId"] = call.user.account_id().into();
         }

@@ -19,7 +19,7 @@ use crate::limits::{CALLS_MAX, REQUEST_BYTES_MAX, REQUEST_TIME_MAX, REQUEST_VALU
 use crate::login::{User, turn};
 use crate::memory::Reservation;
 use crate::methods::{self, Method};
-use crate::{references, session};
+use crate::{message_memory, references, session};
 
 pub(crate) const PATH: &str = "/jmap/api";
 /// Upper bound on the memory of one parsed value without its text.
@@ -63,13 +63,15 @@ pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<
     drop(text);
     let is_change = |name: &str| name.ends_with("/set") || name.ends_with("/import");
     let changes = request.method_calls.iter().any(|(name, ..)| is_change(name));
+    let grant = Box::pin(message_memory::reserve(&user, &request.method_calls)).await?;
+    memory.grant(grant.bytes);
     let tasks = user.service.connections.tasks.clone();
     let work = Box::pin(async move {
-        let _turn = turn;
+        let _held = (turn, grant);
         respond(&user, request, memory).await
     });
     match changes {
-        // A change takes several steps, and a client that disconnects must not leave it half done.
+        // A request can make several changes, and a client that disconnects must not leave it half done.
         true => tasks
             .spawn(work)
             .await

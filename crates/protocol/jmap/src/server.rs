@@ -20,7 +20,8 @@ use opentelemetry::metrics::{Counter, Histogram, Meter};
 use crate::error::Problem;
 use crate::login::SessionCache;
 use crate::memory::Budget;
-use crate::{events, request, session, transfers};
+use crate::message_memory::MessageMemory;
+use crate::{events, ids, request, session, transfers};
 
 /// After this time a client reconnects, which may take it to another proxy.
 pub(crate) const CONNECTION_AGE_MAX: Duration = Duration::from_mins(10);
@@ -63,8 +64,19 @@ pub struct JmapParts {
     pub emails: Arc<dyn Emails>,
     /// Time and randomness.
     pub environment: Arc<dyn Environment>,
-    /// Returns whether the feature level allows JMAP.
-    pub is_supported: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Returns what the feature level allows.
+    pub support: Box<dyn Fn() -> StorageSupport + Send + Sync>,
+}
+
+/// What all storage nodes can do for JMAP. It never decreases.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StorageSupport {
+    /// Nothing, below feature level 12.
+    None,
+    /// IMAP's commands, guarded by the whole account.
+    Stepwise,
+    /// Edits in one entry and narrow guards, from feature level 13 on.
+    Atomic,
 }
 
 pub(crate) struct Service {
@@ -75,7 +87,9 @@ pub(crate) struct Service {
     /// Checks that the credentials are also good for sending.
     pub(crate) submission_logins: Logins,
     pub(crate) sessions: SessionCache,
+    /// The memory of requests and responses, which a slow client can hold.
     pub(crate) memory: Arc<Budget>,
+    pub(crate) message_memory: MessageMemory,
     pub(crate) calls: Counter<u64>,
     pub(crate) call_durations: Histogram<f64>,
 }
@@ -85,6 +99,14 @@ impl Service {
         let mut bytes = [0; N];
         self.parts.environment.fill_random(&mut bytes);
         bytes
+    }
+
+    pub(crate) fn new_message_id(&self) -> String {
+        format!(
+            "<{}@{}>",
+            ids::hex("", &self.random::<16>()),
+            self.options.host_name
+        )
     }
 
     /// Returns the time in seconds since 1970.
@@ -120,7 +142,8 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
         logins: logins(Protocols::JMAP),
         submission_logins: logins(Protocols::SUBMISSION),
         sessions: SessionCache::new(&*parts.environment),
-        memory: Budget::new(options.memory_bytes_max),
+        memory: Budget::new(options.memory_bytes_max / 2),
+        message_memory: MessageMemory::new(options.memory_bytes_max / 2),
         calls: meter.u64_counter("facteur_jmap_calls").build(),
         call_durations: meter.f64_histogram("facteur_jmap_call_duration").build(),
         options,

@@ -6,13 +6,12 @@ use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode};
 use http_server::Origin;
+use mailstore::limits::MAILBOXES_PER_EMAIL_MAX;
 use mailstore::name::{NAME_BYTES_MAX, NAME_DEPTH_MAX};
 use serde_json::{Map, Value, json};
 
 use crate::error::Problem;
-use crate::limits::{
-    CALLS_MAX, CONCURRENT_REQUESTS_MAX, MAILBOXES_PER_EMAIL_MAX, OBJECTS_MAX, REQUEST_BYTES_MAX,
-};
+use crate::limits::{CALLS_MAX, CONCURRENT_REQUESTS_MAX, OBJECTS_MAX, REQUEST_BYTES_MAX};
 use crate::login::User;
 use crate::{events, ids, methods, request};
 

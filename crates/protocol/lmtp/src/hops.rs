@@ -1,6 +1,7 @@
 //! Mail loop detection (RFC 5321 §6.3), based on a message's trace fields.
 
 use lmtp_wire::Mailbox;
+use mailstore::address::comparison_key;
 use mailstore::envelope_address::EnvelopeAddress;
 
 use crate::session::address_of;
@@ -15,7 +16,7 @@ const LINE_BYTES_MAX: usize = 1024;
 
 /// Scans the header of a message as it arrives.
 pub(crate) struct Hops {
-    /// The recipient in lower case, if there is only one, which is also when [`Trace`](crate::trace::Trace) names it.
+    /// The recipient's [`comparison_key`], if there is only one, which is also when [`Trace`](crate::trace::Trace) names it.
     recipient: Option<String>,
     /// The start of the current line.
     line: Vec<u8>,
@@ -27,7 +28,7 @@ pub(crate) struct Hops {
 impl Hops {
     pub(crate) fn new(recipient: Option<&EnvelopeAddress>) -> Self {
         Self {
-            recipient: recipient.map(lower_case),
+            recipient: recipient.map(key_of),
             line: Vec::new(),
             in_header: true,
             received: 0,
@@ -65,14 +66,14 @@ impl Hops {
             self.received += 1;
         } else if name.eq_ignore_ascii_case("Delivered-To") {
             let address = Mailbox::parse(value.trim()).and_then(|mailbox| address_of(&mailbox));
-            let is_same = address.is_some() && address.as_ref().map(lower_case) == self.recipient;
+            let is_same = address.is_some() && address.as_ref().map(key_of) == self.recipient;
             self.delivered += usize::from(is_same);
         }
     }
 }
 
-fn lower_case(address: &EnvelopeAddress) -> String {
-    address.as_str().to_lowercase()
+fn key_of(address: &EnvelopeAddress) -> String {
+    comparison_key(address.as_str())
 }
 
 #[cfg(test)]
@@ -115,5 +116,15 @@ mod tests {
             "Delivered-To: anna+lists@example.org\r\n".repeat(4)
         );
         check(&after_long_line, true);
+    }
+
+    #[test]
+    fn deliveries_count_in_both_spellings_of_a_domain() {
+        let twice = "Delivered-To: anna@bücher.example\r\nDelivered-To: anna@xn--bcher-kva.example\r\n";
+        for recipient in ["anna@bücher.example", "anna@xn--bcher-kva.example"] {
+            let mut hops = Hops::new(EnvelopeAddress::parse(recipient).as_ref());
+            assert!(!hops.read(twice.as_bytes()), "{recipient}");
+            assert!(hops.read(twice.as_bytes()), "{recipient}");
+        }
     }
 }

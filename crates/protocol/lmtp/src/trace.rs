@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use jiff::tz::TimeZone;
 use lmtp_wire::{ForwardPath, ReversePath};
+use mailstore::address::with_ascii_domain;
 use mailstore::time::Timestamp;
 
 use crate::transaction_id::TransactionId;
@@ -35,15 +36,19 @@ impl Trace<'_> {
     /// Final delivery records the reverse-path in one line (RFC 5321 §4.4). An existing `Return-Path:` stays below it:
     /// messages are never modified, and the first one counts. The same holds for `Delivered-To:` (RFC 9228), which
     /// records the address at which the user received the message.
+    ///
+    /// The recipient is written with A-labels, because its fields stay in a redirected message, which would otherwise need SMTPUTF8.
     pub(crate) fn encode(&self) -> String {
+        let recipient = self.recipient.map(|ForwardPath(mailbox)| mailbox.to_string());
+        let recipient = recipient.as_deref().map(with_ascii_domain);
         let mut text = String::with_capacity(512);
         let mut write = |arguments: std::fmt::Arguments<'_>| {
             text.write_fmt(arguments)
                 .expect("invariant: writing to a String cannot fail");
         };
         write(format_args!("Return-Path: {}\r\n", self.reverse_path));
-        if let Some(ForwardPath(mailbox)) = self.recipient {
-            write(format_args!("Delivered-To: {mailbox}\r\n"));
+        if let Some(recipient) = &recipient {
+            write(format_args!("Delivered-To: {recipient}\r\n"));
         }
         write(format_args!("Received: from {}", self.client_name));
         match self.client {
@@ -57,8 +62,8 @@ impl Trace<'_> {
             "\r\n\tby {host} with {protocol} id {}",
             self.transaction
         ));
-        if let Some(recipient) = self.recipient {
-            write(format_args!("\r\n\tfor {recipient}"));
+        if let Some(recipient) = &recipient {
+            write(format_args!("\r\n\tfor <{recipient}>"));
         }
         write(format_args!(";\r\n\t{}\r\n", date(self.now)));
         text
@@ -153,6 +158,19 @@ mod tests {
         };
         assert!(plain.encode().contains("([192.0.2.1])"));
         assert!(plain.encode().contains("with LMTPS id"));
+    }
+
+    /// RFC 6531 §3.2.
+    #[test]
+    fn recipient_is_recorded_with_a_labels() {
+        let recipient = ForwardPath(Mailbox::parse("anna@bücher.example").expect("an address"));
+        let named = Trace {
+            recipient: Some(&recipient),
+            ..trace(&ReversePath::Null)
+        };
+        let encoded = named.encode();
+        assert!(encoded.contains("Delivered-To: anna@xn--bcher-kva.example\r\n"));
+        assert!(encoded.contains("\tfor <anna@xn--bcher-kva.example>;"));
     }
 
     #[test]

@@ -49,7 +49,7 @@ impl LoginOutcome {
             Self::Malformed => "malformed",
             Self::AccessToken(fault) => token_fault(fault),
             Self::Certificate => "certificate",
-            Self::Forbidden(LoginRule::Protocol) => "protocol-forbidden",
+            Self::Forbidden(LoginRule::Protocol | LoginRule::Backend) => "protocol-forbidden",
             Self::Forbidden(LoginRule::Network) => "network-forbidden",
         }
     }
@@ -94,6 +94,9 @@ pub fn explain(failure: LoginFailure) -> &'static str {
         LoginFailure::Certificate => "Certificate is not accepted",
         LoginFailure::Forbidden(LoginRule::Protocol) => "This account cannot be used in this way",
         LoginFailure::Forbidden(LoginRule::Network) => "This account cannot be used from here",
+        LoginFailure::Forbidden(LoginRule::Backend) => {
+            "This account has not moved to this server yet; use IMAP until then"
+        }
         LoginFailure::Mechanism | LoginFailure::Unavailable => {
             "Login cannot be checked at present, try again"
         }

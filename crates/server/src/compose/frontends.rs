@@ -336,12 +336,13 @@ impl LoginServices<'_> {
             mail: Arc::clone(&self.router) as _,
             emails: Arc::clone(&self.router) as _,
             environment: Arc::new(Machine),
-            is_supported: Box::new(move || {
-                topology
-                    .borrow()
-                    .as_ref()
-                    .is_some_and(|known| known.feature_level >= FeatureLevel::IDENTITIES)
-            }),
+            support: Box::new(
+                move || match topology.borrow().as_ref().map(|known| known.feature_level) {
+                    Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
+                    Some(level) if level >= FeatureLevel::IDENTITIES => jmap::StorageSupport::Stepwise,
+                    _ => jmap::StorageSupport::None,
+                },
+            ),
         };
         let options = options::jmap::jmap(&context.settings, context.name.as_str(), &context.host);
         jmap::server(options, parts, &meter(self.metrics, "jmap"))

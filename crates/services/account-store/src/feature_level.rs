@@ -17,6 +17,7 @@ use mailstore::login::LoginChange;
 use mailstore::name::MailboxName;
 use mailstore::offload::PackCommand;
 use mailstore::outgoing::{Expansion, OutgoingCommand, OutgoingMail};
+use mailstore::policy::Guard;
 use mailstore::rights::Grantee;
 use mailstore::script::ScriptCommand;
 use mailstore::slots::{RowsCommand, SlotStep};
@@ -54,6 +55,14 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
     }
 }
 
+/// Rejects a guard that some node would ignore at this level, with a retryable error.
+pub(crate) fn check_guard(guard: &Guard, level: FeatureLevel) -> Result<(), StoreError> {
+    match guard.conditions.is_empty() || level >= FeatureLevel::EMAIL_EDITS {
+        true => Ok(()),
+        false => Err(TOO_EARLY),
+    }
+}
+
 /// Returns the lowest level at which every node interprets a command correctly. An earlier version would fail to decode
 /// it or ignore part of it, and its replica would diverge.
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -62,6 +71,7 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Account(command) => needed_for_accounts(command),
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Message(command) => needed_for_messages(command),
+        Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
         Command::Transfer(command) => needed_for_transfers(command),
         Command::Address(command) => match command {
             AddressCommand::TakeOver { .. } => FeatureLevel::BORDERS,
@@ -349,6 +359,7 @@ fn names(command: &Command) -> (Vec<&MailboxName>, StoreError) {
         | Command::Account(_)
         | Command::Domain(_)
         | Command::Address(_)
+        | Command::Emails(_)
         | Command::Script(_)
         | Command::Outgoing(_)
         | Command::ImapSieveEvent(_)

@@ -12,18 +12,22 @@ impl AccountStore {
     /// Makes a message that was uploaded for an account readable here, also if the account has moved to another group since.
     ///
     /// # Errors
-    /// Those of a proposal, so that the caller is sent to the account's current leader.
+    /// Those of a proposal, so that the caller is sent to the account's current leader, and [`Rejection::ContentLost`] if no replica
+    /// that responds has it. Only the group that the account has left last is asked.
     pub async fn fetch_uploaded(
         &self,
         (group, account): (GroupId, AccountId),
         blob: BlobId,
     ) -> Result<(), StoreError> {
-        match self.content_store().has(group, blob) {
-            true => Ok(()),
-            false => {
-                self.ensure_replicated(group, &Subject::Account(account), vec![blob])
-                    .await
+        if self.content_store().has(group, blob) {
+            return Ok(());
+        }
+        match self.adopt(group, &Subject::Account(account), blob).await {
+            Err(StoreError::ContentUnavailable) => {
+                tracing::info!(%account, %blob, "failed to find an upload; the client has to repeat it");
+                Err(Rejection::ContentLost.into())
             }
+            adopted => adopted,
         }
     }
 
@@ -39,27 +43,32 @@ impl AccountStore {
         subject: &Subject,
         blobs: Vec<BlobId>,
     ) -> Result<(), StoreError> {
-        let content = self.content_store();
         for blob in blobs {
-            let mut adopted = content.adopt(group, blob, group).await;
-            if adopted == Err(StoreError::ContentUnavailable)
-                && let Some(slot) = subject.slot()
-                && let Some(from) = self.origin_of(group, slot).await?
-            {
-                adopted = content.adopt(group, blob, from).await;
-            }
-            if adopted == Err(StoreError::ContentUnavailable)
-                && let Subject::Account(account) = subject
-                && self.store_offloaded_again((group, *account), blob).await?
-            {
-                continue;
-            }
+            let adopted = self.adopt(group, subject, blob).await;
             adopted.map_err(|error| match error {
                 StoreError::ContentUnavailable => StoreError::unavailable("the message has to be sent again"),
                 other => other,
             })?;
         }
         Ok(())
+    }
+
+    async fn adopt(&self, group: GroupId, subject: &Subject, blob: BlobId) -> Result<(), StoreError> {
+        let content = self.content_store();
+        let mut adopted = content.adopt(group, blob, group).await;
+        if adopted == Err(StoreError::ContentUnavailable)
+            && let Some(slot) = subject.slot()
+            && let Some(from) = self.origin_of(group, slot).await?
+        {
+            adopted = content.adopt(group, blob, from).await;
+        }
+        if adopted == Err(StoreError::ContentUnavailable)
+            && let Subject::Account(account) = subject
+            && self.store_offloaded_again((group, *account), blob).await?
+        {
+            return Ok(());
+        }
+        adopted
     }
 
     /// Returns the group that a slot came from. A slot that is arriving or frozen is rejected, since its state may have

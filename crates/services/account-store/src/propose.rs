@@ -7,13 +7,13 @@ use mailstore::command::{
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
-use mailstore::policy::{EntryPolicy, Origin};
+use mailstore::policy::{EntryPolicy, Guard, Origin};
 use mailstore::script::ScriptCommand;
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
 use mailstore::urlauth::AccessKey;
 use mailstore::webhook::EventKinds;
-use mailstore::{AccountId, BlobId, ModSeq, Rejection, Reply, RequestId, StoreError, codec};
+use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
 use replicas::random;
 use topology::FeatureLevel;
 
@@ -53,7 +53,12 @@ impl AccountStore {
             }
             _ => Origin::System,
         };
-        self.propose((subject, origin, None), request, command, inline_blobs)
+        self.propose(
+            (subject, origin, Guard::default()),
+            request,
+            command,
+            inline_blobs,
+        )
     }
 
     /// Like [`propose_with`](Self::propose_with), for a command that a user has caused.
@@ -68,14 +73,14 @@ impl AccountStore {
         inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         self.propose(
-            (Subject::Account(account), Origin::User, None),
+            (Subject::Account(account), Origin::User, Guard::default()),
             request,
             command,
             inline_blobs,
         )
     }
 
-    /// Like [`propose_for_user`](Self::propose_for_user), unless the account has changed since a modification sequence.
+    /// Like [`propose_for_user`](Self::propose_for_user), unless the account has changed in a way that the guard excludes.
     ///
     /// # Errors
     /// [`Rejection::DecisionConflict`] if it has, and those of [`propose_for`](Self::propose_for).
@@ -84,10 +89,10 @@ impl AccountStore {
         account: AccountId,
         request: RequestId,
         command: Command,
-        modseq: Option<ModSeq>,
+        guard: Guard,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         self.propose(
-            (Subject::Account(account), Origin::User, modseq),
+            (Subject::Account(account), Origin::User, guard),
             Some(request),
             command,
             Vec::new(),
@@ -96,13 +101,14 @@ impl AccountStore {
 
     fn propose(
         &self,
-        (subject, origin, expected_modseq): (Subject, Origin, Option<ModSeq>),
+        (subject, origin, guard): (Subject, Origin, Guard),
         request: Option<RequestId>,
         command: Command,
         inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         Box::pin(async move {
             feature_level::check(&command, self.feature_level())?;
+            feature_level::check_guard(&guard, self.feature_level())?;
             let command = self.keeping(command.with_access_key(|| AccessKey(random(self.environment()))));
             let command = self.with_safeguards(command);
             let grows = grows(command.without_context());
@@ -134,10 +140,9 @@ impl AccountStore {
                 Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
             };
             let mut entry = Entry {
-                policy: self.policy_for(&command, origin).map(|policy| EntryPolicy {
-                    expected_modseq,
-                    ..policy
-                }),
+                policy: self
+                    .policy_for(&command, origin)
+                    .map(|policy| EntryPolicy { guard, ..policy }),
                 subject,
                 request,
                 time: self.steady_now(),
@@ -153,18 +158,28 @@ impl AccountStore {
                 // It holds either way, unless this site is lost first.
                 self.replication().is_on_standby(group).await;
             }
-            match (account, &reply) {
-                (Some(account), Ok(_)) if grows => self.report_growth(account),
-                (Some(account), Err(StoreError::Rejected(Rejection::ImpliedMessageLimit))) => {
-                    self.report_limit(account, AccountLimit::Messages);
-                }
-                (Some(account), Err(StoreError::Rejected(Rejection::TooManyAnnotations))) => {
-                    self.report_limit(account, AccountLimit::Annotations);
-                }
-                _ => {}
+            if let Some(account) = account {
+                self.report_outcome(account, &reply, grows);
             }
             reply
         })
+    }
+
+    /// Reports that an account has grown, and the limits that it has reached.
+    fn report_outcome(&self, account: AccountId, reply: &Result<Reply, StoreError>, grows: bool) {
+        if grows && reply.is_ok() {
+            self.report_growth(account);
+        }
+        let has_met = |rejection: Rejection| match reply {
+            Ok(Reply::Edited(edited)) => edited.refusals.values().any(|refusal| *refusal == rejection),
+            other => *other == Err(rejection.into()),
+        };
+        if has_met(Rejection::ImpliedMessageLimit) {
+            self.report_limit(account, AccountLimit::Messages);
+        }
+        if has_met(Rejection::TooManyAnnotations) {
+            self.report_limit(account, AccountLimit::Annotations);
+        }
     }
 
     /// Returns the policy of the server's own changes to an account.
@@ -275,6 +290,7 @@ fn grows(command: &Command) -> bool {
             | MessageCommand::PinUidls { .. }
             | MessageCommand::RefreshVirtual(_) => false,
         },
+        Command::Emails(command) => command.outgoing.is_some() || command.edits.add_messages(),
         Command::Transfer(command) => match command {
             TransferCommand::Receive { .. } => true,
             TransferCommand::Begin(_)

@@ -8,6 +8,7 @@ mod message;
 mod refilter;
 mod worker;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use mailstore::command::{Command, MailboxCommand, MessageCommand};
 use mailstore::imapsieve_event::{ImapSieveCommand, ImapSieveContext};
 use mailstore::query::MailboxRef;
 use mailstore::transfer::TransferCommand;
-use mailstore::{AccountId, StoreError};
+use mailstore::{AccountId, MailboxId, StoreError};
 use mailstore_engine::read;
 use topology::FeatureLevel;
 
@@ -77,6 +78,35 @@ impl ImapSieve {
             true => command,
             false => Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command))),
         })
+    }
+
+    /// Returns those of an account's mailboxes to which no script of the site applies; `None` if the site has no IMAPSIEVE script.
+    ///
+    /// # Errors
+    /// If the account cannot be read.
+    pub async fn unscripted(
+        &self,
+        account: AccountId,
+        mailboxes: BTreeSet<MailboxId>,
+    ) -> Result<Option<BTreeSet<MailboxId>>, StoreError> {
+        let Some(sieve) = self
+            .filter
+            .sieve()
+            .filter(|sieve| sieve.has_scripts_for_changes())
+        else {
+            return Ok(None);
+        };
+        let found = self
+            .store
+            .read_messages(account, mailboxes.len() as u64, move |rows| {
+                let found = mailboxes
+                    .iter()
+                    .map(|id| read::mailbox(rows, &MailboxRef::Id(*id)));
+                Ok(found.collect::<Result<Vec<_>, _>>()?)
+            });
+        let found = found.await?.into_iter().flatten();
+        let unscripted = found.filter(|mailbox| !sieve.has_site_script_for(mailbox));
+        Ok(Some(unscripted.map(|mailbox| mailbox.id).collect()))
     }
 }
 

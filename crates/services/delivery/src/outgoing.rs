@@ -13,6 +13,7 @@ mod fallback;
 mod original;
 mod report;
 mod send;
+mod size_limit;
 mod status;
 mod team_copies;
 
@@ -37,6 +38,7 @@ use tls::{LogRate, LogThrottle};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use self::size_limit::SizeLimit;
 use crate::fallback::Fallbacks;
 use crate::owner_notices::OwnerNotifier;
 use crate::queues::{AccountQueue, AllQueuesDue, find_queues};
@@ -89,6 +91,7 @@ pub struct Outbox {
     returned: OnceLock<Counter<u64>>,
     /// The last connection error, for administrators.
     send_error: Mutex<Option<String>>,
+    size_limit: SizeLimit,
     log_throttle: LogThrottle<ThrottledProblem>,
 }
 
@@ -120,6 +123,7 @@ impl Outbox {
             recipients: OnceLock::new(),
             returned: OnceLock::new(),
             send_error: Mutex::default(),
+            size_limit: SizeLimit::default(),
             log_throttle: LogThrottle::new(PROBLEMS_MAX),
         }
     }
@@ -200,6 +204,15 @@ impl Outbox {
     #[must_use]
     pub fn has_smarthost(&self) -> bool {
         self.smarthost.is_some()
+    }
+
+    /// Returns the maximum size of a submitted message, as the smarthost last announced it to this node (RFC 1870 §4). It applies
+    /// to the content as it is queued: the queue adds no header field to a submission.
+    ///
+    /// Returns `None` if the smarthost has no limit, or this node has sent nothing recently.
+    #[must_use]
+    pub fn message_bytes_max(&self) -> Option<u64> {
+        self.size_limit.bytes_max(self.store.steady_now())
     }
 
     /// Returns the number of queued messages and the age of the oldest in a queue with mail for the smarthost. A full mailbox is no outage.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use account_store::AccountStore;
 use bytes::Bytes;
 use jiff::tz::TimeZone;
-use mailstore::address::Address;
+use mailstore::address::{Address, with_ascii_domain};
 use mailstore::command::{Command, MessageCommand, NewDelivery, Subject};
 use mailstore::message::EmailId;
 use mailstore::script::{TrackingKey, TrackingRecord};
@@ -73,6 +73,7 @@ impl OwnerNotifier {
     /// Composes a message to the account owner with this address.
     pub(crate) fn compose_notice(&self, address: &Address, (subject, text): (&str, &str)) -> Bytes {
         let host = &self.host_name;
+        let address = with_ascii_domain(address.as_str());
         let date = date(self.store.environment().now());
         let name = u128::from_be_bytes(random(self.store.environment()));
         let fields = format!(

@@ -9,6 +9,7 @@ use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use mailstore::address::split_address;
+use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
 
 /// Length of the hash in characters, as in all SRS implementations.
@@ -36,7 +37,7 @@ impl SenderRewriting {
     pub fn new(domain: &str, secret: &[u8]) -> Self {
         Self {
             key: hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret),
-            domain: domain.to_owned(),
+            domain: with_a_labels(domain),
         }
     }
 
@@ -45,6 +46,9 @@ impl SenderRewriting {
         let Some((local, host)) = split_address(sender) else {
             return sender.to_owned();
         };
+        // The host becomes part of the local part, which could not be converted later.
+        let host = with_a_labels(host);
+        let host = host.as_str();
         if host.eq_ignore_ascii_case(&self.domain) || local.starts_with('"') {
             return sender.to_owned();
         }
@@ -75,6 +79,14 @@ impl SenderRewriting {
         let mut hash = STANDARD.encode(hmac::sign(&self.key, signed.as_bytes()));
         hash.truncate(HASH_CHARACTERS);
         hash
+    }
+}
+
+/// Converts a domain with U-labels. Any other keeps its case, as in PostSRSd.
+pub(crate) fn with_a_labels(domain: &str) -> String {
+    match DomainName::for_new_domain(domain) {
+        Some(name) if !domain.is_ascii() => name.to_string(),
+        _ => domain.to_owned(),
     }
 }
 
@@ -111,6 +123,21 @@ mod tests {
         );
         for same in ["", "ada@Example.ORG", "\"a b\"@example.net", "postmaster"] {
             check(same, same);
+        }
+    }
+
+    #[test]
+    fn unicode_domains_are_rewritten_as_a_labels() {
+        let rewriting = SenderRewriting::new("bücher.example", b"a secret");
+        let rewritten = |sender: &str| rewriting.rewritten(sender, Timestamp(0));
+        let sender = rewritten("info@müller.example");
+        assert!(
+            sender.ends_with("=xn--mller-kva.example=info@xn--bcher-kva.example"),
+            "{sender}"
+        );
+        assert_eq!(sender, rewritten("info@xn--mller-kva.example"));
+        for own in ["anna@bücher.example", "anna@xn--bcher-kva.example"] {
+            assert_eq!(rewritten(own), own);
         }
     }
 }

@@ -6,8 +6,10 @@ use std::time::Duration;
 use account_store::{AccountStore, tables};
 use lru::LruCache;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::emails::edit::Located;
 use mailstore::emails::index::IndexUpdate;
 use mailstore::emails::{ObjectChanges, ObjectType, Selection, Snapshot, State};
+use mailstore::message::EmailId;
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use parking_lot::Mutex;
@@ -113,6 +115,17 @@ impl EmailService {
         changes.await
     }
 
+    /// Returns where the copies of some Emails are. Unlike a read, it does not wait for the index.
+    ///
+    /// # Errors
+    /// If this node does not lead the account's group.
+    pub async fn locate(&self, account: AccountId, emails: Vec<EmailId>) -> Result<Located, StoreError> {
+        if emails.is_empty() {
+            return Ok(Located::default());
+        }
+        Ok(self.latest(account).await?.locate(&emails))
+    }
+
     /// Returns the key that authenticates the IDs of an account's uploads.
     ///
     /// # Errors
@@ -128,9 +141,8 @@ impl EmailService {
                 "JMAP needs `facteur cluster finalize-upgrade`",
             ));
         }
-        let view = Arc::clone(&self.views.lock().all.get_or_insert(account, Default::default).0);
         let until = Instant::now() + INDEXING_TIME_MAX;
-        let mut view = self.catch_up(account, view.lock_owned().await).await?;
+        let mut view = self.latest(account).await?;
         while !view.is_indexed() {
             if Instant::now() > until {
                 return Err(StoreError::unavailable("the account is still being indexed"));
@@ -149,6 +161,12 @@ impl EmailService {
             };
         }
         Ok(view)
+    }
+
+    /// Returns the view, with everything that was committed before the call.
+    async fn latest(&self, account: AccountId) -> Result<HeldView, StoreError> {
+        let view = Arc::clone(&self.views.lock().all.get_or_insert(account, Default::default).0);
+        self.catch_up(account, view.lock_owned().await).await
     }
 
     async fn catch_up(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use foldhash::{HashMap, HashSet};
+use mailstore::emails::edit::Located;
 use mailstore::emails::index::{IndexHeader, IndexedMailbox, Stamp};
 use mailstore::emails::{
     CountedMailbox, Counts, Email, EmailCopy, SEEN, Selection, Snapshot, keywords_of, system_flag,
@@ -125,6 +126,20 @@ impl View {
             },
             emails: ids.into_iter().filter_map(|id| self.email(id)).collect(),
         }
+    }
+
+    pub(crate) fn locate(&self, emails: &[EmailId]) -> Located {
+        let entries = emails.iter().filter_map(|id| self.emails.get(id));
+        let copies = entries.flat_map(|entry| &entry.copies);
+        let mut located = Located {
+            at: self.modseq.unwrap_or_default(),
+            ..Located::default()
+        };
+        // A set of UIDs is cheapest to build in ascending order.
+        for (mailbox, uid) in BTreeSet::from_iter(copies.map(|copy| (copy.mailbox, copy.uid))) {
+            located.copies.entry(mailbox).or_default().insert(uid);
+        }
+        located
     }
 
     fn email(&self, id: EmailId) -> Option<Email> {

@@ -3,10 +3,11 @@
 use std::fmt::Write;
 
 use lmtp_wire::Mailbox;
-use mailstore::address::to_ascii_address;
+use mailstore::address::with_ascii_domain;
 use mailstore::outgoing::{DeliverBy, DsnReturn, OutgoingRecipient};
 use mailstore::time::Timestamp;
 
+use crate::client::Protocol;
 use crate::port::{Message, Refusal};
 use crate::reply::Reply;
 
@@ -32,7 +33,7 @@ impl EhloExtensions {
     }
 
     /// Returns the maximum message size (RFC 1870 §4), if it is known.
-    fn size_max(&self) -> Option<u64> {
+    pub(crate) fn size_max(&self) -> Option<u64> {
         let size: Option<u64> = self.find("SIZE")?.trim().parse().ok();
         size.filter(|size| *size > 0)
     }
@@ -51,7 +52,11 @@ impl Envelope {
     ///
     /// # Errors
     /// Returns a refusal if this server cannot accept the message for any recipient.
-    pub(crate) fn of(offers: &EhloExtensions, message: &Message<'_>) -> Result<Self, Refusal> {
+    pub(crate) fn of(
+        protocol: Protocol,
+        offers: &EhloExtensions,
+        message: &Message<'_>,
+    ) -> Result<Self, Refusal> {
         if offers.size_max().is_some_and(|most| message.size > most) {
             return Err(Refusal::local("5.3.4"));
         }
@@ -62,8 +67,10 @@ impl Envelope {
         }
         let sender = match mail.sender.as_str() {
             "" => String::new(),
-            sender => path(sender, has_smtputf8).map_err(AddressError::of_sender)?,
+            sender => path(protocol, offers, sender).map_err(AddressError::of_sender)?,
         };
+        let recipients = mail.recipients.iter();
+        let recipients: Vec<_> = recipients.map(|to| rcpt(protocol, offers, to)).collect();
         let mut words = vec![format!("MAIL FROM:<{sender}>")];
         if offers.has("SIZE") {
             words.push(format!("SIZE={}", message.size));
@@ -71,8 +78,9 @@ impl Envelope {
         if offers.has("8BITMIME") {
             words.push("BODY=8BITMIME".to_owned());
         }
-        let mut addresses = mail.recipients.iter().map(|to| &to.address).chain([&mail.sender]);
-        if has_smtputf8 && (message.is_international || addresses.any(|address| !address.is_ascii())) {
+        // With this parameter, the smarthost may bounce the message for every recipient whose server lacks the extension.
+        let is_ascii = sender.is_ascii() && recipients.iter().flatten().all(|command| command.is_ascii());
+        if message.is_international || !is_ascii {
             words.push("SMTPUTF8".to_owned());
         }
         if offers.has("DSN") {
@@ -85,9 +93,8 @@ impl Envelope {
         if let Some(deliver_by) = mail.deliver_by {
             words.extend(by(offers, deliver_by, message.now)?);
         }
-        let recipients = mail.recipients.iter();
         Ok(Self {
-            recipients: recipients.map(|to| rcpt(offers, to)).collect(),
+            recipients,
             mail: words.join(" "),
         })
     }
@@ -121,20 +128,26 @@ fn by(offers: &EhloExtensions, deliver_by: DeliverBy, now: Timestamp) -> Result<
 ///
 /// # Errors
 /// Returns a refusal if the address cannot be sent to this server.
-pub(crate) fn rcpt(offers: &EhloExtensions, recipient: &OutgoingRecipient) -> Result<String, Refusal> {
-    let address = path(&recipient.address, offers.has("SMTPUTF8")).map_err(AddressError::of_recipient)?;
+pub(crate) fn rcpt(
+    protocol: Protocol,
+    offers: &EhloExtensions,
+    recipient: &OutgoingRecipient,
+) -> Result<String, Refusal> {
+    let address = path(protocol, offers, &recipient.address).map_err(AddressError::of_recipient)?;
     let mut words = vec![format!("RCPT TO:<{address}>")];
     if offers.has("DSN") {
         words.extend(recipient.reports.map(|reports| format!("NOTIFY={reports}")));
-        // RFC 3461 §4.2: `addr-type ";" xtext`. Non-ASCII addresses need another encoding (RFC 6533).
-        let original = recipient
-            .original
-            .as_deref()
-            .filter(|original| original.is_ascii());
-        let original = original.and_then(|original| original.split_once(';'));
-        words.extend(original.map(|(kind, address)| format!("ORCPT={};{}", xtext(kind), xtext(address))));
+        words.extend(recipient.original.as_deref().and_then(orcpt));
     }
     Ok(words.join(" "))
+}
+
+/// Returns the ORCPT parameter: `addr-type ";" xtext` (RFC 3461 §4.2). There is none for an address without an ASCII form, which
+/// needs another encoding (RFC 6533).
+fn orcpt(original: &str) -> Option<String> {
+    let (kind, address) = original.split_once(';')?;
+    let address = with_ascii_domain(address);
+    (kind.is_ascii() && address.is_ascii()).then(|| format!("ORCPT={};{}", xtext(kind), xtext(&address)))
 }
 
 /// `xtext = *( xchar / hexchar )` (RFC 3461 §4).
@@ -178,10 +191,16 @@ impl AddressError {
 }
 
 /// Formats an address for use between angle brackets. It is validated because it may come from a Sieve script.
-fn path(address: &str, has_smtputf8: bool) -> Result<String, AddressError> {
-    let mailbox = Mailbox::parse(address).ok_or(AddressError::Syntax)?;
-    match has_smtputf8 || mailbox.is_ascii() {
-        true => Ok(mailbox.to_string()),
-        false => to_ascii_address(&mailbox.to_string()).ok_or(AddressError::International),
+fn path(protocol: Protocol, offers: &EhloExtensions, address: &str) -> Result<String, AddressError> {
+    let mailbox = Mailbox::parse(address).ok_or(AddressError::Syntax)?.to_string();
+    let has_smtputf8 = offers.has("SMTPUTF8");
+    if protocol == Protocol::Lmtp && has_smtputf8 {
+        // A backend is the last hop, and may know its user by this spelling only.
+        return Ok(mailbox);
+    }
+    let written = with_ascii_domain(&mailbox);
+    match has_smtputf8 || written.is_ascii() {
+        true => Ok(written.into_owned()),
+        false => Err(AddressError::International),
     }
 }

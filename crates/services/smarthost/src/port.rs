@@ -26,6 +26,11 @@ pub trait Connection: Send {
     /// Returns whether the connection can send another message.
     async fn is_ready(&mut self) -> bool;
 
+    /// Returns the maximum message size that the server announced on this connection (RFC 1870 §4), if it has one.
+    fn message_bytes_max(&self) -> Option<u64> {
+        None
+    }
+
     /// Sends a message, and returns one result per recipient, in order.
     ///
     /// # Errors

@@ -225,7 +225,7 @@ async fn server_without_smtputf8_gets_only_ascii_addresses() {
     let dialogue = transaction(
         "SMTPUTF8",
         " SMTPUTF8",
-        "C: RCPT TO:<Eve@BÜCHER.example>\nC: RCPT TO:<jürgen@example.net>\nS: 250 Ok\nS: 250 Ok\nS: 250 Ok\n",
+        "C: RCPT TO:<Eve@xn--bcher-kva.example>\nC: RCPT TO:<jürgen@example.net>\nS: 250 Ok\nS: 250 Ok\nS: 250 Ok\n",
     );
     assert_eq!(
         shown(&answers(&mail, &["x"], &dialogue).await),
@@ -233,6 +233,60 @@ async fn server_without_smtputf8_gets_only_ascii_addresses() {
     );
     mail.sender = "jürgen@example.org".to_owned();
     assert_eq!(shown(&answers(&mail, &[], "S: 250 mx").await), ["5.6.7"; 2]);
+}
+
+/// RFC 6531 §3.2: the server after the smarthost may lack the extension.
+#[tokio::test(start_paused = true)]
+async fn unicode_domains_are_sent_as_a_labels_without_smtputf8() {
+    let mut mail = mail(&["bob@example.net", "Info@müller.example", "<ü>"]);
+    mail.sender = "anna@bücher.example".to_owned();
+    mail.recipients[0].original = Some("rfc822;jürgen@bücher.example".to_owned());
+    mail.recipients[1].original = Some("rfc822;shop@bücher.example".to_owned());
+    let dialogue = "S: 250-mx\nS: 250-DSN\nS: 250 SMTPUTF8\n\
+                    C: MAIL FROM:<anna@xn--bcher-kva.example>\nS: 250 Ok\n\
+                    C: RCPT TO:<bob@example.net>\nS: 250 Ok\n\
+                    C: RCPT TO:<Info@xn--mller-kva.example> ORCPT=rfc822;shop@xn--bcher-kva.example\nS: 250 Ok\n\
+                    C: DATA\nS: 354 Go on\nC: x\nC: .\nS: 250 Ok";
+    assert_eq!(
+        shown(&answers(&mail, &["x"], dialogue).await),
+        ["taken", "taken", "5.1.3"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn lmtp_backend_with_smtputf8_gets_the_original_spelling() {
+    let client = SmtpClient {
+        protocol: Protocol::Lmtp,
+        ..client()
+    };
+    let mail = mail(&["anna@bücher.example"]);
+    let dialogue = "S: 220 old LMTP\nC: LHLO mail.example.org\nS: 250-old\nS: 250 SMTPUTF8\n\
+                    C: MAIL FROM:<ada@example.org> SMTPUTF8\nS: 250 Ok\n\
+                    C: RCPT TO:<anna@bücher.example>\nS: 250 Ok\n\
+                    C: DATA\nS: 354 Go on\nC: x\nC: .\nS: 250 Ok";
+    let used = with(&client, dialogue, async |mut connection| {
+        connection.send(message(&mail, &["x"])).await
+    });
+    let answers = used.await.expect("a connection").expect("answers");
+    assert_eq!(shown(&answers), ["taken"]);
+}
+
+/// RFC 1870 §4: zero and a missing number announce no limit.
+#[tokio::test(start_paused = true)]
+async fn connection_reports_the_announced_size_limit() {
+    let client = client();
+    for (offered, expected) in [
+        ("SIZE 10240000", Some(10_240_000)),
+        ("SIZE 0", None),
+        ("SIZE", None),
+        ("HELP", None),
+    ] {
+        let dialogue = format!("{GREETING}S: 250-mx\nS: 250 {offered}");
+        let limit = with(&client, &dialogue, async |connection| {
+            connection.message_bytes_max()
+        });
+        assert_eq!(limit.await.expect("a connection"), expected, "{offered}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

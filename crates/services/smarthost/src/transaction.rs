@@ -52,7 +52,7 @@ impl SmtpConnection {
             original: None,
             account: None,
         };
-        let command = match rcpt(&self.session.offers, &recipient) {
+        let command = match rcpt(self.protocol, &self.session.offers, &recipient) {
             Ok(command) => command,
             Err(refusal) => return Ok(RecipientResult::Refused(refusal)),
         };
@@ -146,8 +146,12 @@ impl Connection for SmtpConnection {
         reply.is_ok_and(|reply| reply.is_positive())
     }
 
+    fn message_bytes_max(&self) -> Option<u64> {
+        self.session.offers.size_max()
+    }
+
     async fn send(&mut self, message: Message<'_>) -> Result<Vec<RecipientResult>, SmarthostError> {
-        let envelope = match Envelope::of(&self.session.offers, &message) {
+        let envelope = match Envelope::of(self.protocol, &self.session.offers, &message) {
             Ok(envelope) => envelope,
             Err(refusal) => {
                 let recipients = message.mail.recipients.iter();

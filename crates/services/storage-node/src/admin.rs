@@ -342,12 +342,13 @@ async fn page(
 }
 
 /// Returns whether other processes must not propose a command. Slot migration has its own service, and only the leader knows that
-/// it has read a pack back or sent an event.
+/// it has read a pack back or sent an event, and where the copies of an Email are.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn is_local_only(command: &Command) -> bool {
     match command {
         Command::Slots(_)
         | Command::Rows(_)
+        | Command::Emails(_)
         | Command::Account(
             AccountCommand::Pack(_) | AccountCommand::Webhook(_) | AccountCommand::UpdateIndex(_),
         ) => true,

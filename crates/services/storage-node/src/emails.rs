@@ -3,9 +3,11 @@
 use account_store::{Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
+use delivery::SpamTraining;
 use futures::future::BoxFuture;
 use mailstore::account::AccountState;
 use mailstore::command::{AccountCommand, Command, MessageCommand, NewDelivery};
+use mailstore::emails::edit::{EditCommand, EditRequest, Edited, Relocation};
 use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
 use mailstore::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
@@ -14,9 +16,10 @@ use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::forwarding::{ForwardingCommand, Vacation, VacationSwap};
 use mailstore::login::Protocols;
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
+use mailstore::policy::Guard;
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
 use mailstore::search::{SearchKey, SearchProgram};
-use mailstore::{MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
+use mailstore::{AccountId, MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
 use topology::FeatureLevel;
 
@@ -72,8 +75,37 @@ impl Emails for Node {
         command: Command,
         modseq: ModSeq,
     ) -> Result<Reply, StoreError> {
+        self.submit_guarded(caller, request, command, &Guard::at(Some(modseq)))
+            .await
+    }
+
+    async fn submit_guarded(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        command: Command,
+        guard: &Guard,
+    ) -> Result<Reply, StoreError> {
         self.authorise_edit(caller)?;
-        self.submit_command(caller, request, command, Some(modseq)).await
+        self.submit_command(caller, request, command, guard.clone()).await
+    }
+
+    async fn edit(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        edit: &EditRequest,
+    ) -> Result<Result<Edited, SendRefusal>, StoreError> {
+        self.authorise_edit(caller)?;
+        let request = own(caller, request)?;
+        if let Some(submission) = &edit.submission
+            && let Some(refusal) = self.admit(caller, request, submission).await?
+        {
+            return Ok(Err(refusal));
+        }
+        Box::pin(self.commit_edits(caller.owner, request, edit))
+            .await
+            .map(Ok)
     }
 
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
@@ -90,6 +122,7 @@ impl Emails for Node {
             addresses: [info.account.address].into_iter().chain(info.aliases).collect(),
             vacation,
             upload_key: Bytes::copy_from_slice(&upload_key),
+            sendable_bytes_max: self.delivery.outbox.message_bytes_max(),
         })
     }
 
@@ -121,7 +154,7 @@ impl Emails for Node {
         self.delivery.inbound.check_forwarding(&change).await?;
         let command = Command::Account(AccountCommand::Forwarding(change));
         self.store
-            .propose_if(caller.owner, own(caller, request)?, command, None)
+            .propose_if(caller.owner, own(caller, request)?, command, Guard::default())
             .await
             .map(drop)
     }
@@ -154,14 +187,7 @@ impl Emails for Node {
     ) -> Result<Option<SendRefusal>, StoreError> {
         self.authorise_edit(caller)?;
         let request = own(caller, request)?;
-        // A retry gets its first answer, whatever has changed since.
-        let is_repeated = self.store.read_account(caller.owner, move |rows| {
-            Ok(read::recorded(rows, &request)?.is_some())
-        });
-        if !is_repeated.await?
-            && let Some(refusal) = self.check_submission(caller, submission).await?
-        {
-            tracing::info!(account = %caller.owner, ?refusal, "refused to send a user's message");
+        if let Some(refusal) = self.admit(caller, request, submission).await? {
             return Ok(Some(refusal));
         }
         let delivery = NewDelivery {
@@ -173,7 +199,7 @@ impl Emails for Node {
                 caller.owner,
                 request,
                 Command::Message(MessageCommand::Deliver(delivery)),
-                None,
+                Guard::default(),
             )
             .await?;
         Ok(None)
@@ -206,6 +232,66 @@ impl Node {
             relevancy: false,
         };
         Box::pin(async move { Ok(self.search.search(caller, mailbox, program).await?.uids) })
+    }
+
+    async fn commit_edits(
+        &self,
+        account: AccountId,
+        request: RequestId,
+        edit: &EditRequest,
+    ) -> Result<Edited, StoreError> {
+        let located = self
+            .emails
+            .locate(account, edit.edits.existing().collect())
+            .await?;
+        let changed = edit
+            .edits
+            .targets()
+            .flatten()
+            .chain(located.copies.keys())
+            .copied()
+            .collect();
+        let command = Command::Emails(Box::new(EditCommand {
+            edits: edit.edits.clone(),
+            outgoing: edit.submission.as_ref().map(outgoing),
+            unscripted: self.delivery.imapsieve.unscripted(account, changed).await?,
+            located,
+            ..EditCommand::default()
+        }));
+        let proposed = self
+            .store
+            .propose_if(account, request, command, Guard::at(edit.modseq));
+        let Reply::Edited(edited) = proposed.await? else {
+            return Err(StoreError::Internal(
+                "the ID of an edit is that of another request".to_owned(),
+            ));
+        };
+        for (command, reply) in edited.relocations.iter().map(Relocation::as_imap) {
+            if let (Some(source), Reply::Copied(copied)) = (SpamTraining::source(&command), &reply) {
+                self.delivery.spam_training.queue(account, source, copied).await;
+            }
+        }
+        Ok(edited)
+    }
+
+    /// Returns why a user may not send a message. A retry gets its first answer, whatever has changed since.
+    async fn admit(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        submission: &Submission,
+    ) -> Result<Option<SendRefusal>, StoreError> {
+        let is_repeated = self.store.read_account(caller.owner, move |rows| {
+            Ok(read::recorded(rows, &request)?.is_some())
+        });
+        if is_repeated.await? {
+            return Ok(None);
+        }
+        let refusal = self.check_submission(caller, submission).await?;
+        if let Some(refusal) = refusal {
+            tracing::info!(account = %caller.owner, ?refusal, "refused to send a user's message");
+        }
+        Ok(refusal)
     }
 
     /// The smarthost trusts this node, so it makes the checks that a submission server would.

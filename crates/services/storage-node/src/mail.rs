@@ -22,6 +22,7 @@ use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::ids::{MailboxId, ModSeq, RequestId};
 use mailstore::name::MailboxName;
+use mailstore::policy::Guard;
 use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail};
 use mailstore::query::{
     ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
@@ -50,7 +51,8 @@ impl Mail for Node {
         request: RequestId,
         command: Command,
     ) -> Result<Reply, StoreError> {
-        self.submit_command(caller, request, command, None).await
+        self.submit_command(caller, request, command, Guard::default())
+            .await
     }
 
     async fn submit_with_content(
@@ -336,13 +338,13 @@ impl Mail for Node {
 }
 
 impl Node {
-    /// Commits a session's command; with a modification sequence, only if the account still has it.
+    /// Commits a session's command, unless the account has changed in a way that the guard excludes.
     pub(crate) async fn submit_command(
         &self,
         caller: &Caller,
         request: RequestId,
         command: Command,
-        modseq: Option<ModSeq>,
+        guard: Guard,
     ) -> Result<Reply, StoreError> {
         let command = self.store.authorise_change(caller, request, command).await?;
         if let Command::Account(AccountCommand::SetLimits(limits)) = command {
@@ -354,7 +356,7 @@ impl Node {
             .imapsieve
             .with_event_context((caller.owner, caller.actor), command)
             .await?;
-        let proposed = self.store.propose_if(caller.owner, request, command, modseq);
+        let proposed = self.store.propose_if(caller.owner, request, command, guard);
         let reply = proposed.await?;
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);

@@ -4,6 +4,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use mailstore::StoreError;
 use mailstore::ports::{BlobUpload, BoxStream, SaslExchange, SaslOutcome, StoredBlob};
 use storage_node::Node;
@@ -20,6 +21,9 @@ pub(crate) struct SimChannel {
     /// Cancelled when the calling process is gone.
     process: CancellationToken,
 }
+
+/// A call that keeps its answer to itself.
+type ErasedCall<'a> = Box<dyn FnOnce(Services) -> BoxFuture<'a, Result<(), StoreError>> + Send + 'a>;
 
 /// The error that a dead caller gets; it is not retryable.
 fn caller_gone() -> StoreError {
@@ -38,33 +42,59 @@ impl SimChannel {
 
     /// Makes a call, and returns the response with a token that is cancelled when the node goes down. If the node goes
     /// down during the call, the outcome is unknown; if the caller does, the call is dropped.
-    pub(crate) async fn call<T, C, F>(&self, call: C) -> Result<(T, CancellationToken), StoreError>
+    pub(crate) fn call<'a, T, C, F>(
+        &'a self,
+        call: C,
+    ) -> BoxFuture<'a, Result<(T, CancellationToken), StoreError>>
     where
-        C: FnOnce(Node) -> F,
-        F: Future<Output = Result<T, StoreError>>,
+        T: Send + 'a,
+        C: FnOnce(Node) -> F + Send + 'a,
+        F: Future<Output = Result<T, StoreError>> + Send + 'a,
     {
-        self.ask(|services| call(services.node)).await
+        self.ask(|services| call(services.node))
     }
 
     /// Like [`call`](Self::call), for any of the machine's services.
-    pub(crate) async fn ask<T, C, F>(&self, call: C) -> Result<(T, CancellationToken), StoreError>
+    pub(crate) fn ask<'a, T, C, F>(
+        &'a self,
+        call: C,
+    ) -> BoxFuture<'a, Result<(T, CancellationToken), StoreError>>
     where
-        C: FnOnce(Services) -> F,
-        F: Future<Output = Result<T, StoreError>>,
+        T: Send + 'a,
+        C: FnOnce(Services) -> F + Send + 'a,
+        F: Future<Output = Result<T, StoreError>> + Send + 'a,
     {
+        Box::pin(async move {
+            let mut answer = None;
+            let slot = &mut answer;
+            let erased: ErasedCall<'_> = Box::new(move |services| {
+                let called = call(services);
+                Box::pin(async move { called.await.map(|answer| *slot = Some(answer)) })
+            });
+            let gone = self.round_trip(erased).await?;
+            Ok((answer.expect("invariant: a successful call has its answer"), gone))
+        })
+    }
+
+    /// This is not generic, because compiling it for each method of each port takes minutes.
+    fn round_trip<'a>(
+        &'a self,
+        call: ErasedCall<'a>,
+    ) -> BoxFuture<'a, Result<CancellationToken, StoreError>> {
         let called = async {
             let reached = self.network.reach(&self.from, &self.to).await;
             let services = reached.ok_or(StoreError::Unavailable(mailstore::Outage::Unreachable))?;
             let gone = services.gone.clone();
-            let answer = self.answered(call(services), &gone).await;
-            answer.map(|answer| (answer, gone))
+            self.answered(call(services), &gone).await.map(|()| gone)
         };
-        // Both are polled until one is ready.
-        tokio::select! {
-            biased;
-            () = self.process.cancelled() => Err(caller_gone()),
-            answer = called => answer,
-        }
+        Box::pin(async move {
+            // Both are polled until one is ready.
+            tokio::select! {
+                biased;
+                () = self.process.cancelled() => Err(caller_gone()),
+                answer = called => answer,
+            }
+        })
     }
 
     /// Delivers the node's response, unless the node goes down first.

@@ -222,6 +222,9 @@ impl ClusterRun {
         if options.checks_service {
             world.filter_deliveries(&crate::sieve_options::sieve_filter());
         }
+        if options.mutation == Some(Mutation::StepwiseEdits) {
+            world.proxies.edit_stepwise();
+        }
         let bucket = options.has_bucket.then(|| SimBucket::new(options.seed));
         if let (Some(bucket), Some(Mutation::SkipReadBack)) = (&bucket, options.mutation) {
             bucket.echo_writes();
@@ -541,7 +544,7 @@ impl ClusterRun {
         }
         compare_dumps(mail).await;
         if let Some(jmap) = &self.jmap {
-            jmap.verify(&self.fixture.history).await;
+            Box::pin(jmap.verify(&self.fixture, &self.proxies)).await;
         }
         let caching = self.caching.lock().take();
         let mut caching = caching.ok_or("the caching client has not finished")?;

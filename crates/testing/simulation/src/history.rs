@@ -98,7 +98,7 @@ pub enum Check {
     Durable,
     /// IMAP clients receive only valid responses, and exactly one tagged response per command.
     Imap,
-    /// The caches of JMAP clients converge, and have the same mail as IMAP.
+    /// The caches of JMAP clients converge and have the same mail as IMAP; their edits are atomic, and do not fail in a healthy cluster.
     Jmap,
     /// Each message of an IMAP client or to a team address has the expected number of copies.
     Mail,

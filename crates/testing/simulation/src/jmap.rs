@@ -2,8 +2,10 @@
 
 mod cache;
 mod client;
+mod races;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use mailstore::StoreError;
 use parking_lot::Mutex;
@@ -11,9 +13,10 @@ use tokio::task::JoinSet;
 
 pub use cache::JmapCache;
 pub use client::{HttpResponse, JmapClient};
+pub use races::race_an_upload;
 
 use crate::fixture::{Fixture, PASSWORD};
-use crate::history::{Check, History};
+use crate::history::Check;
 use crate::imap::{CachingClient, CachingOptions};
 use crate::pace::Pace;
 
@@ -25,6 +28,7 @@ const CLIENTS: usize = 2;
 pub(crate) struct JmapUsers {
     caches: Arc<Mutex<Vec<JmapCache>>>,
     imap: Arc<Mutex<Option<CachingClient>>>,
+    has_raced: Arc<AtomicBool>,
 }
 
 impl JmapUsers {
@@ -70,13 +74,20 @@ impl JmapUsers {
         Ok(())
     }
 
-    /// Checks that every cache becomes right by changes alone, and that IMAP has the same mail.
-    pub(crate) async fn verify(&self, history: &Mutex<History>) {
+    /// Lets the clients race once the faults are over. Checks that every cache becomes right by changes alone, and that IMAP has the same mail.
+    pub(crate) async fn verify(&self, fixture: &Fixture, proxies: &[String]) {
+        let history = &fixture.history;
         let (mut caches, imap) = (std::mem::take(&mut *self.caches.lock()), self.imap.lock().take());
         let Some(mut imap) = imap.filter(|_| caches.len() == CLIENTS) else {
             return history.lock().violation(Check::Jmap, "a client has not finished");
         };
-        let mut faults = Vec::from_iter(imap.converge().await.err());
+        let mut faults = Vec::new();
+        if !self.has_raced.swap(true, Ordering::Relaxed) {
+            race_an_upload(&mut caches, &mut imap).await;
+            let client = JmapClient::new((&fixture.world.proxies, proxies), ADDRESS, PASSWORD);
+            faults = races::check_atomicity(&fixture.world, proxies, client).await;
+        }
+        faults.extend(imap.converge().await.err());
         let listed = imap.list_account().await;
         for cache in &mut caches {
             faults.extend(Box::pin(cache.converge()).await.err());

@@ -56,7 +56,7 @@ pub use fault::Fault;
 pub use history::{AccountNumber, Call, Check, Counts, History, Violation};
 pub use holders::BlobHolders;
 pub use imap::{CachingClient, CachingOptions, Deafness};
-pub use jmap::{HttpResponse, JmapCache, JmapClient};
+pub use jmap::{HttpResponse, JmapCache, JmapClient, race_an_upload};
 pub use machine::{BootError, Machine, MachineOptions, RunningNode};
 pub use moves::Moves;
 pub use mutation::Mutation;

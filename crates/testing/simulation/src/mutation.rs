@@ -73,6 +73,8 @@ pub enum Mutation {
     RenewQueueId,
     /// Only one node is asked for a body of another group.
     AskOneHolder,
+    /// Proxies build JMAP's edits from IMAP's commands.
+    StepwiseEdits,
     /// A takeover renews UIDVALIDITY, but skips no counter.
     NoSkipAhead,
     /// Nothing waits for a standby before it relies on it.
@@ -90,7 +92,7 @@ pub(crate) struct MutatedNode {
 
 impl Mutation {
     /// All mutations that need no takeover.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
         Self::LoseBlob,
@@ -117,6 +119,7 @@ impl Mutation {
         Self::SkipTeamMember,
         Self::RenewQueueId,
         Self::AskOneHolder,
+        Self::StepwiseEdits,
     ];
 
     pub(crate) fn of_disk(mutation: Option<Self>, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {

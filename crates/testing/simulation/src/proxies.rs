@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ const WIRE_BYTES: usize = 64 * 1024;
 #[derive(Clone, Default)]
 pub struct Proxies {
     running: Arc<Mutex<BTreeMap<String, RunningProxy>>>,
+    edits_stepwise: Arc<AtomicBool>,
 }
 
 struct RunningProxy {
@@ -48,7 +50,10 @@ pub(crate) fn options(name: &str, public: Option<&str>) -> ProxyOptions {
     }
 }
 
-fn jmap_server((logins, router, environment): (LoginOptions, Router, Arc<SimEnvironment>)) -> HttpServer {
+fn jmap_server(
+    (logins, router, environment): (LoginOptions, Router, Arc<SimEnvironment>),
+    edits_stepwise: Arc<AtomicBool>,
+) -> HttpServer {
     let options = jmap::JmapOptions {
         url: None,
         trusted_proxies: Vec::new(),
@@ -67,7 +72,10 @@ fn jmap_server((logins, router, environment): (LoginOptions, Router, Arc<SimEnvi
         mail: router.clone(),
         emails: router,
         environment,
-        is_supported: Box::new(|| true),
+        support: Box::new(move || match edits_stepwise.load(Ordering::Relaxed) {
+            true => jmap::StorageSupport::Stepwise,
+            false => jmap::StorageSupport::Atomic,
+        }),
     };
     jmap::server(options, parts, &opentelemetry::global::meter("simulation"))
 }
@@ -84,13 +92,19 @@ impl Proxies {
         let name = options.logins.name.to_string();
         let parts = (options.logins.clone(), router.clone(), Arc::clone(&environment));
         let proxy = Proxy::new(options, Arc::new(router.clone()), Arc::new(router), environment);
+        let edits_stepwise = Arc::clone(&self.edits_stepwise);
         let running = RunningProxy {
             proxy,
-            jmap: LazyLock::new(Box::new(move || jmap_server(parts))),
+            jmap: LazyLock::new(Box::new(move || jmap_server(parts, edits_stepwise))),
             connections: JoinSet::new(),
             process,
         };
         self.running.lock().insert(name, running);
+    }
+
+    /// Makes all proxies edit mail for JMAP as they do below feature level 13, and as version 0.2.0 does.
+    pub fn edit_stepwise(&self) {
+        self.edits_stepwise.store(true, Ordering::Relaxed);
     }
 
     /// Kills a proxy, dropping its connections and its in-flight requests to storage nodes.

@@ -12,6 +12,7 @@ use mailstore::backend::BackendServer;
 use mailstore::border::SourceValues;
 use mailstore::command::{Command, Subject};
 use mailstore::domain::{Domain, DomainLookup, DomainName, Member};
+use mailstore::emails::edit::{EditRequest, Edited};
 use mailstore::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
 use mailstore::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
@@ -22,6 +23,7 @@ use mailstore::forwarding::VacationSwap;
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
+use mailstore::policy::Guard;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
@@ -78,8 +80,9 @@ impl RemoteNode {
 
     async fn call<T, C, F>(&self, call: C) -> Result<T, StoreError>
     where
-        C: FnOnce(Node) -> F,
-        F: Future<Output = Result<T, StoreError>>,
+        T: Send,
+        C: FnOnce(Node) -> F + Send,
+        F: Future<Output = Result<T, StoreError>> + Send,
     {
         self.channel.call(call).await.map(|(answer, _)| answer)
     }
@@ -88,8 +91,8 @@ impl RemoteNode {
     async fn stream<T, C, F>(&self, call: C) -> Result<BoxStream<Result<T, StoreError>>, StoreError>
     where
         T: Send + 'static,
-        C: FnOnce(Node) -> F,
-        F: Future<Output = Result<BoxStream<Result<T, StoreError>>, StoreError>>,
+        C: FnOnce(Node) -> F + Send,
+        F: Future<Output = Result<BoxStream<Result<T, StoreError>>, StoreError>> + Send,
     {
         let (items, gone) = self.channel.call(call).await?;
         Ok(self.channel.items(items, gone))
@@ -99,8 +102,8 @@ impl RemoteNode {
     async fn events<T, C, F>(&self, call: C) -> Result<BoxStream<T>, StoreError>
     where
         T: Send + 'static,
-        C: FnOnce(Node) -> F,
-        F: Future<Output = Result<BoxStream<T>, StoreError>>,
+        C: FnOnce(Node) -> F + Send,
+        F: Future<Output = Result<BoxStream<T>, StoreError>> + Send,
     {
         let (events, gone) = self.channel.call(call).await?;
         Ok(self.channel.events(events, gone))
@@ -108,8 +111,8 @@ impl RemoteNode {
 
     async fn begin_upload<C, F>(&self, call: C) -> Result<Box<dyn BlobUpload>, StoreError>
     where
-        C: FnOnce(Node) -> F,
-        F: Future<Output = Result<Box<dyn BlobUpload>, StoreError>>,
+        C: FnOnce(Node) -> F + Send,
+        F: Future<Output = Result<Box<dyn BlobUpload>, StoreError>> + Send,
     {
         let (upload, gone) = self.channel.call(call).await?;
         Ok(self.channel.upload(upload, gone))
@@ -215,6 +218,8 @@ forward! {
     fn query_emails(caller: &Caller, query: &EmailQuery, window: Window) -> EmailPage = call;
     fn query_changes(caller: &Caller, query: &EmailQuery, since: State) -> Option<QueryChanges> = call;
     fn submit_if(caller: &Caller, request: RequestId, command: Command, modseq: ModSeq) -> Reply = call;
+    fn submit_guarded(caller: &Caller, request: RequestId, command: Command, guard: &Guard) -> Reply = call;
+    fn edit(caller: &Caller, request: RequestId, edit: &EditRequest) -> Result<Edited, SendRefusal> = call;
     fn profile(caller: &Caller) -> Profile = call;
     fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes = call;
     fn set_vacation(caller: &Caller, request: RequestId, swap: &VacationSwap) -> () = call;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use mailstore::command::Command;
+use mailstore::emails::edit::{EditRequest, Edited};
 use mailstore::emails::query::{
     Comparator, EmailPage, EmailQuery, Filter, KeywordScope, KeywordTest, QueryChanges, SortProperty, Window,
 };
@@ -12,6 +13,7 @@ use mailstore::emails::{
 use mailstore::forwarding::{Vacation, VacationState, VacationSwap};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, ThreadId};
+use mailstore::policy::Guard;
 use mailstore::ports::{Caller, Emails, StoredBlob};
 use mailstore::search::SearchProgram;
 use mailstore::{DecodeError, ModSeq, Reply, RequestId, UidSet};
@@ -38,6 +40,13 @@ calls! {
     fn submit_if(caller: &Caller, id: RequestId, command: Command, modseq: ModSeq) -> Reply
         = emails::SUBMIT_IF(SubmitIfRequest { caller, id => encoded_request_id, command => encoded_command, modseq })
         for Session via slow;
+    fn submit_guarded(caller: &Caller, id: RequestId, command: Command, guard: &Guard) -> Reply
+        = emails::SUBMIT_GUARDED(SubmitGuardedRequest {
+            caller, id => encoded_request_id, command => encoded_command, guard => encoded_guard,
+        })
+        for Session via slow;
+    fn edit(caller: &Caller, id: RequestId, edit: &EditRequest) -> Result<Edited, SendRefusal>
+        = emails::EDIT_EMAILS(EditEmailsRequest { caller, id => encoded_request_id, edit }) for Session via slow;
     fn profile(caller: &Caller) -> Profile
         = emails::PROFILE(caller) for Session via untimed;
     fn read_upload(caller: &Caller, upload: StoredBlob, offset: u32) -> Bytes as Chunks
@@ -67,11 +76,12 @@ messages! {
     EmailPage => EmailPage { state, total, position, ids };
     QueryChanges => QueryChanges { state, total, removed, added };
     (u64, EmailId) [(index, id)] => AddedEmail { index, id };
-    Profile => EmailProfile { addresses, vacation, upload_key };
+    Profile => EmailProfile { addresses, vacation, upload_key, sendable_bytes_max };
     Vacation => EmailVacation { subject, text, start, end };
     VacationState => EmailVacationState { enabled, saved };
     VacationSwap => EmailVacationSwap { expected, new };
     Submission => EmailSubmission { content => encoded_content, sender, authors, recipients };
+    EditRequest => EmailEditRequest { edits => encoded_edits, modseq, submission };
     () [()] => SetEmailVacationResponse {};
 }
 
@@ -93,6 +103,7 @@ required_fields! {
     Filter => EmailFilter: "filter";
     Window => EmailWindow: "window";
     Submission => EmailSubmission: "submission";
+    EditRequest => EmailEditRequest: "edit";
 }
 
 /// Implements [`Wire`] by an expression for each direction.
@@ -165,6 +176,22 @@ fn encoded<T: Wire<P>, P: Message>(value: T) -> Bytes {
 
 fn decoded<T: Wire<P>, P: Message + Default>(wire: Bytes) -> Result<T, DecodeError> {
     T::from_wire(P::decode(wire).map_err(|_| DecodeError::Invalid("response"))?)
+}
+
+impl Wire<proto::EditEmailsResponse> for Result<Edited, SendRefusal> {
+    fn into_wire(self) -> proto::EditEmailsResponse {
+        proto::EditEmailsResponse {
+            refusal: self.as_ref().err().map(|refusal| refusal.into_wire()),
+            encoded_edited: self.map(Wire::into_wire).unwrap_or_default(),
+        }
+    }
+
+    fn from_wire(wire: proto::EditEmailsResponse) -> Result<Self, DecodeError> {
+        match wire.refusal {
+            Some(refusal) => SendRefusal::from_wire(refusal).map(Err),
+            None => Edited::from_wire(wire.encoded_edited).map(Ok),
+        }
+    }
 }
 
 impl Wire<Option<Property>> for SortProperty {

@@ -141,6 +141,9 @@ encoded! {
     AnnotationQuery: encode_annotation_query, decode_annotation_query;
     Command: encode_command, decode_command;
     Domain: encode_domain, decode_domain;
+    mailstore::emails::edit::Edited: encode_edited, decode_edited;
+    mailstore::emails::edit::Edits: encode_edits, decode_edits;
+    mailstore::policy::Guard: encode_guard, decode_guard;
     Event: encode_event, decode_event;
     FilterProgram: encode_filter_program, decode_filter_program;
     FilterResult: encode_filter_result, decode_filter_result;

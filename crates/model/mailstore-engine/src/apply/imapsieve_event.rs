@@ -32,11 +32,12 @@ pub(super) struct Trigger {
 
 impl Trigger {
     /// Returns the context of a command, if it is a kind that clients issue.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn of(command: &Command) -> Option<Self> {
-        let explicit = match command {
-            Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, _)) => Some(*context),
-            _ => None,
-        };
+        let mut explicit = None;
+        if let Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, _)) = command {
+            explicit = Some(*context);
+        }
         let mut context = explicit.unwrap_or_default();
         let adding = match command.without_context() {
             Command::Message(MessageCommand::Append { .. } | MessageCommand::Replace { .. }) => {
@@ -51,7 +52,28 @@ impl Trigger {
             }
             // In entries from earlier versions, an annotation that names a script has no effect.
             Command::Mailbox(MailboxCommand::Annotate(_)) if explicit.is_some() => ImapSieveCause::Copy,
-            _ => return None,
+            // Each of its steps has a trigger of its own.
+            Command::Emails(_) => return None,
+            Command::Message(
+                MessageCommand::Deliver(_)
+                | MessageCommand::Expunge { .. }
+                | MessageCommand::Expire(_)
+                | MessageCommand::ClaimRecent { .. }
+                | MessageCommand::PinUidls { .. }
+                | MessageCommand::RefreshVirtual(_),
+            )
+            | Command::Address(_)
+            | Command::Domain(_)
+            | Command::Account(_)
+            | Command::Mailbox(_)
+            | Command::Transfer(_)
+            | Command::Script(_)
+            | Command::Outgoing(_)
+            | Command::ImapSieveEvent(_)
+            | Command::Import(_)
+            | Command::Undelete(_)
+            | Command::Slots(_)
+            | Command::Rows(_) => return None,
         };
         Some(Self { context, adding })
     }

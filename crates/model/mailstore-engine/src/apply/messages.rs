@@ -1,12 +1,12 @@
 //! Workspace operations on a mailbox's messages: select, add, change, remove and count.
 
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, imapsieve_event};
+use super::{Abort, imapsieve_event, trash};
 use crate::layout::block;
 use crate::layout::fixed::Removed;
 use crate::layout::hot::HotBlock;
 use crate::layout::key;
-use mailstore::account::QuotaLimits;
+use mailstore::account::{QuotaLimits, QuotaUsage};
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::ids::{BlobId, MailboxId, ModSeq, Uid};
@@ -277,6 +277,13 @@ impl Workspace<'_> {
 
     /// Adds to the account's quota usage, or rejects the command if that exceeds the quota.
     pub(super) fn charge(&mut self, messages: usize, bytes: u64) -> Result<(), Rejection> {
+        if let Some(allowance) = self.allowance {
+            let added = QuotaUsage {
+                storage_bytes: bytes,
+                messages: messages as u64,
+            };
+            return trash::charge(self, added, allowance);
+        }
         let messages = self.counters.usage.messages.saturating_add(messages as u64);
         if self.limits().messages.is_some_and(|limit| messages > limit) {
             return Err(self.too_many_messages());

@@ -399,6 +399,7 @@ fn arriving(command: &Command) -> Option<&TransferId> {
         | Command::Account(_)
         | Command::Mailbox(_)
         | Command::Message(_)
+        | Command::Emails(_)
         | Command::Script(_)
         | Command::Outgoing(_)
         | Command::ImapSieveEvent(_)

@@ -17,7 +17,7 @@ pub(super) fn is_trash(mailbox: &Mailbox) -> bool {
     mailbox.special_use.contains(SpecialUse::TRASH) || TRASH_NAMES.iter().any(is_named)
 }
 
-/// Adds copies in Trash to the account's usage, drawing on the allowance for whatever exceeds the quota.
+/// Adds copies in Trash, or a short draft, to the account's usage, drawing on the allowance for whatever exceeds the quota.
 pub(super) fn charge(
     work: &mut Workspace<'_>,
     added: QuotaUsage,

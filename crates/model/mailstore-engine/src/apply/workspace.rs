@@ -11,8 +11,8 @@ use crate::layout::fixed::FixedBlock;
 use crate::layout::hot::HotBlock;
 use crate::layout::key::{self, KeyRange};
 use crate::layout::row::{Counters, MailboxRow, NameRow, Profile};
-use crate::rows::{ReadRows, Rows, RowsError};
-use mailstore::account::{AccountState, QuotaLimits};
+use crate::rows::{ReadRows, Rows, RowsError, Writes};
+use mailstore::account::{AccountState, QuotaLimits, QuotaUsage};
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::event::Event;
 use mailstore::ids::{AccountId, MailboxId, ModSeq};
@@ -45,6 +45,8 @@ pub(super) struct Workspace<'a> {
     pub(super) request_now: Option<u64>,
     /// The limits for this entry, if they override the account's quota.
     pub(super) entry_limits: Option<QuotaLimits>,
+    /// How far the messages that the command adds may overdraw the quota, if at all.
+    pub(super) allowance: Option<QuotaUsage>,
     /// The Sieve tracking records that this entry writes, with their expiry times.
     pub(super) tracked_now: BTreeMap<TrackingKey, Timestamp>,
     /// The context of the command, if it may trigger IMAPSIEVE events.
@@ -103,6 +105,12 @@ impl Changes {
     }
 }
 
+/// The results of a command that no row holds.
+pub(super) struct Effects {
+    events: Vec<WorkEvent>,
+    has_expunged: bool,
+}
+
 /// The state that a rejected command rolls back to.
 pub(super) struct Checkpoint {
     counters: Counters,
@@ -149,6 +157,7 @@ impl<'a> Workspace<'a> {
             expunged_now: false,
             request_now: None,
             entry_limits: None,
+            allowance: None,
             tracked_now: BTreeMap::new(),
             trigger: None,
             has_policy: false,
@@ -376,6 +385,28 @@ impl<'a> Workspace<'a> {
                 Ok(slot.insert(Cached { value, changed }))
             }
         }
+    }
+
+    /// Returns what an enclosing entry must know of a command that has run on this workspace, besides its rows.
+    pub(super) fn take_effects(&mut self) -> Effects {
+        Effects {
+            events: std::mem::take(&mut self.events),
+            has_expunged: self.expunged_now,
+        }
+    }
+
+    /// Takes over the results of commands that have run on top of the stored rows. Nothing else may have changed here.
+    pub(super) fn absorb(&mut self, mut writes: Writes, effects: Vec<Effects>) -> Result<(), TableError> {
+        debug_assert!(self.changes.rows.is_empty() && self.mailboxes.is_empty());
+        if let Some(Some(counters)) = writes.remove(key::COUNTERS) {
+            self.counters = Counters::decode(&counters)?;
+        }
+        self.changes.rows.extend(writes);
+        for effects in effects {
+            self.expunged_now |= effects.has_expunged;
+            effects.events.into_iter().for_each(|event| self.notify(event));
+        }
+        Ok(())
     }
 
     /// Returns the events of the entry.

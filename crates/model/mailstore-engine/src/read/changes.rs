@@ -50,12 +50,8 @@ pub(super) fn scan(
 /// # Errors
 /// If the tables cannot be read.
 pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
-    let mut mailboxes = HashMap::new();
-    scan(rows, &key::mailboxes(), &mut |_, value| {
-        let mailbox = MailboxRow::decode(value)?.mailbox;
-        mailboxes.insert(mailbox.id, mailbox);
-        Ok(true)
-    })?;
+    let by_id = mailboxes(rows)?.into_iter().map(|mailbox| (mailbox.id, mailbox));
+    let mut mailboxes: HashMap<_, _> = by_id.collect();
     let mut entries = Vec::with_capacity(mailboxes.len());
     scan(rows, &key::names(), &mut |key, value| {
         let row = NameRow::decode(value)?;
@@ -72,6 +68,16 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
         entries,
         sharers: sharers(rows)?,
     })
+}
+
+/// Returns all mailboxes, ascending by ID.
+pub(crate) fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
+    let mut mailboxes = Vec::new();
+    scan(rows, &key::mailboxes(), &mut |_, value| {
+        mailboxes.push(MailboxRow::decode(value)?.mailbox);
+        Ok(true)
+    })?;
+    Ok(mailboxes)
 }
 
 /// Returns one mailbox; `None` when there is none.

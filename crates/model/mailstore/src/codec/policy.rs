@@ -1,9 +1,11 @@
 //! The policy of an entry.
 
-use super::field::{name, special_use};
+use super::field::{all, each, name, special_use};
 use super::proto;
+use crate::annotation::EntryName;
 use crate::error::DecodeError;
-use crate::policy::{EntryPolicy, Origin};
+use crate::ids::{MailboxId, ModSeq};
+use crate::policy::{Condition, EntryPolicy, Guard, Origin};
 use crate::webhook::EventKinds;
 
 impl From<&EntryPolicy> for proto::EntryPolicy {
@@ -19,7 +21,8 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: policy.events.0,
-            expected_modseq: policy.expected_modseq.map(|modseq| modseq.0),
+            expected_modseq: policy.guard.modseq.map(|modseq| modseq.0),
+            conditions: all(&policy.guard.conditions),
         }
     }
 }
@@ -40,7 +43,66 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: EventKinds(policy.events),
-            expected_modseq: policy.expected_modseq.map(crate::ids::ModSeq),
+            guard: Guard {
+                modseq: policy.expected_modseq.map(ModSeq),
+                conditions: each(policy.conditions)?,
+            },
+        })
+    }
+}
+
+impl From<&Guard> for proto::Guard {
+    fn from(guard: &Guard) -> Self {
+        Self {
+            modseq: guard.modseq.map(|modseq| modseq.0),
+            conditions: all(&guard.conditions),
+        }
+    }
+}
+
+impl TryFrom<proto::Guard> for Guard {
+    type Error = DecodeError;
+
+    fn try_from(guard: proto::Guard) -> Result<Self, DecodeError> {
+        Ok(Self {
+            modseq: guard.modseq.map(ModSeq),
+            conditions: each(guard.conditions)?,
+        })
+    }
+}
+
+impl From<&Condition> for proto::Condition {
+    fn from(condition: &Condition) -> Self {
+        use proto::condition::Kind;
+        let kind = match condition {
+            Condition::Named(name, mailbox) => Kind::Named(proto::MailboxBinding {
+                name: name.as_str().to_owned(),
+                mailbox: mailbox.0,
+            }),
+            Condition::Childless(name) => Kind::Childless(name.as_str().to_owned()),
+            Condition::Empty(mailbox) => Kind::Empty(mailbox.0),
+            Condition::Annotation(entry, value) => Kind::Annotation(proto::ExpectedAnnotation {
+                entry: entry.as_str().to_owned(),
+                value: value.clone(),
+            }),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::Condition> for Condition {
+    type Error = DecodeError;
+
+    fn try_from(condition: proto::Condition) -> Result<Self, DecodeError> {
+        use proto::condition::Kind;
+        Ok(match condition.kind.ok_or(DecodeError::Unknown("condition"))? {
+            Kind::Named(bound) => Self::Named(name(&bound.name)?, MailboxId(bound.mailbox)),
+            Kind::Childless(text) => Self::Childless(name(&text)?),
+            Kind::Empty(mailbox) => Self::Empty(MailboxId(mailbox)),
+            Kind::Annotation(expected) => {
+                let entry = EntryName::parse(&expected.entry).ok_or(DecodeError::Invalid("entry name"))?;
+                Self::Annotation(entry, expected.value)
+            }
         })
     }
 }

@@ -38,10 +38,7 @@ impl From<&Reply> for proto::Reply {
                 states: Some(stored.states.as_slice().into()),
             }),
             Reply::Copied(copied) => Kind::Copied(copied.into()),
-            Reply::Expunged(expunged) => Kind::Expunged(proto::Expunged {
-                uids: Some((&expunged.uids).into()),
-                modseq: expunged.modseq.0,
-            }),
+            Reply::Expunged(expunged) => Kind::Expunged(expunged.into()),
             Reply::RecentClaimed { first } => Kind::RecentClaimed(proto::RecentClaimed {
                 first: first.map(Uid::get),
             }),
@@ -53,6 +50,7 @@ impl From<&Reply> for proto::Reply {
                 more: begun.more,
             }),
             Reply::Imported(reply) => Kind::Imported(reply.into()),
+            Reply::Edited(edited) => Kind::Edited(edited.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -84,10 +82,7 @@ impl TryFrom<proto::Reply> for Reply {
                 states: states(stored.states)?,
             }),
             Kind::Copied(copied) => Self::Copied(copied.try_into()?),
-            Kind::Expunged(expunged) => Self::Expunged(Expunged {
-                uids: required(expunged.uids, "uids")?,
-                modseq: ModSeq(expunged.modseq),
-            }),
+            Kind::Expunged(expunged) => Self::Expunged(expunged.try_into()?),
             Kind::RecentClaimed(claimed) => Self::RecentClaimed {
                 first: optional_uid(claimed.first)?,
             },
@@ -99,6 +94,7 @@ impl TryFrom<proto::Reply> for Reply {
                 more: begun.more,
             }),
             Kind::Imported(imported) => Self::Imported(imported.try_into()?),
+            Kind::Edited(edited) => Self::Edited(edited.try_into()?),
         })
     }
 }
@@ -127,6 +123,26 @@ impl TryFrom<proto::Copied> for Copied {
             uids: required(copied.uids, "uids")?,
             modseq: ModSeq(copied.modseq),
             quota_reached: copied.quota_reached,
+        })
+    }
+}
+
+impl From<&Expunged> for proto::Expunged {
+    fn from(expunged: &Expunged) -> Self {
+        Self {
+            uids: Some((&expunged.uids).into()),
+            modseq: expunged.modseq.0,
+        }
+    }
+}
+
+impl TryFrom<proto::Expunged> for Expunged {
+    type Error = DecodeError;
+
+    fn try_from(expunged: proto::Expunged) -> Result<Self, DecodeError> {
+        Ok(Self {
+            uids: required(expunged.uids, "uids")?,
+            modseq: ModSeq(expunged.modseq),
         })
     }
 }

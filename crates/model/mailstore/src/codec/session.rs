@@ -261,13 +261,17 @@ impl From<LoginFailure> for FailureParts {
                 ..alone(Wire::AccessToken)
             },
             LoginFailure::Certificate => alone(Wire::Certificate),
-            LoginFailure::Forbidden(rule) => Self {
-                rule: match rule {
-                    LoginRule::Protocol => proto::LoginRule::Protocol,
-                    LoginRule::Network => proto::LoginRule::Network,
-                },
-                ..alone(Wire::Credentials)
-            },
+            LoginFailure::Forbidden(rule) => {
+                let (rule, failure) = match rule {
+                    LoginRule::Protocol => (proto::LoginRule::Protocol, Wire::Credentials),
+                    LoginRule::Network => (proto::LoginRule::Network, Wire::Credentials),
+                    LoginRule::Backend => (proto::LoginRule::Backend, Wire::Unavailable),
+                };
+                Self {
+                    rule,
+                    ..alone(failure)
+                }
+            }
             LoginFailure::Unavailable => alone(Wire::Unavailable),
         }
     }
@@ -290,7 +294,7 @@ fn failure_of(
         Wire::Cancelled => Ok(LoginFailure::Cancelled),
         Wire::AccessToken => Ok(LoginFailure::AccessToken(token_fault)),
         Wire::Certificate => Ok(LoginFailure::Certificate),
-        Wire::Unavailable => Ok(LoginFailure::Unavailable),
+        Wire::Unavailable => Ok(rule.map_or(LoginFailure::Unavailable, LoginFailure::Forbidden)),
     }
 }
 
@@ -344,6 +348,7 @@ impl TryFrom<proto::SaslOutcome> for SaslOutcome {
             proto::LoginRule::Unspecified => None,
             proto::LoginRule::Protocol => Some(LoginRule::Protocol),
             proto::LoginRule::Network => Some(LoginRule::Network),
+            proto::LoginRule::Backend => Some(LoginRule::Backend),
         };
         Ok(match outcome.kind.ok_or(UNKNOWN)? {
             Kind::Challenge(bytes) => Self::Challenge(bytes),

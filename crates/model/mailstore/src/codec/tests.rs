@@ -2,6 +2,7 @@
 
 mod commands;
 mod domains;
+mod email_edits;
 mod imports;
 mod scripts;
 mod undelete;
@@ -51,6 +52,13 @@ proptest! {
         check(&value, encode_entry, decode_entry);
         check(&value.command, encode_command, decode_command);
         check(&value.subject, encode_subject, decode_subject);
+    }
+
+    #[test]
+    fn guards_round_trip(guard in email_edits::guard()) {
+        check(&guard, encode_guard, decode_guard);
+        let policy = Some(crate::policy::EntryPolicy { guard, ..Default::default() });
+        check(&Entry { policy, ..entry() }, encode_entry, decode_entry);
     }
 
     #[test]
@@ -214,6 +222,7 @@ proptest! {
             ports::SaslOutcome::Failure(ports::LoginFailure::Certificate),
             ports::SaslOutcome::Failure(ports::LoginFailure::Forbidden(LoginRule::Protocol)),
             ports::SaslOutcome::Failure(ports::LoginFailure::Forbidden(LoginRule::Network)),
+            ports::SaslOutcome::Failure(ports::LoginFailure::Forbidden(LoginRule::Backend)),
             ports::SaslOutcome::Failure(ports::LoginFailure::Unavailable),
             ports::SaslOutcome::Handoff { user: address.clone(), handoff_token: token.clone(), additional: additional.clone() },
             ports::SaslOutcome::Passthrough(server),

@@ -6,6 +6,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{AccountCommand, Command, MessageCommand, NewDelivery};
+use crate::emails::edit::EditCommand;
 use crate::fallback::Fallback;
 use crate::ids::BlobId;
 use crate::imapsieve_event::ImapSieveCommand;
@@ -23,6 +24,12 @@ impl Command {
     pub fn new_blobs(&self) -> Vec<BlobId> {
         match self.without_context() {
             Self::Message(command) => command.new_blobs().collect(),
+            Self::Emails(command) => {
+                let created = command.edits.create.iter().map(|new| new.message.blob);
+                created
+                    .chain(command.outgoing.iter().flat_map(OutgoingMail::blobs))
+                    .collect()
+            }
             Self::Import(command) => command.new_blobs().collect(),
             Self::Outgoing(command) => command.new_blobs().collect(),
             Self::ImapSieveEvent(ImapSieveCommand::ScriptDecision(review)) => {
@@ -121,6 +128,7 @@ impl Command {
                 .iter_mut()
                 .map(|imported| &mut imported.message.blob)
                 .collect(),
+            Self::Emails(command) => of_edits(command),
             Self::Outgoing(command) => of_outgoing(command),
             Self::ImapSieveEvent(ImapSieveCommand::ScriptDecision(review)) => {
                 of_delivery(&mut review.delivery)
@@ -182,6 +190,13 @@ fn of_delivery(delivery: &mut NewDelivery) -> Vec<&mut BlobId> {
     copies
         .chain(delivery.outgoing.iter_mut().flat_map(of_mail))
         .chain(shared.flatten())
+        .collect()
+}
+
+fn of_edits(command: &mut EditCommand) -> Vec<&mut BlobId> {
+    let created = command.edits.create.iter_mut().map(|new| &mut new.message.blob);
+    created
+        .chain(command.outgoing.iter_mut().flat_map(of_mail))
         .collect()
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use super::{Caller, StoredBlob};
 use crate::command::Command;
+use crate::emails::edit::{EditRequest, Edited};
 use crate::emails::query::{EmailPage, EmailQuery, QueryChanges, Window};
 use crate::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
@@ -12,6 +13,7 @@ use crate::emails::{
 use crate::error::StoreError;
 use crate::forwarding::VacationSwap;
 use crate::ids::{ModSeq, RequestId};
+use crate::policy::Guard;
 use crate::reply::Reply;
 
 const UNSUPPORTED: StoreError = StoreError::unavailable("this storage implementation does not support JMAP");
@@ -68,10 +70,24 @@ pub trait Emails: Send + Sync {
         Err(UNSUPPORTED)
     }
 
-    /// As [`Mail::submit`](super::Mail::submit), unless the account has changed since a modification sequence.
+    /// As [`Mail::submit`](super::Mail::submit), unless the account has changed in a way that the guard excludes. It needs feature level 13.
     ///
     /// # Errors
     /// [`Rejection::DecisionConflict`](crate::Rejection::DecisionConflict) if it has, and those of `submit`.
+    async fn submit_guarded(
+        &self,
+        _caller: &Caller,
+        _request: RequestId,
+        _command: Command,
+        _guard: &Guard,
+    ) -> Result<Reply, StoreError> {
+        Err(UNSUPPORTED)
+    }
+
+    /// As [`submit_guarded`](Self::submit_guarded) with only a modification sequence, which feature level 12 allows too.
+    ///
+    /// # Errors
+    /// As that.
     async fn submit_if(
         &self,
         _caller: &Caller,
@@ -79,6 +95,20 @@ pub trait Emails: Send + Sync {
         _command: Command,
         _modseq: ModSeq,
     ) -> Result<Reply, StoreError> {
+        Err(UNSUPPORTED)
+    }
+
+    /// Makes edits and queues a message in one entry, once for each request ID, or returns why the user may not send the message. It
+    /// needs feature level 13.
+    ///
+    /// # Errors
+    /// As [`submit_guarded`](Self::submit_guarded).
+    async fn edit(
+        &self,
+        _caller: &Caller,
+        _request: RequestId,
+        _edit: &EditRequest,
+    ) -> Result<Result<Edited, SendRefusal>, StoreError> {
         Err(UNSUPPORTED)
     }
 
@@ -94,7 +124,7 @@ pub trait Emails: Send + Sync {
     /// kept for the grace period of blobs. The caller has checked that the upload is this account's.
     ///
     /// # Errors
-    /// If no replica that responds has it.
+    /// [`Rejection::ContentLost`](crate::Rejection::ContentLost) if no replica that responds has it.
     async fn read_upload(
         &self,
         _caller: &Caller,
@@ -126,7 +156,8 @@ pub trait Emails: Send + Sync {
         Err(UNSUPPORTED)
     }
 
-    /// Queues a message for the smarthost, once for each request ID, or returns why the user may not send it.
+    /// Queues a message for the smarthost, once for each request ID, or returns why the user may not send it. Only proxies that
+    /// cannot use [`edit`](Self::edit) call this.
     ///
     /// # Errors
     /// As [`Mail::submit`](super::Mail::submit).

@@ -189,7 +189,7 @@ impl Run<'_, '_> {
             let person = person.ok_or_else(|| format!("\"{address}\" is not a valid email address."))?;
             self.trace_value(person.address.as_bytes());
             let redirect = outcome::Redirect {
-                to: person.address,
+                to: self.context.written_address(&person.address),
                 message: message.clone(),
                 notify: notify.clone(),
                 ret: ret.clone(),

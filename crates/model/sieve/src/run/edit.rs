@@ -120,6 +120,7 @@ impl Run<'_, '_> {
         let from = replace.from.as_ref().map(|from| self.value(from)).transpose()?;
         // An invalid address is ignored.
         let from = from.and_then(|from| mailbox_list(&from));
+        let from = from.map(|list| self.written_list(&list));
         let message = compose::edit::replaced(&self.mail, &body, subject.as_deref(), from.as_deref());
         self.continue_with(message, |part_index| part_index);
         Ok(())

@@ -40,11 +40,7 @@ impl Run<'_, '_> {
         let Some(envelope) = self.context.envelope().cloned() else {
             return Ok(());
         };
-        let mut addresses = Vec::new();
-        for text in &vacation.addresses {
-            // Nextcloud includes display names.
-            addresses.extend(outbound(&self.value(text)?).map(|person| person.address));
-        }
+        let addresses = self.further_addresses(vacation)?;
         if let Some(reason) = self.suppression_reason(&envelope.from, &envelope.to, &addresses) {
             self.trace_value(format!("no reply: {reason}").as_bytes());
             return Ok(());
@@ -82,12 +78,9 @@ impl Run<'_, '_> {
         let from = vacation.from.as_ref().map(|from| self.value(from)).transpose()?;
         let reply = Reply {
             date: self.date_now(),
-            to: &envelope.from,
+            to: &self.context.written_address(&envelope.from),
             address: &own,
-            // An invalid or forbidden address is ignored and the reply is still sent (RFC 5230 §4.3).
-            from: from
-                .and_then(|from| mailbox_list(&from))
-                .filter(|list| list.iter().all(|from| self.may_send_as(from))),
+            from: from.and_then(|from| self.permitted_authors(&from)),
             subject: self.some_text(vacation.subject.as_ref())?,
             body: match vacation.mime {
                 true => Body::of_entity(&text),
@@ -125,7 +118,7 @@ impl Run<'_, '_> {
                 reason: &reason,
                 date: self.date_now(),
                 address: self.own_address(),
-                sender: &envelope.from,
+                sender: &self.context.written_address(&envelope.from),
             }
             .message(self.message),
             copy: None,
@@ -143,6 +136,38 @@ impl Run<'_, '_> {
         let recipient = self.context.envelope().map(|envelope| &envelope.to);
         let own = self.context.addresses().first().or(recipient);
         own.map(String::as_str).unwrap_or_default()
+    }
+
+    /// Returns an address as it is written in a header field.
+    fn written(&self, person: &NamedAddress) -> NamedAddress {
+        NamedAddress {
+            name: person.name.clone(),
+            address: self.context.written_address(&person.address),
+        }
+    }
+
+    /// Returns addresses as they are written in a header field.
+    pub(super) fn written_list(&self, list: &[NamedAddress]) -> Vec<NamedAddress> {
+        list.iter().map(|person| self.written(person)).collect()
+    }
+
+    /// Returns the `:addresses` of `vacation`, both as the script spells them and as they are written in mail.
+    fn further_addresses(&self, vacation: &Vacation) -> Result<Vec<String>, Halt> {
+        let mut addresses = Vec::new();
+        for text in &vacation.addresses {
+            // Nextcloud includes display names.
+            if let Some(person) = outbound(&self.value(text)?) {
+                addresses.push(self.context.written_address(&person.address));
+                addresses.push(person.address);
+            }
+        }
+        Ok(addresses)
+    }
+
+    /// Parses the `:from` of `vacation`. An invalid or forbidden address is ignored and the reply is still sent (RFC 5230 §4.3).
+    fn permitted_authors(&self, text: &[u8]) -> Option<Vec<NamedAddress>> {
+        let list = self.written_list(&mailbox_list(text)?);
+        list.iter().all(|from| self.may_send_as(from)).then_some(list)
     }
 
     fn may_send_as(&self, from: &NamedAddress) -> bool {
@@ -229,7 +254,10 @@ impl Run<'_, '_> {
     }
 
     pub(super) fn notify(&mut self, notify: &Notify) -> Result<(), Halt> {
-        let mailto = Mailto::parse(&self.text(&notify.method)?)?;
+        let mut mailto = Mailto::parse(&self.text(&notify.method)?)?;
+        for list in [&mut mailto.to, &mut mailto.cc, &mut mailto.bcc] {
+            *list = self.written_list(list);
+        }
         let importance = self.some_text(notify.importance.as_ref())?;
         let importance = importance.as_deref().unwrap_or("2");
         if !matches!(importance, "1" | "2" | "3") {
@@ -266,6 +294,7 @@ impl Run<'_, '_> {
             owner: &own,
             from: from
                 .and_then(|from| outbound(&from))
+                .map(|from| self.written(&from))
                 .filter(|from| self.may_send_as(from)),
             message: self.some_text(notify.message.as_ref())?,
             importance,

@@ -1,26 +1,29 @@
 //! Emails (RFC 8621 §4).
 
+mod commit;
 mod compose;
-mod edit;
+mod create;
 mod headers;
 mod line_ends;
 mod media_type;
-mod plan;
+mod patch;
 mod properties;
 mod query;
 mod read;
 mod set;
+mod stepwise;
 
 use mailstore::emails::ObjectType;
 
 use super::standard;
 use crate::call::{Arguments, Call, MethodResult};
+pub(super) use commit::{Refusals, send};
 pub(super) use headers::{Address, is_field};
 pub(super) use line_ends::has_stray_return;
 pub(crate) use query::SORTS;
 pub(super) use query::{all, parse_filter, query, query_changes};
 pub(super) use read::{Source, get, parse};
-pub(super) use set::{import, run_set, set};
+pub(super) use set::{Outcome, Records, import, set};
 
 pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     Ok(standard::changes(call, ObjectType::Email, arguments).await?.0)

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use mailstore::ModSeq;
+use mailstore::annotation::EntryName;
+use mailstore::emails::Profile;
+use mailstore::policy::{Condition, Guard};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -20,6 +22,8 @@ use crate::ids;
 use crate::login::User;
 
 const ENTRY: &str = "/private/vendor/facteur/jmap/identities";
+/// Its member whose `email` is the login address at the last change. After a rename, the new address starts with that one's name and signature.
+const LOGIN_KEY: &str = "login";
 const PROPERTIES: [&str; 8] = [
     "id",
     "name",
@@ -56,23 +60,54 @@ struct Identities {
     stored: BTreeMap<String, Identity>,
     /// All of them, that of the login address first.
     all: Vec<Value>,
-    /// The modification sequence of the account before they were read.
-    modseq: ModSeq,
+    /// The login address.
+    login: Option<String>,
+    /// Expects the annotation to be as it was read.
+    guard: Guard,
 }
 
 impl Identities {
     async fn read(user: &User) -> Result<Self, MethodError> {
-        let modseq = user.snapshot(Default::default()).await?.modseq;
-        let mut stored: BTreeMap<String, Identity> = user.stored(ENTRY).await?.unwrap_or_default();
+        Self::of(user, &user.profile().await?).await
+    }
+
+    async fn of(user: &User, profile: &Profile) -> Result<Self, MethodError> {
+        let mut guard = Guard::default();
+        if !user.has_atomic_edits() {
+            guard.modseq = Some(user.snapshot(Default::default()).await?.modseq);
+        }
+        let value = user.annotation(ENTRY).await?;
+        // IMAP can write it too, so an invalid one counts as absent.
+        let parsed = value
+            .as_ref()
+            .and_then(|value| serde_json::from_slice(value).ok());
+        let mut stored: BTreeMap<String, Identity> = parsed.unwrap_or_default();
+        if guard.modseq.is_none() {
+            guard
+                .conditions
+                .extend(EntryName::parse(ENTRY).map(|entry| Condition::Annotation(entry, value)));
+        }
+        let login = profile
+            .addresses
+            .first()
+            .map(|address| address.as_str().to_owned());
+        let former = stored.get(LOGIN_KEY).map(|marker| own_id(&marker.email));
+        if let Some((login, inherited)) = login
+            .as_deref()
+            .map(own_id)
+            .zip(former.and_then(|id| stored.get(&id).cloned()))
+        {
+            stored.entry(login).or_insert(inherited);
+        }
         stored.retain(|id, _| ids::parse_hex::<8>("I", id).is_some());
-        let addresses = user.profile().await?.addresses;
+        let addresses = &profile.addresses;
         // A catch-all is no address to send from.
         let addresses = addresses
             .iter()
             .map(|address| address.as_str())
             .filter(|address| !address.starts_with(['@', '*']));
         let own = addresses.map(|address| {
-            let id = ids::hex("I", &blake3::hash(address.as_bytes()).as_bytes()[..8]);
+            let id = own_id(address);
             let identity = Identity {
                 email: address.to_owned(),
                 may_delete: false,
@@ -85,7 +120,12 @@ impl Identities {
             .iter()
             .filter(|(id, identity)| identity.may_delete && all.iter().all(|own| id_of(own) != *id));
         all.extend(Vec::from_iter(added.map(|(id, identity)| object(id, identity))));
-        Ok(Self { stored, all, modseq })
+        Ok(Self {
+            stored,
+            all,
+            login,
+            guard,
+        })
     }
 
     fn find(&self, id: &str) -> Result<&Value, SetError> {
@@ -109,14 +149,20 @@ impl Identities {
         }
     }
 
-    async fn save(self, call: &mut Call<'_>) -> Result<(), Failure> {
-        call.annotate(
-            None,
-            (ENTRY, Some(json!(self.stored).to_string())),
-            Some(self.modseq),
-        )
-        .await
+    async fn save(mut self, call: &mut Call<'_>) -> Result<(), Failure> {
+        let marker = Identity {
+            email: self.login.unwrap_or_default(),
+            ..Identity::default()
+        };
+        self.stored.insert(LOGIN_KEY.to_owned(), marker);
+        call.annotate(None, (ENTRY, Some(json!(self.stored).to_string())), self.guard)
+            .await
     }
+}
+
+/// Returns the ID of the identity of the account's address, or of an alias.
+fn own_id(address: &str) -> String {
+    ids::hex("I", &blake3::hash(address.as_bytes()).as_bytes()[..8])
 }
 
 fn listing(hashes: &BTreeMap<String, String>) -> String {
@@ -144,8 +190,8 @@ fn parse(record: &Value, may_delete: bool) -> Result<Identity, SetError> {
 }
 
 /// Returns the address of an identity, if there is one with this ID.
-pub(super) async fn address(user: &User, id: &str) -> Result<Option<String>, MethodError> {
-    Ok(Identities::read(user)
+pub(super) async fn address(user: &User, profile: &Profile, id: &str) -> Result<Option<String>, MethodError> {
+    Ok(Identities::of(user, profile)
         .await?
         .find(id)
         .ok()

@@ -18,7 +18,7 @@ use super::standard::{
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
 use crate::ids;
-use crate::limits::MAILBOX_FILTER_BYTES_MAX;
+use crate::limits::{CONFLICTS_MAX, MAILBOX_FILTER_BYTES_MAX};
 pub(super) use set::set;
 
 const COUNTS: [&str; 4] = ["totalEmails", "unreadEmails", "totalThreads", "unreadThreads"];
@@ -246,12 +246,19 @@ pub(super) async fn query(call: &mut Call<'_>, mut arguments: Arguments) -> Meth
 pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let shape = Shape::take(&mut arguments)?;
     let request: QueryChanges = call.parse(arguments)?;
-    for _ in 0..standard::CONFLICTS_MAX {
+    for _ in 0..CONFLICTS_MAX {
         let snapshot = call.user.mailboxes().await?;
         let changes =
             standard::logged_changes(call, ObjectType::Mailbox, &request.since_query_state, u64::MAX).await?;
         if changes.state != snapshot.states.mailbox {
-            continue;
+            let read_at = ids::state(snapshot.states.mailbox);
+            // No query depends on the counts, which every new message changes.
+            if !standard::logged_changes(call, ObjectType::Mailbox, &read_at, u64::MAX)
+                .await?
+                .has_only_counts
+            {
+                continue;
+            }
         }
         let tree = Tree::of(snapshot.mailboxes);
         let found = tree.list(call, (&request.filter, &request.sort), shape)?;
@@ -283,5 +290,5 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
             request.respond((&ids::state(changes.state), found.len() as u64), removed, added)?,
         );
     }
-    Err(MethodError::unavailable("the account keeps changing"))
+    Err(standard::CANNOT_CALCULATE)
 }

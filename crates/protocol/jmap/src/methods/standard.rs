@@ -15,8 +15,6 @@ use crate::ids;
 use crate::limits::{COMPARATORS_MAX, CONDITIONS_MAX, FILTER_DEPTH_MAX, OBJECTS_MAX, PROPERTIES_MAX};
 use crate::session::COLLATION;
 
-/// How often a change is planned again because the account has changed meanwhile.
-pub(super) const CONFLICTS_MAX: usize = 10;
 pub(super) const CANNOT_CALCULATE: MethodError = MethodError::bare("cannotCalculateChanges");
 
 pub(super) type Object = Map<String, Value>;
@@ -500,13 +498,28 @@ impl SetResponse {
         self.if_in_state.is_some() && !call.may_have_changed
     }
 
+    /// Separates the failures of one record from those of the call.
+    pub(super) fn of_record<T>(
+        &self,
+        outcome: Result<T, Failure>,
+    ) -> Result<Result<T, SetError>, MethodError> {
+        match outcome {
+            Ok(value) => Ok(Ok(value)),
+            Err(Failure::Record(error)) => Ok(Err(error)),
+            // Only `ifInState` makes a change depend on the whole account.
+            Err(Failure::Conflict) if self.if_in_state.is_some() => Err(MethodError::bare("stateMismatch")),
+            Err(Failure::Conflict) => Err(MethodError::unavailable("the account keeps changing")),
+            Err(Failure::Call(error)) => Err(error),
+        }
+    }
+
     pub(super) fn record_creation(
         &mut self,
         call: &mut Call<'_>,
         name: String,
         outcome: Result<Value, Failure>,
     ) -> Result<(), MethodError> {
-        match of_record(outcome)? {
+        match self.of_record(outcome)? {
             Ok(created) => {
                 call.created_ids.insert(name.clone(), id_of(&created).to_owned());
                 self.created.insert(name, created)
@@ -522,7 +535,7 @@ impl SetResponse {
         id: String,
         outcome: Result<Value, Failure>,
     ) -> Result<(), MethodError> {
-        match of_record(outcome)? {
+        match self.of_record(outcome)? {
             Ok(changed) => self.updated.insert(id, changed),
             Err(error) => self.not_updated.insert(id, error.into_value()),
         };
@@ -534,7 +547,7 @@ impl SetResponse {
         id: String,
         outcome: Result<(), Failure>,
     ) -> Result<(), MethodError> {
-        match of_record(outcome)? {
+        match self.of_record(outcome)? {
             Ok(()) => self.destroyed.push(id),
             Err(error) => drop(self.not_destroyed.insert(id, error.into_value())),
         }
@@ -571,25 +584,13 @@ impl SetResponse {
     }
 }
 
-/// Separates the failures of one record from those of the call.
-pub(super) fn of_record<T>(outcome: Result<T, Failure>) -> Result<Result<T, SetError>, MethodError> {
-    match outcome {
-        Ok(value) => Ok(Ok(value)),
-        Err(Failure::Record(error)) => Ok(Err(error)),
-        Err(Failure::Conflict) => Err(MethodError::unavailable("the account keeps changing")),
-        Err(Failure::Call(error)) => Err(error),
-    }
-}
-
 /// Evaluates an awaited attempt until it meets no conflict, or too many.
 macro_rules! without_conflict {
     ($attempt:expr) => {{
         let mut attempts = 1;
         loop {
             match $attempt {
-                Err($crate::error::Failure::Conflict)
-                    if attempts < $crate::methods::standard::CONFLICTS_MAX =>
-                {
+                Err($crate::error::Failure::Conflict) if attempts < $crate::limits::CONFLICTS_MAX => {
                     attempts += 1
                 }
                 outcome => break outcome,

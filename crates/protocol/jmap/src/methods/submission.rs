@@ -6,7 +6,9 @@ use std::future::ready;
 use bytes::Bytes;
 use mail_message::SentDate;
 use mail_message::entity::{fields_named, header_fields};
-use mailstore::emails::{Selection, SendRefusal, Submission};
+use mailstore::address::comparison_key;
+use mailstore::emails::edit::Edits;
+use mailstore::emails::{Profile, Selection, SendRefusal, Submission};
 use mailstore::envelope_address::EnvelopeAddress;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,7 +17,7 @@ use super::standard::{Changes, Get, Object, Query, QueryChanges, Set, SetRespons
 use super::{email, identity};
 use crate::blobs::BlobName;
 use crate::call::{Arguments, Call, MethodResult};
-use crate::error::{CANNOT_SEND, Failure, MethodError, SetError};
+use crate::error::{CANNOT_SEND, Failure, SetError};
 use crate::limits::HEADER_BYTES_MAX;
 use crate::{dates, ids};
 
@@ -91,26 +93,40 @@ pub(super) fn query_changes(
 }
 
 pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
-    let mut patches: BTreeMap<String, Object> = take(&mut arguments, "onSuccessUpdateEmail")?;
-    let destroyed: HashSet<String> = take(&mut arguments, "onSuccessDestroyEmail")?;
-    let (request, has_edits) = (
-        Set::parse(call, arguments)?,
-        !patches.is_empty() || !destroyed.is_empty(),
-    );
-    let (mut response, mut afterwards) = (SetResponse::new(request.if_in_state), Set::default());
+    let on_success = OnSuccess {
+        patches: take(&mut arguments, "onSuccessUpdateEmail")?,
+        destroyed: take(&mut arguments, "onSuccessDestroyEmail")?,
+    };
+    let request = Set::parse(call, arguments)?;
+    let mut response = SetResponse::new(request.if_in_state);
     response.observe(call, STATE.to_owned())?;
+    let mut filed = match on_success.patches.is_empty() && on_success.destroyed.is_empty() {
+        true => None,
+        false => Some(email::Outcome::begin(call, None).await?),
+    };
+    let email_of =
+        |call: &Call<'_>, record: &Object| Some(call.id(record.get("emailId")?.as_str()?).to_owned());
+    let mut submissions = BTreeMap::<_, usize>::new();
+    for record in request.create.values() {
+        *submissions.entry(email_of(call, record)).or_default() += 1;
+    }
+    let mut afterwards = email::Records::default();
     for (name, record) in request.create {
-        let sent = Box::pin(send(call, &record)).await;
-        if let (Ok(_), Some(email)) = (&sent, record.get("emailId").and_then(Value::as_str)) {
-            let (reference, email) = (format!("#{name}"), call.id(email).to_owned());
-            afterwards
-                .update
-                .extend(patches.remove(&reference).map(|patch| (email.clone(), patch)));
-            afterwards
-                .destroy
-                .extend(destroyed.contains(&reference).then_some(email));
+        let email = email_of(call, &record);
+        // An Email that is submitted twice must outlast the first submission.
+        let is_filed_at_once = call.user.has_atomic_edits() && submissions.get(&email) == Some(&1);
+        let mut at_once = email::Records::default();
+        if is_filed_at_once {
+            on_success.add_to(&mut at_once, call, &name, email.as_deref());
         }
-        response.record_creation(call, name, sent)?;
+        let mut sent = Box::pin(send(call, &record, at_once.edits())).await;
+        if let (Ok((_, refusals)), Some(filed)) = (&mut sent, &mut filed) {
+            filed.record(call, at_once, refusals)?;
+            if !is_filed_at_once {
+                on_success.add_to(&mut afterwards, call, &name, email.as_deref());
+            }
+        }
+        response.record_creation(call, name, sent.map(|(created, _)| created))?;
     }
     for id in request.update.into_keys() {
         response.record_update(id, Err(SetError::not_found().into()))?;
@@ -118,9 +134,9 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     for id in request.destroy {
         response.record_destruction(id, Err(SetError::not_found().into()))?;
     }
-    if has_edits {
+    if let Some(filed) = filed {
         // The mail has left whatever becomes of these edits, and the client must not send it again.
-        call.implicit_response = Some(match Box::pin(email::run_set(call, afterwards)).await {
+        call.implicit_response = Some(match Box::pin(filed.finish(call, afterwards)).await {
             Ok(mut edited) => {
                 edited["accountId"] = call.user.account_id().into();
                 ("Email/set", edited)
@@ -131,7 +147,32 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     Ok(response.finish(STATE.to_owned()))
 }
 
-async fn send(call: &mut Call<'_>, record: &Object) -> Result<Value, Failure> {
+/// What is to become of the Emails of successful submissions, by references to those.
+struct OnSuccess {
+    patches: BTreeMap<String, Object>,
+    destroyed: HashSet<String>,
+}
+
+impl OnSuccess {
+    /// Adds the edits for the submission with this creation ID.
+    fn add_to(&self, records: &mut email::Records, call: &Call<'_>, name: &str, email: Option<&str>) {
+        let Some(email) = email else { return };
+        let reference = format!("#{name}");
+        if let Some(patch) = self.patches.get(&reference) {
+            records.update(call, email, patch);
+        }
+        if self.destroyed.contains(&reference) {
+            records.destroy(call, email);
+        }
+    }
+}
+
+/// Sends an Email and edits it. Returns the new submission, and the edits that were refused.
+async fn send(
+    call: &mut Call<'_>,
+    record: &Object,
+    edits: Edits,
+) -> Result<(Value, email::Refusals), Failure> {
     let settable = ["identityId", "emailId", "envelope"];
     let record = patched(
         json!({ "identityId": null, "emailId": null, "envelope": null, "undoStatus": "pending" }),
@@ -139,7 +180,13 @@ async fn send(call: &mut Call<'_>, record: &Object) -> Result<Value, Failure> {
         &settable,
     )?;
     let (user, envelope) = (call.user, property::<Option<Envelope>>(&record, "envelope")?);
-    let identity = identity::address(user, call.id(&property::<String>(&record, "identityId")?)).await?;
+    let profile = user.profile().await?;
+    let identity = identity::address(
+        user,
+        &profile,
+        call.id(&property::<String>(&record, "identityId")?),
+    )
+    .await?;
     let identity = identity.ok_or_else(|| SetError::property("identityId", "there is no such identity"))?;
     let missing = || SetError::property("emailId", "there is no such Email");
     let id = ids::parse_email(call.id(&property::<String>(&record, "emailId")?)).ok_or_else(missing)?;
@@ -158,37 +205,28 @@ async fn send(call: &mut Call<'_>, record: &Object) -> Result<Value, Failure> {
         .ok_or_else(missing)?;
     let authors = authors(&stored)?;
     let (sender, recipients) = route(&stored, envelope, identity)?;
-    if !user.may_submit().await.map_err(MethodError::from)? {
+    if !user.may_submit().await? {
         return Err(refusal(SendRefusal::SwitchedOff).into());
     }
-    let content = user.store(outgoing(call, &stored)?).await?;
-    let submission = &Submission {
+    let content = user.store(outgoing(call, &stored, &profile)?).await?;
+    let logged_recipients = recipients.join(",");
+    let submission = Submission {
         content,
-        sender,
+        sender: sender.clone(),
         authors,
         recipients,
     };
-    let (emails, request, before) = (
-        &user.service.parts.emails,
-        call.next_request(),
-        call.may_have_changed,
-    );
-    let sent = user.call("send", |caller| async move {
-        emails.send(&caller, request, submission).await
-    });
-    if let Some(refused) = call.changing(sent).await? {
-        call.may_have_changed = before;
-        return Err(refusal(refused).into());
-    }
+    let refusals = email::send(call, submission, edits).await?.map_err(refusal)?;
     tracing::info!(
         target: "facteur::mail_log",
         event = "submitted", account = %user.account(), user = user.session.storage.address(), client = %user.client.address,
-        sender = submission.sender, recipients = submission.recipients.join(","), protocol = "jmap", "mail event"
+        sender, recipients = logged_recipients, protocol = "jmap", "mail event"
     );
-    Ok(json!({
+    let created = json!({
         "id": ids::hex("E", &user.service.random::<12>()), "threadId": ids::thread(email.thread), "sendAt": dates::utc(user.service.now()),
         "undoStatus": "final", "deliveryStatus": null, "dsnBlobIds": [], "mdnBlobIds": [],
-    }))
+    });
+    Ok((created, refusals))
 }
 
 /// Returns whether an address can stand in an SMTP command (RFC 5321 §4.1.2).
@@ -307,7 +345,7 @@ fn route(
         ),
     };
     let mut seen = HashSet::new();
-    recipients.retain(|address| seen.insert(address.to_lowercase()));
+    recipients.retain(|address| seen.insert(comparison_key(address)));
     let invalid = Vec::from_iter(recipients.iter().filter(|address| !is_address(address)));
     match recipients.len() {
         0 => Err(SetError::bare("noRecipients")),
@@ -338,8 +376,8 @@ fn check_recipient_fields(message: &[u8]) -> Result<(), SetError> {
     Ok(())
 }
 
-/// Returns the message as it leaves: with a Received field, and without Bcc.
-fn outgoing(call: &Call<'_>, stored: &[u8]) -> Result<Bytes, Failure> {
+/// Returns the message as it leaves: with Received, Date and Message-ID fields, and without Bcc.
+fn outgoing(call: &Call<'_>, stored: &[u8], profile: &Profile) -> Result<Bytes, Failure> {
     let service = &call.user.service;
     let now = dates::in_header(SentDate {
         unix_seconds: service.now(),
@@ -348,6 +386,11 @@ fn outgoing(call: &Call<'_>, stored: &[u8]) -> Result<Bytes, Failure> {
     // The client's address is in the mail log, and is not the recipients' business.
     let mut message =
         format!("Received: by {} with HTTPS; {now}\r\n", service.options.host_name).into_bytes();
+    for (name, value) in [("Date", now), ("Message-ID", service.new_message_id())] {
+        if fields_named(stored, name).next().is_none() {
+            message.extend_from_slice(format!("{name}: {value}\r\n").as_bytes());
+        }
+    }
     let memory = call.memory.sibling(stored.len() + message.len())?;
     message.reserve_exact(stored.len());
     let mut copied = 0;
@@ -362,9 +405,11 @@ fn outgoing(call: &Call<'_>, stored: &[u8]) -> Result<Bytes, Failure> {
         }
     }
     message.extend_from_slice(&stored[copied..]);
-    match message.len() > service.options.message_bytes_max {
+    let bytes_max =
+        (service.options.message_bytes_max as u64).min(profile.sendable_bytes_max.unwrap_or(u64::MAX));
+    match message.len() as u64 > bytes_max {
         true => Err(SetError::bare("tooLarge")
-            .with("maxSize", service.options.message_bytes_max.into())
+            .with("maxSize", bytes_max.into())
             .into()),
         false => Ok(memory.attach(message)),
     }

@@ -1,6 +1,6 @@
 //! Threads (RFC 8621 §3).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::emails::{ObjectType, Selection, State};
 use mailstore::message::ThreadId;
@@ -11,6 +11,7 @@ use super::standard::{self, Get};
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::MethodError;
 use crate::ids;
+use crate::limits::CONFLICTS_MAX;
 
 pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request = Get::parse(call, arguments)?;
@@ -46,22 +47,24 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
     )
 }
 
-/// Returns all threads, and the state in which there were exactly those.
+/// Returns the state at the start of the call, and those of its threads that still exist.
 async fn all(call: &mut Call<'_>) -> Result<(Vec<ThreadId>, State), MethodError> {
-    for _ in 0..standard::CONFLICTS_MAX {
-        let (emails, state) = email::all(call, true).await?;
-        let found = call
-            .user
-            .snapshot(Selection {
-                emails,
-                ..Selection::default()
-            })
-            .await?;
-        if found.states.email == state {
-            return Ok((
-                found.emails.iter().map(|email| email.thread).collect(),
-                found.states.thread,
-            ));
+    let state = call.user.snapshot(Selection::default()).await?.states.thread;
+    for _ in 0..CONFLICTS_MAX {
+        let (emails, _) = email::all(call, true).await?;
+        let count = emails.len();
+        let selection = Selection {
+            emails,
+            ..Selection::default()
+        };
+        let found = call.user.snapshot(selection).await?.emails;
+        // A destroyed Email may have stood for a thread that has others.
+        if found.len() == count {
+            let changes =
+                standard::logged_changes(call, ObjectType::Thread, &ids::state(state), u64::MAX).await?;
+            let newer = BTreeSet::from_iter(changes.created.iter().map(|id| ThreadId(id.0)));
+            let threads = found.iter().map(|email| email.thread);
+            return Ok((threads.filter(|thread| !newer.contains(thread)).collect(), state));
         }
     }
     Err(MethodError::unavailable("the account keeps changing"))

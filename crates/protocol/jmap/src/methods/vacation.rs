@@ -141,7 +141,7 @@ async fn update(call: &mut Call<'_>, response: &mut SetResponse, patch: &Object)
         html_body: property(&record, "htmlBody")?,
     };
     let enabled = property::<bool>(&record, "isEnabled")?.then_some(reply.vacation()?);
-    if enabled.is_some() && !call.user.may_submit().await.map_err(MethodError::from)? {
+    if enabled.is_some() && !call.user.may_submit().await? {
         return Err(SetError::new(
             "forbidden",
             "sending is switched off for this account or password",

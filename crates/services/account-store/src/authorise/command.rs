@@ -97,6 +97,7 @@ impl AccountStore {
                 Ok(command)
             }
             Command::Transfer(_)
+            | Command::Emails(_)
             | Command::Script(_)
             | Command::Outgoing(_)
             | Command::ImapSieveEvent(_)
@@ -217,6 +218,7 @@ fn required_right(caller: &Caller, command: &Command) -> Right {
         Command::Account(_)
         | Command::Address(_)
         | Command::Domain(_)
+        | Command::Emails(_)
         | Command::Transfer(_)
         | Command::Outgoing(_)
         | Command::ImapSieveEvent(_)

@@ -17,6 +17,7 @@ use replicas::random;
 use sasl::{Mechanism, PassClaims};
 use topology::FeatureLevel;
 
+use super::backend::without_passthrough;
 use super::source_check::{check_account, is_temporary};
 use crate::authenticator::Authenticator;
 use crate::guard::Claimant;
@@ -78,7 +79,10 @@ impl PendingLogin<'_> {
         let backend = account
             .active_backend(self.authenticator.store.steady_now())?
             .cloned();
-        if account.is_being_restored() || (backend.is_some() && !self.request.supports_passthrough) {
+        if backend.is_some() && !self.request.supports_passthrough {
+            return Ok(SaslOutcome::Failure(without_passthrough(self.request)));
+        }
+        if account.is_being_restored() {
             // The user would see a partial copy of their mail and take it for complete.
             return Ok(SaslOutcome::Failure(LoginFailure::Unavailable));
         }

@@ -7,7 +7,8 @@
 use mailstore::StoreError;
 use mailstore::account::AccountState;
 use mailstore::backend::{BackendLoginResult, BackendServer, passthrough_account_id};
-use mailstore::ports::{LoginFailure, SaslOutcome};
+use mailstore::login::{LoginRule, Protocols};
+use mailstore::ports::{LoginFailure, LoginRequest, SaslOutcome};
 use sasl::Failure;
 use tokio::time::Instant;
 use topology::FeatureLevel;
@@ -15,6 +16,14 @@ use topology::FeatureLevel;
 use super::admission::SessionIdentity;
 use super::exchange::{LoginExchange, Progress};
 use crate::login_account::LoginAccount;
+
+/// Returns why a proxy that passes nobody through cannot serve an account on a backend. Except for JMAP, it lacks only a setting.
+pub(super) fn without_passthrough(request: &LoginRequest) -> LoginFailure {
+    match request.protocol == Protocols::JMAP {
+        true => LoginFailure::Forbidden(LoginRule::Backend),
+        false => LoginFailure::Unavailable,
+    }
+}
 
 impl LoginExchange {
     /// Returns the backend of the user who was looked up, if they have one.
@@ -43,7 +52,8 @@ impl LoginExchange {
     /// Asks the proxy to try the password on the user's backend.
     pub(super) fn refer(&mut self, backend: BackendServer) -> SaslOutcome {
         if !self.request.supports_passthrough {
-            return self.fail_temporarily();
+            self.progress = Progress::Decided;
+            return SaslOutcome::Failure(without_passthrough(&self.request));
         }
         // A client that leaves now is charged for an attempt.
         self.progress = Progress::Challenged;

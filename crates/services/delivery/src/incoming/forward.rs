@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use mail_message::entity::fields_named;
 use mailstore::StoreError;
+use mailstore::address::{comparison_key, with_ascii_domain};
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::ports::DeliveryContent;
 
@@ -38,12 +39,12 @@ impl Incoming<'_> {
         changed: Option<Bytes>,
     ) -> Result<Option<OutgoingMail>, StoreError> {
         let (header, account) = (self.bytes(0, HEADER_BYTES_MAX).await?, self.account().await?);
-        let own_address = account.address.as_str();
-        if is_looping(&header, own_address) {
+        let own_address = with_ascii_domain(account.address.as_str());
+        if is_looping(&header, &own_address) {
             return Ok(None);
         }
         let mut head = format!("{REDIRECTED_FROM}: {own_address}\r\n");
-        if count(changed.as_ref().unwrap_or(&header), "Delivered-To", own_address) == 0 {
+        if count(changed.as_ref().unwrap_or(&header), "Delivered-To", &own_address) == 0 {
             head = format!("Delivered-To: {own_address}\r\n{head}");
         }
         let content = match changed {
@@ -86,11 +87,11 @@ fn trace_of(header: &[u8]) -> &[u8] {
     header.get(..end.map_or(0, |end| end + 1)).unwrap_or_default()
 }
 
-/// Counts the fields of this name that hold the address.
+/// Counts the fields of this name that hold the address, in any spelling of its domain.
 fn count(header: &[u8], name: &str, address: &str) -> usize {
-    let fields = fields_named(header, name);
-    fields
-        .filter(|field| field.text().eq_ignore_ascii_case(address))
+    let key = comparison_key(address);
+    fields_named(header, name)
+        .filter(|field| comparison_key(&field.text()) == key)
         .count()
 }
 
@@ -128,5 +129,17 @@ mod tests {
         assert!(!is_looping(message.as_bytes(), "ada@example.org"));
         let back = format!("{trace}Received: z\r\n{REDIRECTED_FROM}: ada@example.org\r\n{message}");
         assert!(is_looping(back.as_bytes(), "ada@example.org"));
+    }
+
+    #[test]
+    fn loop_is_detected_in_both_spellings_of_a_domain() {
+        let spellings = ["anna@bücher.example", "anna@xn--bcher-kva.example"];
+        for written in spellings {
+            let header = format!("Received: x\r\n{REDIRECTED_FROM}: {written}\r\n\r\n");
+            for own in spellings {
+                assert!(is_looping(header.as_bytes(), own), "{own} in {header}");
+            }
+            assert!(!is_looping(header.as_bytes(), "anna@bucher.example"));
+        }
     }
 }

@@ -21,6 +21,7 @@ use super::report::STOPPED;
 use super::send::LOG_TARGET;
 use super::status::RecipientStatus;
 use crate::queues::AccountQueue;
+use crate::srs::with_a_labels;
 
 /// Number of messages read per page. Each may include inline content.
 const PAGE_MESSAGES: usize = 64;
@@ -85,6 +86,11 @@ impl Outbox {
         filter: QueueFilter,
     ) -> Result<(Vec<QueuedMail>, Option<QueueCursor>), StoreError> {
         let (now, send_error) = (self.store.steady_now(), self.send_error.lock().clone());
+        // Redirects and forwards are queued with A-labels.
+        let in_a_labels = QueueFilter {
+            number: filter.number,
+            domain: filter.domain.as_deref().map(with_a_labels),
+        };
         let query = move |rows: &dyn ReadRows| {
             let address = tables::account(rows)?.address;
             let hold = read::is_outgoing_held(rows)?.then(|| HELD.to_owned());
@@ -94,7 +100,9 @@ impl Outbox {
                 account,
                 after: Some(last.number),
             });
-            let matching = found.into_iter().filter(|outgoing| filter.matches(outgoing));
+            let matching = found
+                .into_iter()
+                .filter(|outgoing| filter.matches(outgoing) || in_a_labels.matches(outgoing));
             let page = matching
                 .map(|outgoing| (outgoing.mail.route(), outgoing))
                 .map(|(route, outgoing)| QueuedMail {

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
+use mailstore::address::with_ascii_domain;
 use mailstore::outgoing::{DsnNotify, DsnReturn, Outgoing, OutgoingMail, OutgoingRecipient};
 use mailstore::ports::DeliveryContent;
 use mailstore::time::Timestamp;
@@ -90,6 +91,7 @@ impl Report<'_> {
                 "You are the only one notified that mail from your account",
             ),
         };
+        let to = with_ascii_domain(to);
         let mut text = format!(
             "{FROM_PREFIX}{host}>\r\nTo: <{to}>\r\nSubject: {subject}\r\nDate: {date}\r\n\
              Message-ID: <{name}@{host}>\r\nAuto-Submitted: auto-replied\r\nMIME-Version: 1.0\r\n\
@@ -123,7 +125,7 @@ impl Report<'_> {
     /// Writes the human-readable part.
     fn write_explanation(&self, text: &mut String) {
         for (recipient, status) in self.statuses {
-            let address = ascii(&recipient.address);
+            let address = ascii(&with_ascii_domain(&recipient.address));
             let explanation = match status {
                 RecipientStatus::Sent { .. } => {
                     "was relayed to a server that does not send delivery notifications".to_owned()
@@ -158,16 +160,13 @@ impl Report<'_> {
                     text,
                     "Original-Recipient: {}; {}\r\n",
                     ascii(kind),
-                    ascii(original)
+                    ascii(&with_ascii_domain(original))
                 );
             }
+            let address = with_ascii_domain(&recipient.address);
             // RFC 6533 §3: non-ASCII addresses have the type `utf-8`.
-            let kind = if recipient.address.is_ascii() {
-                "rfc822"
-            } else {
-                "utf-8"
-            };
-            let _ = write!(text, "Final-Recipient: {kind}; {}\r\n", ascii(&recipient.address));
+            let kind = if address.is_ascii() { "rfc822" } else { "utf-8" };
+            let _ = write!(text, "Final-Recipient: {kind}; {}\r\n", ascii(&address));
             let (action, code) = match status {
                 RecipientStatus::Sent { .. } => ("relayed", "2.0.0"),
                 RecipientStatus::Refused(refusal) | RecipientStatus::Deferred(refusal) => {

@@ -117,6 +117,8 @@ impl Outbox {
                 };
             }
         };
+        self.size_limit
+            .record(connection.message_bytes_max(), self.store.steady_now());
         let time = attempt_timeout(&outgoing.mail);
         let attempt = Attempt {
             count: outgoing.attempts.saturating_add(1),

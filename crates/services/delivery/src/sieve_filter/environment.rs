@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use mailstore::address::{Address, split_address};
+use mailstore::address::{Address, comparison_key, split_address, with_ascii_domain};
 use mailstore::annotation::{Annotation, EntryName};
 use mailstore::domain::DomainName;
 use mailstore::flags::Keyword;
@@ -191,6 +191,10 @@ impl ScriptContext for ScriptEnvironment {
         is_permitted_sender(address, &self.addresses, recipient)
     }
 
+    fn written_address(&self, address: &str) -> String {
+        with_ascii_domain(address).into_owned()
+    }
+
     fn is_site_script(&self, index: usize) -> bool {
         self.site_scripts.get(index) == Some(&true)
     }
@@ -325,7 +329,8 @@ fn is_permitted_sender(address: &str, own: &[String], recipient: Option<&String>
     let Some(own_domain) = own.first().and_then(|primary| domain(primary)) else {
         return true;
     };
-    let is_same = |known: &String| known.to_lowercase() == address.to_lowercase();
+    let key = comparison_key(address);
+    let is_same = |known: &String| comparison_key(known) == key;
     domain(address) == Some(own_domain) || own.iter().chain(recipient).any(is_same)
 }
 
@@ -351,5 +356,21 @@ mod tests {
             );
         }
         assert!(is_permitted_sender("ada@example.org", &["ada".to_owned()], None));
+    }
+
+    #[test]
+    fn recipient_is_a_permitted_sender_in_both_spellings() {
+        let own = ["ada@example.org".to_owned()];
+        let recipient = "ada@bücher.example".to_owned();
+        assert!(is_permitted_sender(
+            "ada@xn--bcher-kva.example",
+            &own,
+            Some(&recipient)
+        ));
+        assert!(!is_permitted_sender(
+            "boss@xn--bcher-kva.example",
+            &own,
+            Some(&recipient)
+        ));
     }
 }

@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use mailstore::StoreError;
 use mailstore::forwarding::{Forward, ForwardingError, Vacation};
-use mailstore::ports::ForwardingAdministration;
+use mailstore::ports::{ForwardingAdministration, MtaDirectory};
 
 use crate::filtering::{activate, filter_with};
-use crate::support::{PASSWORD, by_address, uids_in};
+use crate::support::{PASSWORD, address, by_address, uids_in};
 use crate::teams::{ANNA, BEN, OUTSIDE, Office, targets};
+
+const UNICODE_USER: &str = "anna@bücher.example";
+const ASCII_USER: &str = "anna@xn--bcher-kva.example";
 
 pub(crate) async fn forward(
     office: &Office,
@@ -156,4 +159,80 @@ async fn vacation_text_stays_text() {
         (office.smarthost.recipients(), office.stored(&[ANNA]).await),
         (vec!["ada@example.com".to_owned(); 3], vec![3])
     );
+}
+
+async fn office_with_unicode_user() -> Office {
+    let office = Office::new().await;
+    let added = office.world.add_account(UNICODE_USER, PASSWORD);
+    added.await.expect("an account");
+    office
+}
+
+/// RFC 6531 §3.2.
+#[tokio::test(start_paused = true)]
+async fn forward_names_a_unicode_domain_by_its_a_labels() {
+    let mut office = office_with_unicode_user().await;
+    forward(&office, UNICODE_USER, &[OUTSIDE], false)
+        .await
+        .expect("a forward");
+    office.send("A", &[ASCII_USER]).await;
+    let sent = office.sent();
+    let head = format!("Delivered-To: {ASCII_USER}\r\nX-Sieve-Redirected-From: {ASCII_USER}\r\n");
+    assert!(matches!(&sent[..], [copy] if copy.starts_with(&head)), "{sent:?}");
+
+    // A message that comes back is kept, also if an earlier version has forwarded it.
+    for (number, spelling) in [ASCII_USER, UNICODE_USER].into_iter().enumerate() {
+        let message = format!(
+            "Received: by mta id B{number}\r\nX-Sieve-Redirected-From: {spelling}\r\n\r\n{number}\r\n"
+        );
+        office.receive(&message, &[ASCII_USER]).await;
+    }
+    assert_eq!(office.sent().len(), 1);
+    assert_eq!(office.stored(&[UNICODE_USER]).await, [2]);
+}
+
+/// RFC 6531 §3.2.
+#[tokio::test(start_paused = true)]
+async fn mail_of_scripts_names_unicode_domains_by_their_a_labels() {
+    let mut office = office_with_unicode_user().await;
+    office.sender = "ada@müller.example";
+    let mut session = office
+        .world
+        .session(UNICODE_USER, PASSWORD)
+        .await
+        .expect("a login");
+    let script = r#"require ["vacation", "enotify"];
+        vacation :from "shop@bücher.example" "Away.";
+        notify :from "shop@bücher.example" "mailto:ada@m%C3%BCller.example";"#;
+    activate(&mut session, script).await;
+    office.send("A", &[ASCII_USER]).await;
+    activate(&mut session, r#"require "reject"; reject "Désolée.";"#).await;
+    office.send("B", &[ASCII_USER]).await;
+    let sent = office.sent();
+    assert_eq!(sent.len(), 3, "{sent:?}");
+    for (message, author) in sent.iter().zip(["shop", "shop", "anna"]) {
+        let fields = format!("From: {author}@xn--bcher-kva.example\r\nTo: ada@xn--mller-kva.example\r\n");
+        assert!(message.is_ascii() && message.contains(&fields), "{message}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn redirects_to_both_spellings_of_an_address_send_one_copy() {
+    let mut office = Office::new().await;
+    let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");
+    let script = r#"redirect "info@müller.example"; redirect "info@xn--mller-kva.example";"#;
+    activate(&mut session, script).await;
+    office.send("A", &[ANNA]).await;
+    assert_eq!(office.smarthost.recipients(), ["info@xn--mller-kva.example"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn user_may_send_as_both_spellings_of_their_address() {
+    let office = office_with_unicode_user().await;
+    for spelling in [ASCII_USER, UNICODE_USER] {
+        let logins = office
+            .served(office.router.sender_logins(&address(spelling).into()))
+            .await;
+        assert_eq!(logins, Ok(vec![address(UNICODE_USER)]), "{spelling}");
+    }
 }

@@ -2,8 +2,10 @@
 
 mod access;
 mod changes;
+mod contention;
 mod drafts;
 mod edits;
+mod filing;
 mod reading;
 mod sending;
 mod vacation;
@@ -12,14 +14,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mailstore::login::Protocols;
+use mailstore::ports::Administration;
+use mailstore::{GroupId, Slot};
 use serde_json::{Value, json};
 use simulation::{HttpResponse, JmapClient, World, WorldOptions};
 use smarthost::Smarthost;
+use topology::Command;
 
 use crate::outgoing::FakeSmarthost;
 use crate::sharing_fixture::{ImapClient, PROXY};
 use crate::slots_fixture::until;
-use crate::support::{DEMO, PASSWORD};
+use crate::support::{DEMO, PASSWORD, by_address};
 
 /// A cluster with two proxies, and a user with both kinds of client.
 pub(crate) struct Site {
@@ -38,6 +43,10 @@ impl Site {
     }
 
     async fn with(machines: usize, has_smarthost: bool) -> Self {
+        Self::adjusted(machines, has_smarthost, |_| {}).await
+    }
+
+    async fn adjusted(machines: usize, has_smarthost: bool, adjust: impl FnOnce(&mut World)) -> Self {
         let (mut world, smarthost) = (
             World::new(&WorldOptions {
                 machines,
@@ -55,6 +64,7 @@ impl Site {
         for name in world.names().to_vec() {
             world.machine_mut(&name).options.node.undelete.retention = Some(Duration::from_hours(24));
         }
+        adjust(&mut world);
         world.boot_all().await.expect("the nodes boot");
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let user = User::start(&world);
@@ -67,6 +77,34 @@ impl Site {
             user,
             imap,
         }
+    }
+
+    /// Moves the account to another group.
+    async fn move_to(&self, to: GroupId) {
+        let slot = self.slot().await;
+        let begin = Command::BeginSlotMove {
+            slots: [slot].into_iter().collect(),
+            to,
+        };
+        until("the move begins", async || {
+            self.world.administrator().submit(&begin).await.ok()?.ok()
+        })
+        .await;
+        until("the move ends", async || {
+            let topology = self.world.topology()?;
+            (topology.moves.is_empty() && topology.slots.group_of(slot) == to).then_some(())
+        })
+        .await;
+    }
+
+    async fn slot(&self) -> Slot {
+        let shown = self.world.router().account_show(&by_address(DEMO)).await;
+        shown.expect("shown").account.id.slot()
+    }
+
+    async fn group(&self) -> GroupId {
+        let slot = self.slot().await;
+        self.world.topology().expect("a topology").slots.group_of(slot)
     }
 
     /// Stores a message by IMAP, and returns its ID.

@@ -44,6 +44,8 @@ pub(crate) struct FakeSmarthost(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     is_unreachable: bool,
+    /// The `SIZE` limit that it announces and enforces.
+    message_bytes_max: Option<u64>,
     /// Its behaviour for the next messages; all others are accepted immediately.
     behaviour: VecDeque<Behaviour>,
     /// The accepted messages, by recipient.
@@ -66,7 +68,15 @@ impl Connection for FakeSmarthost {
         !self.0.lock().is_unreachable
     }
 
+    fn message_bytes_max(&self) -> Option<u64> {
+        self.0.lock().message_bytes_max
+    }
+
     async fn send(&mut self, mut message: Message<'_>) -> Result<Vec<RecipientResult>, SmarthostError> {
+        if self.message_bytes_max().is_some_and(|most| message.size > most) {
+            let too_large = RecipientResult::Refused(Refusal::local("5.3.4"));
+            return Ok(vec![too_large; message.mail.recipients.len()]);
+        }
         let mut data = Vec::new();
         while let Some(piece) = message.content.next().await {
             data.extend_from_slice(&piece.map_err(SmarthostError::Content)?);
@@ -107,6 +117,11 @@ impl Connection for FakeSmarthost {
 impl FakeSmarthost {
     pub(crate) fn set_down(&self, is_down: bool) {
         self.0.lock().is_unreachable = is_down;
+    }
+
+    /// Sets the `SIZE` limit, which a node learns with the next message that it sends.
+    pub(crate) fn announce_size(&self, bytes_max: Option<u64>) {
+        self.0.lock().message_bytes_max = bytes_max;
     }
 
     pub(crate) fn drop_next(&self) {
@@ -303,6 +318,31 @@ async fn sender_gets_dsn_for_failed_recipients() {
     }
     let late = "Final-Recipient: rfc822; busy@example.net\r\nAction: failed\r\nStatus: 4.4.7\r\n";
     assert!(expired.contains(late) && !expired.contains("nobody"), "{expired}");
+}
+
+/// RFC 6531 §3.2. The queue keeps each address as it was given, and settles its recipients by that spelling.
+#[tokio::test(start_paused = true)]
+async fn dsn_names_unicode_domains_by_their_a_labels() {
+    let site = Site::new(1).await;
+    let mut mail = short(&["eve", "nobody"]);
+    mail.sender = "anna@bücher.example".to_owned();
+    mail.recipients[1].address = "nobody@müller.example".to_owned();
+    mail.recipients[1].original = Some("rfc822;shop@müller.example".to_owned());
+    site.enqueue_one(mail).await;
+    site.world.with_maintenance(site.all_sent()).await;
+    assert_eq!(
+        site.smarthost.recipients(),
+        ["eve@example.net", "anna@bücher.example"]
+    );
+    let report = String::from_utf8_lossy(&site.smarthost.taken()[1].1).into_owned();
+    assert!(report.is_ascii(), "{report}");
+    for part in [
+        "\r\nTo: <anna@xn--bcher-kva.example>\r\n",
+        "\r\nOriginal-Recipient: rfc822; shop@xn--mller-kva.example\r\n",
+        "\r\nFinal-Recipient: rfc822; nobody@xn--mller-kva.example\r\n",
+    ] {
+        assert!(report.contains(part), "{part:?} in {report}");
+    }
 }
 
 /// The smarthost rejects the DSN too.

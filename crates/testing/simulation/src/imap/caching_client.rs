@@ -83,6 +83,18 @@ impl CachingClient {
         }
     }
 
+    /// Appends a message to a mailbox other than its own, which it creates if necessary.
+    pub async fn upload(&mut self, mailbox: &str) {
+        if self.wire.is_none() && self.resynchronise().await.is_none() {
+            self.wire = None;
+            return;
+        }
+        let append = format!("APPEND {mailbox} {{14+}}\r\nSubject: x\r\n\r\n");
+        if self.run(&append).await.is_none() && self.run(&format!("CREATE {mailbox}")).await.is_none() {
+            self.wire = None;
+        }
+    }
+
     /// Reconnects, and compares the cache with the mailbox, which nobody may change meanwhile.
     ///
     /// # Errors

@@ -9,8 +9,8 @@ use crate::random::Random;
 
 const TYPES: [&str; 3] = ["Mailbox", "Thread", "Email"];
 const KEYWORDS: [&str; 4] = ["$seen", "$flagged", "$answered", "$todo"];
-/// Errors after which a client may try again.
-const PASSING: [&str; 3] = ["serverUnavailable", "serverPartialFail", "stateMismatch"];
+/// The errors that a fault of the cluster explains.
+const OF_FAULTS: [&str; 2] = ["serverUnavailable", "serverPartialFail"];
 
 /// The objects of one type.
 #[derive(Clone, Default, PartialEq, Debug)]
@@ -28,6 +28,8 @@ pub struct JmapCache {
     /// The state and the result of the query.
     list: Option<(String, Vec<String>)>,
     lost_states: u32,
+    /// Whether the cluster has no fault. Like a real webmail, the client then repeats nothing, so every failure counts.
+    pub is_healthy: bool,
     /// The errors that no fault explains.
     faults: Vec<String>,
 }
@@ -60,6 +62,7 @@ impl JmapCache {
             query,
             list: None,
             lost_states: 0,
+            is_healthy: false,
             faults: Vec::new(),
         }
     }
@@ -137,14 +140,21 @@ impl JmapCache {
 
     /// Returns a response that is no error, or `cannotCalculateChanges`.
     async fn call(&mut self, name: &str, arguments: Value) -> Option<Value> {
-        let response = self.client.call(name, arguments.clone()).await?;
+        let Some(response) = self.client.call(name, arguments.clone()).await else {
+            self.faults.extend(
+                self.is_healthy
+                    .then(|| format!("{name} {arguments}: no response")),
+            );
+            return None;
+        };
         match response["type"].as_str() {
             None => return Some(response),
             Some("cannotCalculateChanges") => {
                 self.lost_states += 1;
                 return Some(response);
             }
-            Some(kind) if PASSING.contains(&kind) => {}
+            Some("stateMismatch") if arguments["ifInState"].is_string() => {}
+            Some(kind) if OF_FAULTS.contains(&kind) && !self.is_healthy => {}
             Some(_) => self.faults.push(format!("{name} {arguments}: {response}")),
         }
         None

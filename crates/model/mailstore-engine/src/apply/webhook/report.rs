@@ -8,7 +8,7 @@ use crate::layout::key;
 use crate::read;
 use mailstore::account::{QuotaLimits, QuotaUsage};
 use mailstore::command::{AccountCommand, Command};
-use mailstore::error::TableError;
+use mailstore::error::{Rejection, TableError};
 use mailstore::ids::ModSeq;
 use mailstore::policy::EntryPolicy;
 use mailstore::webhook::{EventKind, EventQueue, WebhookEvent};
@@ -74,6 +74,11 @@ pub(in crate::apply) fn accepted(
     }
     let events = journal::events(work)?;
     Ok(queue_all(work, before, events, is_unreported)?)
+}
+
+/// Returns whether a rejection means that the quota has refused a command.
+pub(in crate::apply) fn is_of_quota(rejection: &Rejection) -> bool {
+    matches!(rejection, Rejection::OverQuota | Rejection::ImpliedMessageLimit)
 }
 
 /// Queues the event for a command that was refused because of the quota, and has been rolled back.

@@ -92,6 +92,7 @@ pub fn command() -> impl Strategy<Value = Command> {
         super::domains::domain_command(),
         mailbox_command().prop_map(Command::Mailbox),
         message_command().prop_map(Command::Message),
+        super::email_edits::edit_command().prop_map(Command::Emails),
         transfer_command().prop_map(Command::Transfer),
         script_command().prop_map(Command::Script),
         outgoing_command().prop_map(Command::Outgoing),

@@ -432,7 +432,7 @@ pub fn record() -> impl Strategy<Value = MessageRecord> {
     )
 }
 
-fn copied() -> impl Strategy<Value = Copied> {
+pub fn copied() -> impl Strategy<Value = Copied> {
     let uids = (uid_set(), uid_set());
     let parts = (mailbox_id(), uid_validity(), uids, modseq(), any::<bool>());
     parts.prop_map(
@@ -513,6 +513,7 @@ pub fn reply() -> impl Strategy<Value = Reply> {
             Reply::TransferBegun(TransferBegun { number, uids, more })
         }),
         import_reply().prop_map(Reply::Imported),
+        super::email_edits::edited().prop_map(Reply::Edited),
     ]
 }
 

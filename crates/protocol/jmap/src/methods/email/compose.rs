@@ -125,14 +125,9 @@ fn message_fields(record: &Object, service: &Service) -> Result<Fields<'static>,
         unix_seconds: service.now(),
         offset_minutes: 0,
     };
-    let id = format!(
-        "<{}@{}>",
-        ids::hex("", &service.random::<16>()),
-        service.options.host_name
-    );
     for (name, value) in [
         ("Date", dates::in_header(now)),
-        ("Message-ID", id),
+        ("Message-ID", service.new_message_id()),
         ("MIME-Version", "1.0".to_owned()),
     ] {
         if !fields.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)) {

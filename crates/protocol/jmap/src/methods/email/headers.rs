@@ -8,6 +8,7 @@ use mail_builder::headers::text::Text;
 use mail_builder::headers::url::URL;
 use mail_message::email::EmailAddress;
 use mail_message::entity::{HeaderField, fields_named, header_fields};
+use mailstore::address::with_ascii_domain;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -262,6 +263,8 @@ fn bounded<'a>(fields: impl Iterator<Item = HeaderField<'a>>) -> impl Iterator<I
 
 fn written(addresses: Vec<Address>) -> Option<Vec<Written<'static>>> {
     let written = addresses.into_iter().map(|Address { name, email }| {
+        // With U-labels, the message would need SMTPUTF8 for all its recipients (RFC 6531 §3.2).
+        let email = with_ascii_domain(&email).into_owned();
         // A draft may have an unfinished address, but none that would close its brackets.
         let is_safe = email.len() <= WORD_BYTES_MAX
             && !email.contains(|character: char| character.is_control() || "<>".contains(character));
@@ -295,4 +298,26 @@ fn is_one_field(raw: &str) -> bool {
         let continues = line.starts_with([' ', '\t']) && !line.trim().is_empty();
         (index == 0 || continues) && !line.contains(['\r', '\n', '\0'])
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// RFC 6531 §3.2.
+    #[test]
+    fn domain_is_written_as_a_labels_after_an_ascii_local_part() {
+        for (given, expected) in [
+            ("Info@müller.example", "Info@xn--mller-kva.example"),
+            ("jörg@müller.example", "jörg@müller.example"),
+            ("müller", "müller"),
+        ] {
+            let address = Address {
+                name: None,
+                email: given.to_owned(),
+            };
+            let expected = Written::new_address(None::<String>, expected);
+            assert_eq!(written(vec![address]), Some(vec![expected]));
+        }
+    }
 }

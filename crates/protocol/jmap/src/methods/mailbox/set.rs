@@ -1,4 +1,5 @@
-//! `Mailbox/set` (RFC 8621 §2.5). IMAP's commands name mailboxes, so each is made on the condition that the account is unchanged.
+//! `Mailbox/set` (RFC 8621 §2.5). IMAP's commands name mailboxes, so each is made on the condition that those names still
+//! mean the same mailboxes.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +9,7 @@ use mailstore::command::{Command, MailboxCommand};
 use mailstore::emails::{CountedMailbox, SORT_ORDER_ENTRY};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::{MailboxName, SEPARATOR, normal_form};
+use mailstore::policy::{Condition, Guard};
 use mailstore::{MailboxId, ModSeq, Reply};
 use serde_json::{Value, json};
 
@@ -16,7 +18,7 @@ use crate::call::{Arguments, Call, MethodResult};
 use crate::error::{Failure, MethodError, SetError};
 use crate::ids;
 use crate::methods::standard::{
-    Object, Set, SetResponse, differences, of_record, patched, property, take, without_conflict,
+    Object, Set, SetResponse, differences, patched, property, take, without_conflict,
 };
 
 const SETTABLE: [&str; 5] = ["name", "parentId", "role", "sortOrder", "isSubscribed"];
@@ -24,6 +26,8 @@ const SETTABLE: [&str; 5] = ["name", "parentId", "role", "sortOrder", "isSubscri
 /// What a mailbox is to be.
 struct Wanted {
     name: MailboxName,
+    /// That its parent has the name which is part of this one.
+    parent: Option<Condition>,
     /// `None` to keep its special uses, of which its role shows only one.
     special_use: Option<SpecialUse>,
     sort_order: u32,
@@ -85,7 +89,22 @@ fn parents_first(creations: BTreeMap<String, Object>) -> Vec<(String, Object)> {
     ordered.into_iter().map(|(_, creation)| creation).collect()
 }
 
+fn named(mailbox: &CountedMailbox) -> Condition {
+    Condition::Named(mailbox.name.clone(), mailbox.id)
+}
+
 impl Editor<'_, '_> {
+    /// Returns the guard of a command that was planned at a modification sequence, and depends on these conditions.
+    fn guard(&self, modseq: ModSeq, conditions: impl IntoIterator<Item = Condition>) -> Guard {
+        match self.call.user.has_atomic_edits() {
+            true => Guard {
+                modseq: self.response.is_conditional(self.call).then_some(modseq),
+                conditions: conditions.into_iter().collect(),
+            },
+            false => Guard::at(Some(modseq)),
+        }
+    }
+
     async fn read(&mut self) -> Result<(Tree, ModSeq), MethodError> {
         let snapshot = self.call.user.mailboxes().await?;
         self.response
@@ -96,13 +115,13 @@ impl Editor<'_, '_> {
     async fn submit(
         &mut self,
         command: MailboxCommand,
-        modseq: Option<ModSeq>,
+        guard: Guard,
         mailbox: Option<MailboxId>,
     ) -> Result<Reply, Failure> {
         self.call
             .submit(
                 Command::Mailbox(command),
-                modseq,
+                guard,
                 ChangeContext {
                     mailbox,
                     target: None,
@@ -166,6 +185,7 @@ impl Editor<'_, '_> {
         let sort_order = Some(property::<u32>(record, "sortOrder")?).filter(|order| *order < 1 << 31);
         Ok(Wanted {
             name,
+            parent: parent.map(named),
             special_use,
             sort_order: sort_order.ok_or_else(|| SetError::property("sortOrder", "it must be below 2^31"))?,
             is_subscribed: property::<Option<bool>>(record, "isSubscribed")?.unwrap_or(true),
@@ -221,8 +241,9 @@ impl Editor<'_, '_> {
         let (tree, modseq) = self.read().await?;
         let mut wanted = self.wanted(&tree, record, None)?;
         let (name, special_use) = (wanted.name.clone(), wanted.special_use.take().unwrap_or_default());
+        let guard = self.guard(modseq, wanted.parent.clone());
         match self
-            .submit(MailboxCommand::Create { name, special_use }, Some(modseq), None)
+            .submit(MailboxCommand::Create { name, special_use }, guard, None)
             .await?
         {
             Reply::Created { mailbox } => Ok((mailbox, wanted)),
@@ -249,12 +270,9 @@ impl Editor<'_, '_> {
         let wanted = self.wanted(&tree, &requested, Some(current))?;
         if wanted.name != current.name {
             let (from, to) = (current.name.clone(), wanted.name.clone());
-            self.submit(
-                MailboxCommand::Rename { from, to },
-                Some(modseq),
-                Some(current.id),
-            )
-            .await?;
+            let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
+            self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id))
+                .await?;
             let moved = tree
                 .0
                 .values()
@@ -267,8 +285,12 @@ impl Editor<'_, '_> {
                     .rebased(&current.name, &wanted.name)
                     .unwrap_or_else(|| wanted.name.clone());
                 for (name, subscribed) in [(old.clone(), false), (new, true)] {
-                    self.submit(MailboxCommand::Subscribe { name, subscribed }, None, None)
-                        .await?;
+                    self.submit(
+                        MailboxCommand::Subscribe { name, subscribed },
+                        Guard::default(),
+                        None,
+                    )
+                    .await?;
                 }
             }
         }
@@ -279,9 +301,8 @@ impl Editor<'_, '_> {
     async fn converge(&mut self, id: MailboxId, wanted: &Wanted) -> Result<(Tree, ModSeq), Failure> {
         for property in ["role", "sortOrder", "isSubscribed"] {
             // The mailbox may have been created or renamed already, so a refusal is reported as another value of the property.
-            drop(of_record(without_conflict!(
-                self.change(id, wanted, property).await
-            ))?);
+            let changed = without_conflict!(self.change(id, wanted, property).await);
+            drop(self.response.of_record(changed)?);
         }
         Ok(self.read().await?)
     }
@@ -290,6 +311,7 @@ impl Editor<'_, '_> {
         let (tree, modseq) = self.read().await?;
         let current = tree.0.get(&id).ok_or_else(SetError::not_found)?;
         let name = current.name.clone();
+        let guard = self.guard(modseq, [named(current)]);
         let command = match property {
             "role" if wanted.special_use.is_some_and(|uses| uses != current.special_use) => {
                 MailboxCommand::Annotate(Annotate {
@@ -304,7 +326,7 @@ impl Editor<'_, '_> {
                 let order = (wanted.sort_order > 0).then(|| wanted.sort_order.to_string());
                 return self
                     .call
-                    .annotate(Some(name), (SORT_ORDER_ENTRY, order), Some(modseq))
+                    .annotate(Some(name), (SORT_ORDER_ENTRY, order), guard)
                     .await;
             }
             "isSubscribed" if wanted.is_subscribed != current.is_subscribed => MailboxCommand::Subscribe {
@@ -313,7 +335,7 @@ impl Editor<'_, '_> {
             },
             _ => return Ok(()),
         };
-        self.submit(command, Some(modseq), Some(id)).await.map(drop)
+        self.submit(command, guard, Some(id)).await.map(drop)
     }
 
     async fn destroy(&mut self, id: &str, removes_emails: bool) -> Result<(), Failure> {
@@ -329,9 +351,14 @@ impl Editor<'_, '_> {
             return Err(SetError::bare("mailboxHasEmail").into());
         }
         let name = mailbox.name.clone();
+        let mut conditions = vec![named(mailbox), Condition::Childless(name.clone())];
+        if !removes_emails {
+            conditions.push(Condition::Empty(mailbox.id));
+        }
+        let guard = self.guard(modseq, conditions);
         self.submit(
             MailboxCommand::Delete { name: name.clone() },
-            Some(modseq),
+            guard,
             Some(mailbox.id),
         )
         .await?;
@@ -341,7 +368,7 @@ impl Editor<'_, '_> {
                     name,
                     subscribed: false,
                 },
-                None,
+                Guard::default(),
                 None,
             )
             .await?;

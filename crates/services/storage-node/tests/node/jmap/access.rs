@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mailstore::backend::{BackendChange, BackendServer};
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::ports::{Administration, SecretChange};
 use serde_json::{Value, json};
@@ -246,4 +247,18 @@ async fn invalid_calls_get_their_errors() {
             .status,
         413
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_account_on_a_backend_is_told_why_it_cannot_log_in() {
+    let mut site = Site::new(1).await;
+    let backend = BackendChange::Proxy(BackendServer::parse("old.example.org").expect("a server"));
+    site.world
+        .router()
+        .account_change_backend(&by_address(DEMO), backend)
+        .await
+        .expect("changed");
+    let refusal = site.user.request(SESSION, "").await;
+    assert_eq!(refusal.status, 403);
+    assert!(text(&refusal.json()["detail"]).contains("has not moved"));
 }

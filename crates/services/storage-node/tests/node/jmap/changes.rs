@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use serde_json::json;
-use simulation::{CachingClient, CachingOptions, JmapCache, Random};
+use simulation::{CachingClient, CachingOptions, JmapCache, Random, race_an_upload};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::timeout;
 
@@ -21,6 +21,7 @@ async fn racing_clients_end_with_the_same_mail() {
         let (site, mut random) = (Site::new(1).await, Random::new(seed));
         site.world.network.slow_down("node-1", Duration::from_millis(5));
         let mut caches = [(); 3].map(|()| JmapCache::new(site.user.0.clone(), random.fork()));
+        caches.iter_mut().for_each(|cache| cache.is_healthy = true);
         let options = CachingOptions {
             login: format!("LOGIN {DEMO} \"{PASSWORD}\""),
             mailbox: "INBOX".to_owned(),
@@ -52,6 +53,10 @@ async fn racing_clients_end_with_the_same_mail() {
             }
         }
         assert!(caches[0].copies().len() > 10, "seed {seed} has done little");
+        race_an_upload(&mut caches, &mut imap).await;
+        for cache in &mut caches {
+            assert_eq!(Box::pin(cache.converge()).await, Ok(()), "seed {seed}");
+        }
     }
 }
 

@@ -1,5 +1,7 @@
 //! Changes of mail and mailboxes are those that IMAP would make, and a refused one makes none.
 
+use std::sync::Arc;
+
 use mailstore::GroupId;
 use mailstore::ports::{Administration, Scripts};
 use mailstore::script::{ScriptCommand, ScriptName};
@@ -8,7 +10,7 @@ use topology::Command;
 
 use super::{Site, text};
 use crate::slots_fixture::until;
-use crate::support::{DEMO, PASSWORD, by_address, messages_at_most};
+use crate::support::{DEMO, PASSWORD, address, by_address, messages_at_most};
 
 const MESSAGE: &str = "Subject: one\r\n\r\ntext\r\n";
 
@@ -186,34 +188,7 @@ async fn an_upload_and_a_state_outlast_a_slot_move_and_a_sweep() {
     let content = format!("Subject: large\r\n\r\n{}", "some text\r\n".repeat(20_000));
     let blob = site.user.upload(&content).await;
     let state = site.user.ok("Email/get", json!({ "ids": [] })).await["state"].take();
-    let slot = site
-        .world
-        .router()
-        .account_show(&by_address(DEMO))
-        .await
-        .expect("shown")
-        .account
-        .id
-        .slot();
-    let group = || Some(site.world.topology()?.slots.group_of(slot));
-    let to = GroupId(3 - group().expect("a topology").0);
-    let begin = Command::BeginSlotMove {
-        slots: [slot].into_iter().collect(),
-        to,
-    };
-    until("the move begins", async || {
-        site.world.administrator().submit(&begin).await.ok()?.ok()
-    })
-    .await;
-    until("the move ends", async || {
-        site.world
-            .topology()?
-            .moves
-            .is_empty()
-            .then(group)?
-            .filter(|now| *now == to)
-    })
-    .await;
+    site.move_to(GroupId(3 - site.group().await.0)).await;
     for name in site.world.names() {
         site.world
             .running(name)
@@ -314,4 +289,100 @@ async fn an_abandoned_upload_expires_and_leaves_the_disk() {
     }
     let kept = text(&site.user.email(&kept, &["blobId"]).await["blobId"]);
     assert!(site.user.download(&kept).await.body == MESSAGE.as_bytes());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_that_slot_moves_have_left_behind_is_not_found_at_once() {
+    let mut site = Site::new(3).await;
+    let blob = site.user.upload("some text\r\n".repeat(20_000)).await;
+    let add = Command::CreateGroup {
+        group: GroupId(3),
+        on: mailstore::ids::NodeId(1),
+    };
+    until("a third group", async || {
+        site.world.administrator().submit(&add).await.ok()?.ok()
+    })
+    .await;
+    for group in [3 - site.group().await.0, 3] {
+        site.move_to(GroupId(group)).await;
+    }
+    let draft = json!({ "mailboxIds": { site.user.mailbox("Drafts").await: true }, "attachments": [{ "blobId": blob }] });
+    let start = tokio::time::Instant::now();
+    let response = site
+        .user
+        .call("Email/set", json!({ "create": { "d": draft } }))
+        .await;
+    assert_eq!(response["notCreated"]["d"]["type"], "blobNotFound", "{response}");
+    assert_eq!(site.user.download(&blob).await.status, 404);
+    assert!(start.elapsed().as_secs() < 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_script_of_the_site_sees_each_kind_of_edit() {
+    let script =
+        "require [\"imapsieve\", \"environment\", \"variables\", \"fileinto\", \"copy\", \"mailbox\"];
+        if environment :matches \"imap.cause\" \"*\" { fileinto :copy :create \"${1}\"; }";
+    let filter =
+        crate::filtering::filter(&[("imap/Junk.sieve", script)]) as Arc<dyn storage_node::DeliveryFilter>;
+    let mut site = Site::adjusted(1, true, |world| world.filter_deliveries(&filter)).await;
+    let moved = site.append("INBOX", "", MESSAGE).await;
+    let junk = json!({ site.user.mailbox("Junk").await: true });
+    for edits in [
+        json!({ "create": { "new": { "mailboxIds": junk } }, "update": { &moved: { "mailboxIds": junk, "keywords/$seen": true } } }),
+        json!({ "update": { &moved: { "keywords/$flagged": true } } }),
+    ] {
+        site.user.ok("Email/set", edits).await;
+    }
+    tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+    for cause in ["APPEND", "COPY", "FLAG"] {
+        assert_eq!(site.imap.count(cause).await, "1", "{cause}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_with_more_emails_than_an_entry_carries_edits_them_all() {
+    let mut site = Site::new(1).await;
+    let literals = format!(" {{{}+}}\r\n{MESSAGE}", MESSAGE.len()).repeat(600);
+    for _ in 0..2 {
+        site.imap.ok(&format!("APPEND INBOX{literals}")).await;
+    }
+    let ids = site.user.query(json!({})).await;
+    let patch = json!({ "mailboxIds": { site.user.mailbox("Junk").await: true } });
+    let update = Map::from_iter(ids.iter().map(|id| (id.clone(), patch.clone())));
+    let state = site.user.ok("Email/get", json!({ "ids": [] })).await["state"].take();
+    let edits = json!({ "ifInState": state, "update": update, "destroy": ids[..100] });
+    assert_eq!(site.user.ok("Email/set", edits.clone()).await["oldState"], state);
+    assert_eq!(
+        [site.imap.count("INBOX").await, site.imap.count("Junk").await],
+        ["0", "1100"]
+    );
+    assert_eq!(site.user.call("Email/set", edits).await["type"], "stateMismatch");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renamed_account_keeps_its_name_and_signature() {
+    let mut site = Site::new(1).await;
+    let id = text(&site.user.ok("Identity/get", json!({})).await["list"][0]["id"]);
+    let patch = json!({ "name": "Demo", "textSignature": "Regards" });
+    site.user
+        .ok("Identity/set", json!({ "update": { id: patch } }))
+        .await;
+    for [from, to] in [
+        [DEMO, "second@example.org"],
+        ["second@example.org", "third@example.org"],
+    ] {
+        let router = site.world.router();
+        router
+            .account_rename(&by_address(from), address(to), false)
+            .await
+            .expect("renamed");
+        let identity = super::User::named(&site.world, to, PASSWORD)
+            .ok("Identity/get", json!({}))
+            .await["list"][0]
+            .take();
+        assert_eq!(
+            json!([identity["email"], identity["name"], identity["textSignature"]]),
+            json!([to, "Demo", "Regards"])
+        );
+    }
 }

@@ -2,48 +2,24 @@
 
 use std::collections::BTreeSet;
 
+use mailstore::emails::edit::SetPatch;
 use mailstore::emails::{Email, EmailCopy};
+use mailstore::limits::MAILBOXES_PER_EMAIL_MAX;
 use mailstore::{MailboxId, Uid};
 
 use crate::error::SetError;
-use crate::limits::MAILBOXES_PER_EMAIL_MAX;
 use crate::methods::mailbox::Tree;
 
-/// A change of a set.
-#[derive(Clone)]
-pub(super) struct SetPatch<T> {
-    /// Whether all that is not added is removed.
-    pub(super) replaces: bool,
-    pub(super) added: BTreeSet<T>,
-    pub(super) removed: BTreeSet<T>,
-}
-
-impl<T> Default for SetPatch<T> {
-    fn default() -> Self {
-        Self {
-            replaces: false,
-            added: BTreeSet::new(),
-            removed: BTreeSet::new(),
-        }
-    }
-}
-
-impl<T: Ord + Clone> SetPatch<T> {
-    /// Returns the patch that undoes this one on a set.
-    fn inverse(&self, before: &BTreeSet<T>) -> Self {
-        Self {
-            replaces: false,
-            added: before
-                .iter()
-                .filter(|member| self.drops(member))
-                .cloned()
-                .collect(),
-            removed: self.added.difference(before).cloned().collect(),
-        }
-    }
-
-    fn drops(&self, member: &T) -> bool {
-        self.removed.contains(member) || (self.replaces && !self.added.contains(member))
+/// Returns the patch that undoes another on a set.
+fn inverse_of<T: Ord + Clone>(patch: &SetPatch<T>, before: &BTreeSet<T>) -> SetPatch<T> {
+    SetPatch {
+        replaces: false,
+        added: before
+            .iter()
+            .filter(|member| patch.drops(member))
+            .cloned()
+            .collect(),
+        removed: patch.added.difference(before).cloned().collect(),
     }
 }
 
@@ -115,8 +91,11 @@ impl Edit {
             return None;
         };
         Some(Self::Update {
-            mailboxes: mailboxes.inverse(&before.mailboxes()),
-            keywords: keywords.inverse(&before.keywords().into_iter().map(str::to_owned).collect()),
+            mailboxes: inverse_of(mailboxes, &before.mailboxes()),
+            keywords: inverse_of(
+                keywords,
+                &before.keywords().into_iter().map(str::to_owned).collect(),
+            ),
         })
     }
 
@@ -148,10 +127,7 @@ impl Edit {
             return Ok(None);
         }
         if count == 0 || !entering.iter().all(|id| tree.0.contains_key(id)) {
-            return Err(SetError::property(
-                "mailboxIds",
-                "an Email is in at least one mailbox, and all must exist",
-            ));
+            return Err(SetError::no_mailbox());
         }
         if count > MAILBOXES_PER_EMAIL_MAX && !entering.is_empty() {
             return Err(SetError::bare("tooManyMailboxes"));

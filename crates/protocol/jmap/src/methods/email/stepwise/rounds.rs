@@ -8,16 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use mailstore::command::{Command, MessageCommand};
 use mailstore::emails::{Email, Selection, flags_of};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
+use mailstore::limits::MAILBOXES_PER_EMAIL_MAX;
 use mailstore::message::EmailId;
+use mailstore::policy::Guard;
 use mailstore::{MailboxId, ModSeq, Uid, UidSet};
 
 use super::plan::{Action, Edit, Progress};
 use crate::call::{Call, own_modseq};
 use crate::error::{Failure, MethodError, SetError};
 use crate::ids;
-use crate::limits::MAILBOXES_PER_EMAIL_MAX;
+use crate::limits::CONFLICTS_MAX;
 use crate::methods::mailbox::Tree;
-use crate::methods::standard::{CONFLICTS_MAX, SetResponse};
+use crate::methods::standard::SetResponse;
 
 /// More rounds than this mean that somebody else undoes the steps.
 const ROUNDS_MAX: usize = 5 * MAILBOXES_PER_EMAIL_MAX;
@@ -31,7 +33,7 @@ struct Step {
 }
 
 /// The edits of one call.
-pub(super) struct Edits {
+pub(super) struct Rounds {
     open: BTreeMap<EmailId, Edit>,
     /// The Emails that were there in an earlier round.
     found: BTreeMap<EmailId, Progress>,
@@ -43,7 +45,7 @@ pub(super) struct Edits {
 
 type Steps = BTreeMap<Step, Vec<(EmailId, Vec<Uid>)>>;
 
-impl Edits {
+impl Rounds {
     /// Makes the edits, and returns the outcome of each.
     pub(super) async fn run(
         call: &mut Call<'_>,
@@ -217,7 +219,7 @@ async fn execute(
         Action::Expunge => store(FlagOperation::Add, deleted),
     };
     let mut reply = call
-        .submit(Command::Message(command), modseq, Default::default())
+        .submit(Command::Message(command), Guard::at(modseq), Default::default())
         .await?;
     if step.action == Action::Expunge {
         // The flag has made these copies invisible. Others that have it are not this client's to expunge.
@@ -226,7 +228,7 @@ async fn execute(
             uids: Some(uids),
         };
         reply = call
-            .submit(Command::Message(expunge), None, Default::default())
+            .submit(Command::Message(expunge), Guard::default(), Default::default())
             .await?;
     }
     Ok(own_modseq(&reply).unwrap_or(ModSeq::ZERO))

@@ -1,0 +1,211 @@
+//! Runs commands in sequence within one entry. A command reads only stored rows, so each gets a workspace of its own, on top of the
+//! rows of those before it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mailstore::account::QuotaUsage;
+use mailstore::command::{Command, MessageCommand};
+use mailstore::emails::edit::{EditCommand, Relocation};
+use mailstore::emails::flags_of;
+use mailstore::error::{Rejection, TableError};
+use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
+use mailstore::ids::{MailboxId, Uid};
+use mailstore::imapsieve_event::{ImapSieveCommand, ImapSieveContext};
+use mailstore::mailbox::Mailbox;
+use mailstore::policy::EntryPolicy;
+use mailstore::query::MailboxRef;
+use mailstore::reply::Reply;
+use mailstore::uid_set::UidSet;
+
+use super::plan::{Action, Plan};
+use crate::apply::imapsieve_event::Trigger;
+use crate::apply::workspace::{Effects, Workspace};
+use crate::apply::{Abort, run_with_policy};
+use crate::layout::key;
+use crate::read;
+use crate::rows::{Overlay, ReadRows, Rows};
+
+/// The commands that have run so far.
+pub(super) struct Steps<'a> {
+    rows: Overlay<'a>,
+    command: &'a EditCommand,
+    policy: Option<&'a EntryPolicy>,
+    /// How far the following commands of this attempt may overdraw the quota.
+    pub(super) allowance: Option<QuotaUsage>,
+    effects: Vec<Effects>,
+    relocations: Vec<Relocation>,
+}
+
+impl<'a> Steps<'a> {
+    pub(super) fn begin<'w: 'a>(
+        work: &Workspace<'w>,
+        command: &'a EditCommand,
+        policy: Option<&'a EntryPolicy>,
+    ) -> Self {
+        let mut steps = Self::on(work.stored(), command, policy);
+        // They already have the index and the time of the entry.
+        steps.rows.put(key::COUNTERS.to_vec(), work.counters.encode());
+        steps
+    }
+
+    fn on(rows: &'a dyn ReadRows, command: &'a EditCommand, policy: Option<&'a EntryPolicy>) -> Self {
+        Self {
+            rows: Overlay::on(rows),
+            command,
+            policy,
+            allowance: None,
+            effects: Vec::new(),
+            relocations: Vec::new(),
+        }
+    }
+
+    /// Hands the results to the workspace of the entry.
+    pub(super) fn finish(self, work: &mut Workspace<'_>) -> Result<Vec<Relocation>, TableError> {
+        work.absorb(self.rows.writes, self.effects)?;
+        Ok(self.relocations)
+    }
+
+    pub(super) fn rows(&self) -> &dyn Rows {
+        &self.rows
+    }
+
+    /// Runs further commands, none of which has an effect if one is rejected.
+    pub(super) fn attempt(
+        &mut self,
+        commands: impl FnOnce(&mut Steps<'_>) -> Result<(), Abort>,
+    ) -> Result<Result<(), Rejection>, TableError> {
+        let mut attempt = Steps::on(&self.rows, self.command, self.policy);
+        match commands(&mut attempt) {
+            Ok(()) => {}
+            Err(Abort::Rejected(rejection)) => return Ok(Err(rejection)),
+            Err(Abort::Failed(error)) => return Err(error),
+        }
+        let Steps {
+            rows,
+            effects,
+            relocations,
+            ..
+        } = attempt;
+        let writes = rows.writes;
+        self.rows.writes.extend(writes);
+        self.effects.extend(effects);
+        self.relocations.extend(relocations);
+        Ok(Ok(()))
+    }
+
+    /// Follows plans, with one command for all copies in a mailbox that have the same action.
+    pub(super) fn follow<'p>(&mut self, plans: impl IntoIterator<Item = &'p Plan>) -> Result<(), Abort> {
+        let mut shared = BTreeMap::<_, BTreeSet<Uid>>::new();
+        for (action, mailbox, uid) in plans.into_iter().flatten() {
+            shared.entry((action, *mailbox)).or_default().insert(*uid);
+        }
+        for ((action, mailbox), uids) in shared {
+            self.act(action, mailbox, uids.into_iter().collect())?;
+        }
+        Ok(())
+    }
+
+    /// Returns a mailbox that can receive messages.
+    pub(super) fn target(&self, id: MailboxId) -> Result<Mailbox, Abort> {
+        let mailbox = read::mailbox(&self.rows, &MailboxRef::Id(id))?;
+        Ok(mailbox
+            .filter(|mailbox| !mailbox.is_virtual)
+            .ok_or(Rejection::NoSuchMailbox)?)
+    }
+
+    /// Runs a command as if it had an entry of its own. `changed` is the mailbox whose IMAPSIEVE scripts it triggers.
+    pub(super) fn run(&mut self, mut command: Command, changed: Option<MailboxId>) -> Result<Reply, Abort> {
+        if let Some(self_service) = &self.command.undelete {
+            command = command.with_undelete(self_service);
+        }
+        let unscripted = self.command.unscripted.as_ref();
+        if changed
+            .zip(unscripted)
+            .is_some_and(|(changed, unscripted)| !unscripted.contains(&changed))
+        {
+            let context = ImapSieveContext {
+                user: None,
+                has_site_script: true,
+            };
+            command = Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command)));
+        }
+        let mut work = Workspace::load(&self.rows)?.ok_or(Rejection::NoSuchAccount)?;
+        work.trigger = Trigger::of(&command);
+        work.allowance = self.allowance;
+        let reply = run_with_policy(&mut work, command.without_context(), self.policy)?;
+        self.effects.push(work.take_effects());
+        let changes = work.finish();
+        changes.write(&mut self.rows)?;
+        Ok(reply)
+    }
+
+    fn act(&mut self, action: &Action, mailbox: MailboxId, uids: UidSet) -> Result<(), Abort> {
+        let flags = |keywords: &[String]| {
+            flags_of(keywords.iter().map(String::as_str)).ok_or(Rejection::TooManyKeywords)
+        };
+        let (command, changed) = match action {
+            Action::AddKeywords(keywords) => (
+                store(mailbox, uids, FlagOperation::Add, flags(keywords)?),
+                mailbox,
+            ),
+            Action::RemoveKeywords(keywords) => (
+                store(mailbox, uids, FlagOperation::Remove, flags(keywords)?),
+                mailbox,
+            ),
+            Action::CopyTo(target) => {
+                let copy = MessageCommand::Copy {
+                    mailbox,
+                    uids,
+                    target: self.target(*target)?.name,
+                    trash_allowance: self.command.trash_allowance,
+                    requires_all: true,
+                };
+                (copy, *target)
+            }
+            Action::MoveTo(id) => {
+                let target = self.target(*id)?.name;
+                (
+                    MessageCommand::Move {
+                        mailbox,
+                        uids,
+                        target,
+                    },
+                    *id,
+                )
+            }
+            Action::Expunge => {
+                let deleted = NamedFlags {
+                    system: FlagBits::system(SystemFlag::Deleted),
+                    keywords: Vec::new(),
+                };
+                let mark = store(mailbox, uids.clone(), FlagOperation::Add, deleted);
+                self.run(Command::Message(mark), Some(mailbox))?;
+                // Other messages with the flag are not this client's to expunge.
+                let uids = Some(uids);
+                (MessageCommand::Expunge { mailbox, uids }, mailbox)
+            }
+        };
+        let reply = self.run(Command::Message(command.clone()), Some(changed))?;
+        self.relocations.extend(match (command, reply) {
+            (MessageCommand::Copy { target, .. }, Reply::Copied(copied)) => {
+                Some(Relocation::Copied(mailbox, target, copied))
+            }
+            (MessageCommand::Move { target, .. }, Reply::Copied(moved)) => {
+                Some(Relocation::Moved(mailbox, target, moved))
+            }
+            (_, Reply::Expunged(expunged)) => Some(Relocation::Expunged(mailbox, expunged)),
+            _ => None,
+        });
+        Ok(())
+    }
+}
+
+fn store(mailbox: MailboxId, uids: UidSet, operation: FlagOperation, flags: NamedFlags) -> MessageCommand {
+    MessageCommand::Store {
+        mailbox,
+        uids,
+        operation,
+        flags,
+        unchanged_since: None,
+    }
+}

@@ -1,0 +1,133 @@
+//! Has the account's leader make edits and send mail.
+
+use std::collections::BTreeMap;
+
+use mailstore::emails::edit::{EditRequest, Edits, Operation};
+use mailstore::emails::{Selection, SendRefusal, Submission};
+use mailstore::message::EmailId;
+use mailstore::{Rejection, StoreError};
+
+use super::stepwise;
+use crate::call::Call;
+use crate::error::{Failure, MethodError, SetError};
+use crate::ids;
+use crate::methods::standard::{SetResponse, without_conflict};
+
+/// The edits that have changed nothing.
+pub(in crate::methods) type Refusals = BTreeMap<(Operation, EmailId), SetError>;
+
+/// Makes edits, in as few entries as can carry them.
+pub(super) async fn edit(
+    call: &mut Call<'_>,
+    response: &mut SetResponse,
+    mut edits: Edits,
+) -> Result<Refusals, MethodError> {
+    if !call.user.has_atomic_edits() {
+        return Box::pin(stepwise::commit(call, response, edits)).await;
+    }
+    let mut refusals = Refusals::new();
+    while !edits.is_empty() {
+        let mut request = EditRequest {
+            edits: edits.take_entry(),
+            ..EditRequest::default()
+        };
+        let committed = without_conflict!(edit_in_state(call, response, &mut request).await);
+        match response.of_record(committed)? {
+            Ok(refused) => refusals.extend(refused),
+            Err(error) => refusals.extend(request.edits.operations().map(|edit| (edit, error.clone()))),
+        }
+        edits.keeps_drafts |= refusals
+            .keys()
+            .any(|(operation, _)| *operation == Operation::Create);
+    }
+    Ok(refusals)
+}
+
+/// Queues a message and edits its Email in one entry, or returns why the user may not send it. Below feature level 13 there must be no edits.
+pub(in crate::methods) async fn send(
+    call: &mut Call<'_>,
+    submission: Submission,
+    edits: Edits,
+) -> Result<Result<Refusals, SendRefusal>, Failure> {
+    let before = call.may_have_changed;
+    let outcome = if edits.is_empty() && !call.user.has_atomic_edits() {
+        stepwise::send(call, &submission)
+            .await?
+            .map_or(Ok(Refusals::new()), Err)
+    } else {
+        let request = EditRequest {
+            edits,
+            modseq: None,
+            submission: Some(submission),
+        };
+        commit(call, &request).await?
+    };
+    if outcome.is_err() {
+        call.may_have_changed = before;
+    }
+    Ok(outcome)
+}
+
+/// Commits edits. With `ifInState`, the first are made only if the account has not changed since its state was compared.
+async fn edit_in_state(
+    call: &mut Call<'_>,
+    response: &mut SetResponse,
+    request: &mut EditRequest,
+) -> Result<Refusals, Failure> {
+    if response.is_conditional(call) {
+        let now = call.user.snapshot(Selection::default()).await?;
+        response.observe(call, ids::state(now.states.email))?;
+        request.modseq = Some(now.modseq);
+    }
+    let refused = |_| {
+        MethodError::new(
+            "serverFail",
+            "the storage has refused a message that was not sent",
+        )
+        .into()
+    };
+    commit(call, request).await?.map_err(refused)
+}
+
+async fn commit(
+    call: &mut Call<'_>,
+    request: &EditRequest,
+) -> Result<Result<Refusals, SendRefusal>, Failure> {
+    let user = call.user;
+    let id = call.next_request();
+    let emails = &user.service.parts.emails;
+    let committed = user.call(
+        "edit",
+        |caller| async move { emails.edit(&caller, id, request).await },
+    );
+    let edited = match call.changing(committed).await? {
+        Ok(edited) => edited,
+        Err(refusal) => return Ok(Err(refusal)),
+    };
+    call.own_steps += edited.modseq_steps;
+    for relocation in &edited.relocations {
+        let (command, reply) = relocation.as_imap();
+        user.session
+            .storage
+            .log_change(user.account(), &command, &reply, Default::default());
+    }
+    let refusals = edited.refusals.into_iter().map(|((operation, id), rejection)| {
+        tracing::debug!(account = %user.account(), email = ids::email(id), ?operation, %rejection, "refused to edit an Email");
+        ((operation, id), refusal(rejection))
+    });
+    Ok(Ok(refusals.collect()))
+}
+
+fn refusal(rejection: Rejection) -> SetError {
+    match rejection {
+        Rejection::NoSuchMessage => SetError::not_found(),
+        Rejection::NoSuchMailbox => SetError::no_mailbox(),
+        Rejection::TooManyMailboxes => SetError::bare("tooManyMailboxes"),
+        Rejection::NotPermitted => SetError::kept_draft(),
+        other => match Failure::from(StoreError::from(other.clone())) {
+            Failure::Record(error) => error,
+            // The other edits of the entry have taken effect, so the call cannot fail as a whole.
+            Failure::Conflict | Failure::Call(_) => SetError::new("forbidden", other.to_string()),
+        },
+    }
+}
