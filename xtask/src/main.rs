@@ -4,6 +4,7 @@
 //! rules that no standard tool checks (layers, sizes, RFC citations) are in [`tidy`], each with its own tests. Start
 //! reading at [`verify::LINTS`].
 
+mod campaign;
 /// The metrics catalog, included as source: it uses only the standard library, whereas its crate would pull all of
 /// OpenTelemetry into this small program.
 #[path = "../../crates/support/observability/src/catalog.rs"]
@@ -11,6 +12,7 @@ mod catalog;
 mod chart;
 mod codegen;
 mod fix;
+mod fuzz;
 mod generated;
 mod package;
 mod proto;
@@ -19,6 +21,7 @@ mod repo;
 mod run;
 mod selection;
 mod stages;
+mod stopwatch;
 mod suites;
 mod test_build;
 mod tidy;
@@ -35,9 +38,10 @@ const USAGE: &str = "usage: cargo xtask <task>
   lint              run all static checks; change nothing
   verify [step..]   lint, then test; what CI runs (steps: see `verify --list`)
   fix [--generated] format, apply clippy's suggestions and regenerate files; --generated: only regenerate
-  test              run the tests that need neither root nor system packages
+  test              test every crate, a few simulated clusters and a real one; needs neither root nor system packages
   test --system     install Debian packages (as root), then run all tests of CI
   test FILTER..     build and run only these crates, test binaries or tests
+  campaign [part..] run what CI leaves out and a release needs: seeds, fuzz, upgrade
   check [COMMIT]    lint, execute the manual's pages, then test the crates that have changed since COMMIT (default: HEAD)
   run [arguments..] run the `facteur` of the test build
   alerts [options..]
@@ -58,7 +62,7 @@ const USAGE: &str = "usage: cargo xtask <task>
                     the speed of import, backup and restore: import, accounts, backup; memory after a power cut: recovery;
                     the CPU time of OTLP export: telemetry; latency beside many searches: fairness
   figures jmap [options..]
-                    measure JMAP on a large account: --messages N
+                    measure JMAP on a large account, and its edits beside an IMAP upload: --messages N
   figures webhooks|portal [options..]
                     measure the delay and cost of webhooks, or a domain's page among few and many accounts
   figures capacity [options..]
@@ -110,9 +114,13 @@ fn dispatch(arguments: Vec<String>) -> Result<()> {
         ["lint"] => verify::lint(&root),
         ["fix"] => fix::fix(&root),
         ["fix", "--generated"] => generated::write(&root),
-        ["test"] | ["test", "--crates"] => suites::unprivileged(&root),
+        ["test"] | ["test", "--crates" | "--system"] if !test_build::is_set_up(&root) => {
+            test_build::with_ci_settings(&root, &words)
+        }
+        ["test"] | ["test", "--crates"] => suites::quick(&root),
         ["test", "--system"] => suites::everything(&root),
         ["test", filter @ ..] => suites::named(&root, filter),
+        ["campaign", parts @ ..] => campaign::run(&root, parts),
         ["check"] => verify::check(&root, "HEAD"),
         ["check", commit] => verify::check(&root, commit),
         ["run", arguments @ ..] => test_build::run_server(&root, arguments),

@@ -7,6 +7,8 @@ use std::process::{Child, Command};
 
 use anyhow::{Context, Result, bail};
 
+use crate::stopwatch;
+
 /// Writes one line to stderr; stdout stays free for data.
 pub fn say(line: &str) {
     // There is nowhere to report a closed stderr.
@@ -85,7 +87,7 @@ fn start(mut command: Command) -> Result<(String, Child)> {
 }
 
 fn wait((line, mut child): (String, Child)) -> Result<()> {
-    match child.wait()? {
+    match stopwatch::wait(&mut child)? {
         status if status.success() => Ok(()),
         status => bail!("`{line}` failed: {status}"),
     }

@@ -1,11 +1,11 @@
 //! Runs the stages of a test run, and reports their times, their slowest tests and their failures.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 
 use crate::run;
+use crate::stopwatch::Times;
 
 /// How many of the slowest tests a stage reports.
 const SLOWEST_MAX: usize = 8;
@@ -13,7 +13,7 @@ const SLOWEST_MAX: usize = 8;
 /// The result of a test runner.
 pub struct Outcome {
     name: &'static str,
-    took: Duration,
+    times: Times,
     /// The seconds and names of the slowest tests that passed.
     slowest: Vec<(f64, String)>,
     /// Its closing lines, which name the failed and flaky tests.
@@ -24,8 +24,9 @@ pub struct Outcome {
 impl Outcome {
     /// Runs a stage.
     pub fn of((name, runner): (&'static str, Command)) -> Self {
-        let (start, mut slowest, mut summary) = (Instant::now(), Vec::new(), Vec::new());
-        let result = run::observe(runner, |line| {
+        let mut slowest = Vec::new();
+        let mut summary = Vec::new();
+        let observer = |line: &str| {
             if let Some(passed) = passed_test(line) {
                 return slowest.push(passed);
             }
@@ -34,14 +35,27 @@ impl Outcome {
             if begins || !summary.is_empty() {
                 summary.push(line.to_owned());
             }
-        });
+        };
+        let (result, times) = Times::of(|| run::observe(runner, observer));
         slowest.sort_by(|one, other| other.0.total_cmp(&one.0));
         slowest.truncate(SLOWEST_MAX);
         Self {
             name,
-            took: start.elapsed(),
+            times,
             slowest,
             summary,
+            result,
+        }
+    }
+
+    /// Runs a stage that has no tests.
+    pub fn of_task(name: &'static str, task: impl FnOnce() -> Result<()>) -> Self {
+        let (result, times) = Times::of(task);
+        Self {
+            name,
+            times,
+            slowest: Vec::new(),
+            summary: Vec::new(),
             result,
         }
     }
@@ -69,13 +83,21 @@ fn passed_test(line: &str) -> Option<(f64, String)> {
 
 /// Prints the times, then repeats the summaries of all runners, and fails if one did.
 pub fn summarise(outcomes: Vec<Outcome>) -> Result<()> {
-    run::say("\n== stages and their slowest tests");
+    run::say(&format!(
+        "\n== stages and their slowest tests\n{}",
+        Times::HEADING
+    ));
     for outcome in &outcomes {
-        run::say(&format!("{:>6} s  {}", outcome.took.as_secs(), outcome.name));
+        run::say(&format!("{}  {}", outcome.times, outcome.name));
         for (seconds, test) in &outcome.slowest {
-            run::say(&format!("{seconds:>12.0} s  {test}"));
+            run::say(&format!("{seconds:>22.0} s  {test}"));
         }
     }
+    let cpu: f64 = outcomes
+        .iter()
+        .map(|outcome| outcome.times.cpu.as_secs_f64())
+        .sum();
+    run::say(&format!("{cpu:>16.0} s  in all"));
     run::say("\n== summary");
     let mut failures = Vec::new();
     for outcome in outcomes {

@@ -43,9 +43,9 @@ pub const UNITS: &str = "not (package(cluster-tests) + package(simulation))";
 /// Seeded simulations of whole nodes, with simulated disks and time.
 pub const SIMULATION: &str = "package(simulation)";
 /// Mail clients, Postfix, Dovecot and the transcripts, against the real binary.
-pub const CLIENTS: &str = "package(cluster-tests) - binary(=cluster) - binary(=faults)";
+pub const CLIENTS: &str = "package(cluster-tests) - binary(=cluster) - binary(=faults) - binary(=smoke)";
 /// Killed processes; disks that lose power, are corrupted or fill up; and network partitions.
-pub const FAULTS: &str = "package(cluster-tests) & (binary(=cluster) + binary(=faults))";
+pub const FAULTS: &str = "package(cluster-tests) & (binary(=cluster) + binary(=faults) + binary(=smoke))";
 
 /// The tests that execute pages of the manual, as a nextest filter and as files for pytest.
 const PAGES: &str = "package(cluster-tests) & test(/^manual_bootstrap::/)";
@@ -55,20 +55,31 @@ const PAGE_FILES: [&str; 3] = [
     "tests/deploy/test_webhooks.py",
 ];
 
-/// What [`unprivileged`] does not run.
+/// The packages outside `crates/` and `xtask/`, which test and measure the server.
+const HARNESSES: [&str; 4] = [SYSTEM_TESTS, "growth", "load", "next-version"];
+/// The tests of [`quick`] among the others, as a nextest filter.
+const QUICK: &str = "not (binary_id(simulation::integration) - test(/^smoke::/))";
+
+/// What [`quick`] does not run.
 const LEFT_OUT: &str = "
-Left out, because they need root and Debian packages; `cargo xtask test --system` installs those and runs them:
-  pages    the commands of the manual and the runbooks
-  clients  mail clients, Postfix, Dovecot and the transcripts against the server
-  faults   clusters, crashes, power loss, corruption and full disks
-  deploy   chart, packages, image, compose file, dashboards, alerts and the data of released builds";
+Left out; `cargo xtask test --system` installs Debian packages as root, and runs these too:
+  simulation  more seeds and scenarios, and the defects that its checkers must find
+  pages       the commands of the manual and the runbooks
+  clients     mail clients, Postfix, Dovecot and the transcripts against the server
+  faults      more clusters, crashes, power loss, corruption and full disks
+  deploy      chart, packages, image, compose file, dashboards, alerts and the data of released builds
+  docs        the documentation of the crates, and its examples";
 
 /// Installs the test dependencies, then runs the tests of CI: `cargo xtask test --system`.
 pub fn everything(root: &Path) -> Result<()> {
     run::run(root, "bash", &[".ci/install"])?;
-    run::finish(test_build::cargo(root, &["build", "--all-targets"], WORKSPACE)?)?;
+    let build = test_build::cargo(root, &["build", "--all-targets"], WORKSPACE)?;
+    let mut outcomes = vec![Outcome::of(("build", build))];
+    if !outcomes.iter().all(Outcome::has_passed) {
+        return summarise(outcomes);
+    }
     let servers = system_test_servers(root)?;
-    let mut outcomes = run_pages(root, &servers)?;
+    outcomes.extend(run_pages(root, &servers)?);
     if !outcomes.iter().all(Outcome::has_passed) {
         return summarise(outcomes);
     }
@@ -78,12 +89,16 @@ pub fn everything(root: &Path) -> Result<()> {
     let rendering = Vec::from_iter(rendering.iter().map(String::as_str));
     let deploy = pytest(root, &["tests/deploy"], &[&rendering[..], &PAGE_FILES].concat())?;
     let chart = pytest(root, &rendering, &[])?;
-    let mut crates = stage(root, "not package(cluster-tests)", cpus())?;
-    crates.arg("--profile=background");
+    let [crates, simulation] = [UNITS, SIMULATION].map(|filter| {
+        let mut command = stage(root, filter, cpus())?;
+        command.arg("--profile=background");
+        anyhow::Ok(command)
+    });
     // Suites that depend on real time take turns, and mostly wait. The others use the CPU time that they leave.
     let real_time = [("system tests", system), ("deployment", deploy)];
     let background = [
-        ("crates and simulation, in the background", crates),
+        ("simulation, in the background", simulation?),
+        ("crates, in the background", crates?),
         ("chart, in the background", chart),
         ("rustdoc, in the background", rustdoc(root)?),
     ];
@@ -99,18 +114,37 @@ pub fn everything(root: &Path) -> Result<()> {
     })
 }
 
-/// Runs the tests that need neither root nor system packages, and names the others: `cargo xtask test`.
-pub fn unprivileged(root: &Path) -> Result<()> {
-    let stages = [
-        (
-            "crates and simulation",
-            stage(root, "not package(cluster-tests)", cpus() + 1)?,
-        ),
-        ("rustdoc", rustdoc(root)?),
-    ];
-    let outcome = summarise(stages.map(Outcome::of).into());
+/// Tests every crate, a few simulated clusters and a real one, without root or system packages: `cargo xtask test`.
+pub fn quick(root: &Path) -> Result<()> {
+    let mut crates = WORKSPACE.to_vec();
+    crates.extend(HARNESSES.iter().flat_map(|package| ["--exclude", package]));
+    let smoke = [&test_build::packages([SYSTEM_TESTS])[..], &["--test", "smoke"]].concat();
+    let mut outcomes = vec![Outcome::of_task("build", || {
+        run::finish(test_build::cargo(root, &["build", "--bins", "--tests"], &crates)?)?;
+        run::finish(test_build::cargo(root, &["build"], &smoke)?)
+    })];
+    if outcomes.iter().all(Outcome::has_passed) {
+        let mut cluster = nextest(root, &smoke, 1)?;
+        cluster.env("FACTEUR_BINARY", test_build::program(root, "facteur"));
+        let mut crates = nextest(root, &crates, cpus() + 1)?;
+        crates.args(["--status-level=pass", "-E", QUICK]);
+        outcomes.extend([("a real cluster", cluster), ("crates", crates)].map(Outcome::of));
+    }
+    let outcome = summarise(outcomes);
     run::say(LEFT_OUT);
     outcome
+}
+
+/// Returns a runner for the simulation's seeds that CI leaves out.
+pub fn campaign_seeds(root: &Path) -> Result<Command> {
+    let mut command = nextest(root, &test_build::packages(["simulation"]), cpus())?;
+    command.args([
+        "--ignore-default-filter",
+        "--status-level=pass",
+        "-E",
+        "test(/^campaign::/)",
+    ]);
+    Ok(command)
 }
 
 /// Executes the pages of the manual and the runbooks.
@@ -221,7 +255,7 @@ pub fn nextest(root: &Path, selection: &[&str], threads: usize) -> Result<Comman
 
 fn pytest(root: &Path, selection: &[&str], ignored: &[&str]) -> Result<Command> {
     let [server, _] = test_build::servers(root)?;
-    let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfER", "--durations=8"])?;
+    let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfE", "--durations=8"])?;
     command.args(ignored.iter().map(|path| format!("--ignore={path}")));
     command.args(selection).env("FACTEUR_BINARY", server);
     Ok(command)

@@ -19,6 +19,22 @@ pub fn cargo(root: &Path, subcommand: &[&str], selection: &[&str]) -> Result<Com
     Ok(command)
 }
 
+/// Returns whether a developer has an incremental test build, or has chosen the build settings.
+pub fn is_set_up(root: &Path) -> bool {
+    std::env::var_os("CARGO_INCREMENTAL").is_some() || program(root, "facteur").exists()
+}
+
+/// Runs this program again with CI's build settings, with which a first build is faster.
+pub fn with_ci_settings(root: &Path, arguments: &[&str]) -> Result<()> {
+    let xtask = std::env::current_exe()?;
+    let script = [
+        "-c",
+        r#". .ci/build-settings && exec "$0" "$@""#,
+        &xtask.to_string_lossy(),
+    ];
+    run::run(root, "bash", &[&script, arguments].concat())
+}
+
 /// Selects packages, with the features that their dependencies have in the whole workspace.
 pub fn packages<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let names = names.into_iter().chain([workspace_hack::NAME]);
@@ -52,7 +68,12 @@ pub fn servers(root: &Path) -> Result<[PathBuf; 2]> {
     // Cargo resolves the features of dev-dependencies only if tests are selected.
     let selection = packages(["facteur", "next-version"]);
     run::finish(cargo(root, &["build", "--bins", "--tests"], &selection)?)?;
-    Ok(["facteur", "facteur-next"].map(|program| run::target(root).join("debug").join(program)))
+    Ok(["facteur", "facteur-next"].map(|name| program(root, name)))
+}
+
+/// Returns the path of a program of the test build.
+pub fn program(root: &Path, name: &str) -> PathBuf {
+    run::target(root).join("debug").join(name)
 }
 
 /// Runs the server of the test build: `cargo xtask run`.

@@ -28,13 +28,16 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
         run::run(root, "git", &["clone", "--quiet", "--no-checkout", ".", &folder])?;
     }
     run::run(&source, "git", &["checkout", "--quiet", commit.trim()])?;
-    let build = ["build", "--bin", "facteur"];
+    let build = ["build", "--bin", "facteur", "--no-default-features"];
     let built = directory.join("target");
     run::run_with(
         &source,
         "cargo",
         &build,
-        &[("CARGO_TARGET_DIR", &built.to_string_lossy())],
+        &[
+            ("CARGO_TARGET_DIR", &built.to_string_lossy()),
+            ("CARGO_INCREMENTAL", "0"),
+        ],
     )?;
     let [this, _] = test_build::servers(root)?;
     let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;

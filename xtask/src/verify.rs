@@ -1,11 +1,11 @@
 //! `cargo xtask verify`: everything that CI checks, without changing a file.
 
 use std::path::Path;
-use std::time::Instant;
 
 use anyhow::{Result, bail};
 
 use crate::run::{self, say};
+use crate::stopwatch::Times;
 use crate::{proto, suites, test_build, tidy};
 
 /// One check.
@@ -160,18 +160,13 @@ pub fn check(root: &Path, commit: &str) -> Result<()> {
 
 /// Runs steps and reports every failure at the end.
 fn run_steps<'a>(root: &Path, steps: impl Iterator<Item = &'a Step>) -> Result<()> {
-    let mut report = Vec::new();
+    let mut report = vec![Times::HEADING.to_owned()];
     let mut failed = Vec::new();
     for step in steps {
         say(&format!("\n== {}: {}", step.name, step.about));
-        let start = Instant::now();
-        let outcome = (step.check)(root);
+        let (outcome, times) = Times::of(|| (step.check)(root));
         let word = if outcome.is_ok() { "ok" } else { "FAILED" };
-        report.push(format!(
-            "{:<10} {word:<7} {:>6.1} s",
-            step.name,
-            start.elapsed().as_secs_f64()
-        ));
+        report.push(format!("{times}  {:<10} {word}", step.name));
         if let Err(error) = outcome {
             failed.push(format!("{}: {error:#}", step.name));
         }

@@ -14,43 +14,6 @@ fn three_nodes(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
 }
 
 #[test]
-fn mail_and_session_survive_killing_each_node() {
-    let mut cluster = three_nodes(|options| options);
-    let mut client = Imap::login(cluster.access());
-    let mut sent = Vec::new();
-    // One of the three leads the account's group.
-    for index in 0..cluster.nodes.len() {
-        let message = mail::message(&format!("Round-{index}"), "through one");
-        client.append_to_inbox(&message);
-        sent.push(message);
-        let node = cluster.nodes.get_mut(index).expect("invariant: one of the nodes");
-        node.kill();
-        let stored: Vec<Vec<u8>> = client
-            .dump("INBOX")
-            .into_iter()
-            .map(|stored| stored.body)
-            .collect();
-        assert!(
-            stored == sent,
-            "{} of {} messages came back",
-            stored.len(),
-            sent.len()
-        );
-        let message = mail::message(&format!("Without-{index}"), "with two of three");
-        client.append_to_inbox(&message);
-        sent.push(message);
-        let node = cluster.nodes.get_mut(index).expect("invariant: one of the nodes");
-        node.restart();
-    }
-    let uids: Vec<u64> = client
-        .dump("INBOX")
-        .into_iter()
-        .map(|stored| stored.uid)
-        .collect();
-    assert_eq!(uids, [1, 2, 3, 4, 5, 6]);
-}
-
-#[test]
 fn nothing_is_acknowledged_without_quorum() {
     let mut cluster = three_nodes(|options| options.set("cluster", "leaderless_timeout", "\"3s\""));
     let mut client = Imap::login(cluster.access());

@@ -3,7 +3,7 @@
 use crate::support::{assert_same, assert_sound};
 use simulation::{ClusterOptions, Counts, Moves, Script, run_cluster};
 
-fn check_one(seed: u64) -> Counts {
+pub(crate) fn check_one(seed: u64) -> Counts {
     check_run(
         &ClusterOptions::of_seed(seed),
         &format!("--seeds 1 --from {seed}"),
@@ -23,7 +23,7 @@ fn check_run(options: &ClusterOptions, again: &str) -> Counts {
     counts
 }
 
-/// Checks a scripted scenario like a random one. `tests/mutations.rs` shows which defects it finds.
+/// Checks a scripted scenario like a random one. `mutations.rs` shows which defects it finds.
 fn check_script(script: Script) {
     for seed in 0..6 {
         let again = format!("--script {script:?} --seeds 1 --from {seed}");
@@ -35,7 +35,7 @@ fn check_script(script: Script) {
     }
 }
 
-fn check(seeds: std::ops::Range<u64>) {
+pub(crate) fn check(seeds: std::ops::Range<u64>) {
     let mut all = Counts::default();
     seeds.for_each(|seed| all.add(&check_one(seed)));
     // Within the fault budget a majority keeps serving, so most requests are answered.
@@ -45,32 +45,18 @@ fn check(seeds: std::ops::Range<u64>) {
     assert!(all.quiesced > 0, "no fault hit a quiesced group: {all:?}");
 }
 
-macro_rules! seeds {
-    ($($name:ident: $seeds:expr;)*) => {
-        $(
-            #[test]
-            fn $name() {
-                check($seeds);
-            }
-        )*
-    };
+#[test]
+fn seeds_0_to_9() {
+    check(0..10);
 }
 
-seeds! {
-    seeds_0_to_9: 0..10;
-    seeds_10_to_19: 10..20;
-    seeds_20_to_29: 20..30;
-    seeds_30_to_39: 30..40;
-    seeds_40_to_49: 40..50;
-    seeds_50_to_59: 50..60;
-    seeds_60_to_69: 60..70;
-    seeds_70_to_79: 70..80;
-    seeds_80_to_89: 80..90;
-    seeds_90_to_99: 90..100;
+#[test]
+fn seeds_10_to_19() {
+    check(10..20);
 }
 
 /// Checks seeds in which replicas move between machines. `--slots` also moves accounts between groups.
-fn check_replicas(seeds: std::ops::Range<u64>) {
+pub(crate) fn check_replicas(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let again = format!("--replicas --seeds 1 --from {seed}");
         let counts = check_run(&ClusterOptions::of_moves(Moves::Replicas, seed), &again);
@@ -84,11 +70,6 @@ fn check_replicas(seeds: std::ops::Range<u64>) {
 #[test]
 fn replicas_move_0_to_2() {
     check_replicas(0..3);
-}
-
-#[test]
-fn replicas_move_3_to_5() {
-    check_replicas(3..6);
 }
 
 /// A client is in IDLE at a node that a replica leaves.
@@ -117,16 +98,15 @@ fn check_operators(seeds: impl IntoIterator<Item = u64>) -> Counts {
     all
 }
 
-#[test]
-fn operators_0_to_5() {
-    let counts = check_operators(0..6);
+/// Checks enough such seeds that many changes are made, and some refused.
+pub(crate) fn check_busy_operators(seeds: std::ops::Range<u64>) {
+    let counts = check_operators(seeds);
     assert!(counts.changes > 20 && counts.refusals > 0, "{counts:?}");
 }
 
 #[test]
-fn operators_6_to_11() {
-    let counts = check_operators(6..12);
-    assert!(counts.changes > 20 && counts.refusals > 0, "{counts:?}");
+fn operators_0_to_5() {
+    check_busy_operators(0..6);
 }
 
 /// Checks seeds in which all mail is offloaded to a flaky bucket.

@@ -1,6 +1,8 @@
 //! Integration tests of `simulation`, linked as one binary.
 
+mod campaign;
 mod cluster;
 mod mutations;
 mod seeds;
+mod smoke;
 mod support;

@@ -1,5 +1,7 @@
 //! A checker that cannot fail proves nothing: each of these defects must be found.
 
+use std::ops::Range;
+
 use simulation::{
     Check, ClusterOptions, Moves, Mutation, Outcome, RunOptions, Script, Violation, run, run_cluster,
 };
@@ -53,6 +55,13 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
             mutation: Some(mutation),
             ..ClusterOptions::of_service(seed)
         }),
+        Mutation::StepwiseEdits => run_cluster(&ClusterOptions {
+            mutation: Some(mutation),
+            has_jmap: true,
+            fault_episodes: 0,
+            operations: 20,
+            ..ClusterOptions::of_seed(seed)
+        }),
         Mutation::NoSkipAhead | Mutation::NoBarrier => unreachable!("the tests of the takeover play these"),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
@@ -68,92 +77,78 @@ fn play_script(script: Script, mutation: Mutation, seed: u64) -> Outcome {
     })
 }
 
-/// Checks that one of a few seeds finds a defect. Other tests verify that these seeds pass without it.
-fn check(mutation: Mutation) {
-    let found = (0..SEEDS_MAX).any(|seed| !play(mutation, seed).violations.is_empty());
-    assert!(found, "{mutation:?} survived");
+/// Checks that one of these seeds finds a defect by the expected violations. `recorded` is the one that did last, which saves the search
+/// until a change of timing selects others. Other tests verify that these seeds pass without the defect.
+fn search(mutation: Mutation, recorded: u64, seeds: Range<u64>, is_found: impl Fn(&[Violation]) -> bool) {
+    let mut seeds = [recorded]
+        .into_iter()
+        .chain(seeds.filter(|seed| *seed != recorded));
+    let found = seeds.find(|seed| is_found(&play(mutation, *seed).violations));
+    assert!(found.is_some(), "{mutation:?} survived");
+    #[expect(clippy::print_stderr, reason = "the runner shows it with `--no-capture`")]
+    if let Some(seed) = found.filter(|seed| *seed != recorded) {
+        eprintln!("record seed {seed} for {mutation:?}");
+    }
 }
 
-/// Checks that a defect is reported as a linearizability violation.
-fn check_order(mutation: Mutation) {
-    let is_of_order = |violation: &Violation| violation.check == Check::Order;
-    let found = (0..SEEDS_MAX).any(|seed| play(mutation, seed).violations.iter().any(is_of_order));
-    assert!(found, "{mutation:?} survived");
+fn any(violations: &[Violation]) -> bool {
+    !violations.is_empty()
+}
+
+fn of(check: Check) -> impl Fn(&[Violation]) -> bool {
+    move |violations| violations.iter().any(|violation| violation.check == check)
+}
+
+fn saying(texts: &[&str]) -> impl Fn(&[Violation]) -> bool {
+    |violations| {
+        texts
+            .iter()
+            .all(|text| violations.iter().any(|violation| violation.what.contains(text)))
+    }
 }
 
 macro_rules! found {
-    ($($name:ident: $mutation:ident;)*) => {
+    ($($name:ident: $mutation:ident in seed $recorded:literal by $is_found:expr;)*) => {
         $(
             #[test]
             fn $name() {
-                check(Mutation::$mutation);
+                search(Mutation::$mutation, $recorded, 0..SEEDS_MAX, $is_found);
             }
         )*
     };
 }
 
 found! {
-    finds_skipped_log_fsync: SkipLogSync;
-    finds_acknowledgement_before_commit: AcknowledgeEarly;
-    finds_lost_blob: LoseBlob;
-    finds_skipped_blob_fsync: SkipContentSync;
-    finds_blob_on_leader_only: ContentOnLeaderOnly;
-    finds_collection_of_referenced_blob: SweepBlindly;
-    finds_reused_uid: ReuseUid;
-    finds_reused_uid_after_crash: ReuseUidAfterCrash;
-    finds_duplicated_retry: RetryBlindly;
-    finds_follower_read: ServeFollowerReads;
-    finds_non_atomic_move: MoveInTwoSteps;
-    finds_unreported_expunge: SwallowExpunge;
-    finds_fourth_voter: PromoteFirst;
-    finds_pack_that_was_not_read_back: SkipReadBack;
-    finds_early_deletion_of_a_pack: DeleteEarly;
+    finds_skipped_log_fsync: SkipLogSync in seed 0 by any;
+    finds_acknowledgement_before_commit: AcknowledgeEarly in seed 0 by any;
+    finds_lost_blob: LoseBlob in seed 0 by any;
+    finds_skipped_blob_fsync: SkipContentSync in seed 0 by any;
+    finds_blob_on_leader_only: ContentOnLeaderOnly in seed 0 by any;
+    finds_collection_of_referenced_blob: SweepBlindly in seed 0 by any;
+    finds_reused_uid: ReuseUid in seed 0 by any;
+    finds_reused_uid_after_crash: ReuseUidAfterCrash in seed 0 by any;
+    finds_duplicated_retry: RetryBlindly in seed 0 by any;
+    finds_follower_read: ServeFollowerReads in seed 0 by any;
+    finds_non_atomic_move: MoveInTwoSteps in seed 0 by any;
+    finds_unreported_expunge: SwallowExpunge in seed 0 by any;
+    finds_fourth_voter: PromoteFirst in seed 1 by any;
+    finds_pack_that_was_not_read_back: SkipReadBack in seed 0 by any;
+    finds_early_deletion_of_a_pack: DeleteEarly in seed 0 by any;
+    finds_lost_event: LoseEvent in seed 0 by saying(&["the replay"]);
+    finds_reordered_events: ReorderEvents in seed 0 by saying(&["after a later one"]);
+    finds_altered_repetition_of_an_event: AlterRepeatedEvent in seed 0 by saying(&["was repeated as"]);
+    finds_unconfirmed_events: NeverConfirmEvents in seed 0 by saying(&["did not drain"]);
+    finds_skipped_team_member: SkipTeamMember in seed 0 by saying(&["has 0 copies"]);
+    finds_retry_under_new_queue_id: RenewQueueId in seed 0 by saying(&["has 2 copies"]);
+    finds_retry_under_new_id: RetryUnderNewId in seed 0 by of(Check::Order);
+    finds_voter_that_forgets_its_lease: VoteAtOnce in seed 0 by of(Check::Order);
+    finds_flags_ordered_by_wall_clock: LastWriteByClock in seed 0 by of(Check::Order);
+    finds_copy_that_waits_for_a_node_of_another_group: AskOneHolder in seed 6 by of(Check::Service);
+    finds_edits_in_several_entries: StepwiseEdits in seed 0 by saying(&["keeps changing", "one is lost", "half done"]);
 }
 
-/// About one seed in eight removes a node that is receiving a replica, and any change of timing selects others.
+/// About one seed in eight removes a node that is receiving a replica.
 #[test]
 fn finds_change_abandoned_after_promotion() {
-    assert!((18..66).any(|seed| !play(Mutation::AbandonUnchecked, seed).violations.is_empty()));
-}
-
-#[test]
-fn finds_each_defect_of_queues_by_its_own_check() {
-    for (mutation, text) in [
-        (Mutation::LoseEvent, "the replay"),
-        (Mutation::ReorderEvents, "after a later one"),
-        (Mutation::AlterRepeatedEvent, "was repeated as"),
-        (Mutation::NeverConfirmEvents, "did not drain"),
-        (Mutation::SkipTeamMember, "has 0 copies"),
-        (Mutation::RenewQueueId, "has 2 copies"),
-    ] {
-        let is_expected = |violation: &Violation| violation.what.contains(text);
-        let found = (0..SEEDS_MAX).any(|seed| play(mutation, seed).violations.iter().any(is_expected));
-        assert!(found, "{mutation:?} survived");
-    }
-}
-
-#[test]
-fn finds_retry_under_new_id() {
-    check_order(Mutation::RetryUnderNewId);
-}
-
-#[test]
-fn finds_voter_that_forgets_its_lease() {
-    check_order(Mutation::VoteAtOnce);
-}
-
-#[test]
-fn finds_flags_ordered_by_wall_clock() {
-    check_order(Mutation::LastWriteByClock);
-}
-
-#[test]
-fn finds_copy_that_waits_for_a_node_of_another_group() {
-    let is_of_service = |violation: &Violation| violation.check == Check::Service;
-    assert!((0..SEEDS_MAX).any(|seed| {
-        play(Mutation::AskOneHolder, seed)
-            .violations
-            .iter()
-            .any(is_of_service)
-    }));
+    search(Mutation::AbandonUnchecked, 23, 18..66, any);
 }

@@ -3,7 +3,7 @@
 use crate::support::{assert_same, assert_sound};
 use simulation::{RunOptions, run};
 
-fn check(seeds: std::ops::Range<u64>) {
+pub(crate) fn check(seeds: std::ops::Range<u64>) {
     let mut collected = 0;
     for seed in seeds {
         let outcome = run(&RunOptions::of_seed(seed));
@@ -27,21 +27,6 @@ fn seeds_0_to_9() {
 #[test]
 fn seeds_10_to_19() {
     check(10..20);
-}
-
-#[test]
-fn seeds_20_to_29() {
-    check(20..30);
-}
-
-#[test]
-fn seeds_30_to_39() {
-    check(30..40);
-}
-
-#[test]
-fn seeds_40_to_49() {
-    check(40..50);
 }
 
 /// Regression: a power loss left a torn record in the blob store. Blobs stored after the restart were appended behind
