@@ -1,13 +1,16 @@
-//! Measures the wall time of a stage, and the CPU time of the programs that it runs.
+//! Measures the wall time of a stage, and the CPU time of its thread and of the programs that it runs.
 
 use std::cell::Cell;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::process::{Child, ExitStatus};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The unit of the times in `/proc`, which is the same on every Linux system.
 const TICK: Duration = Duration::from_millis(10);
+/// The time between checks whether a program has ended.
+const POLL: Duration = Duration::from_millis(50);
 
 thread_local! {
     /// The CPU time of the programs that this thread has waited for.
@@ -28,11 +31,12 @@ impl Times {
     /// Runs a stage on this thread. Stages on other threads are measured separately.
     pub fn of<T>(stage: impl FnOnce() -> T) -> (T, Self) {
         let start = Instant::now();
-        let before = SPENT.get();
+        let spent = || SPENT.get() + of_this_thread();
+        let before = spent();
         let result = stage();
         let times = Self {
             wall: start.elapsed(),
-            cpu: SPENT.get() - before,
+            cpu: spent().saturating_sub(before),
         };
         (result, times)
     }
@@ -51,26 +55,47 @@ impl fmt::Display for Times {
 
 /// Waits for a program, and charges this thread with its CPU time and that of its descendants.
 pub fn wait(child: &mut Child) -> std::io::Result<ExitStatus> {
-    // The kernel keeps one sum for the process, so threads take turns to see what their child adds.
+    loop {
+        match reap(child)? {
+            Some(status) => return Ok(status),
+            None => std::thread::sleep(POLL),
+        }
+    }
+}
+
+/// The kernel keeps one sum for the process, so threads take turns to see what their child adds. None may wait in its turn.
+fn reap(child: &mut Child) -> std::io::Result<Option<ExitStatus>> {
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let before = of_ended_children();
-    let status = child.wait();
-    SPENT.set(SPENT.get() + of_ended_children().saturating_sub(before));
-    status
+    let status = child.try_wait()?;
+    if status.is_some() {
+        SPENT.set(SPENT.get() + of_ended_children().saturating_sub(before));
+    }
+    Ok(status)
 }
 
-/// Returns `cutime` plus `cstime` of proc_pid_stat(5).
+fn of_this_thread() -> Duration {
+    sum_of_times(14..=15)
+}
+
 fn of_ended_children() -> Duration {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    sum_of_times(16..=17)
+}
+
+/// Adds fields of this thread's proc_pid_stat(5), by their numbers there.
+fn sum_of_times(fields: RangeInclusive<usize>) -> Duration {
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap_or_default();
     let after_name = stat.rsplit(')').next().unwrap_or_default();
-    let ticks = after_name.split_whitespace().skip(13).take(2);
-    TICK * ticks.filter_map(|ticks| ticks.parse::<u32>().ok()).sum()
+    let numbered = (3..).zip(after_name.split_whitespace());
+    let ticks = numbered.filter(|(number, _)| fields.contains(number));
+    TICK * ticks.filter_map(|(_, ticks)| ticks.parse::<u32>().ok()).sum()
 }
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::process::{Command, Stdio};
 
     use super::*;
 
@@ -92,6 +117,18 @@ mod tests {
                 .expect("no panic");
             assert!(result.is_ok() && busy.cpu >= Duration::from_millis(900), "{busy}");
         });
-        assert_eq!(idle.cpu, Duration::ZERO);
+        assert!(idle.cpu < Duration::from_millis(500), "{idle}");
+    }
+
+    #[test]
+    fn a_running_program_does_not_delay_the_end_of_another() {
+        let mut cat = Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat");
+        let input = cat.stdin.take();
+        let long = std::thread::spawn(move || wait(&mut cat));
+        for _ in 0..3 {
+            crate::run::run(Path::new("."), "true", &[]).expect("true");
+        }
+        drop(input);
+        assert!(long.join().expect("no panic").expect("a status").success());
     }
 }
