@@ -1,5 +1,7 @@
 //! Rules for tests: none may be ignored, and those in `crates/` may not sleep, read the clock or use the network.
 
+use std::collections::BTreeSet;
+
 use super::Finding;
 use super::source::Source;
 use crate::repo::{File, Repo};
@@ -50,13 +52,13 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
         check_ignored(file, source, &mut findings);
     }
     check_harnesses(repo, &mut findings);
+    let simulating = packages_that_simulate_time(repo);
     for (file, source, package) in repo.product_sources() {
         // The simulator tests whole clusters on simulated time and network, and benchmarks are not tests.
         if package.name == "simulation" || file.path.contains("/benches/") {
             continue;
         }
-        let paused =
-            simulates_time(source) || (!holds_tests(source) && packages_simulate_time(repo, &package.name));
+        let paused = simulates_time(source) || (!holds_tests(source) && simulating.contains(&package.name));
         check_determinism(file, source, paused, &mut findings);
     }
     findings
@@ -77,9 +79,11 @@ fn holds_tests(source: &Source) -> bool {
     })
 }
 
-fn packages_simulate_time(repo: &Repo, name: &str) -> bool {
+fn packages_that_simulate_time(repo: &Repo) -> BTreeSet<&String> {
     repo.product_sources()
-        .any(|(_, source, package)| package.name == name && simulates_time(source))
+        .filter(|(_, source, _)| simulates_time(source))
+        .map(|(_, _, package)| &package.name)
+        .collect()
 }
 
 /// A target with `test = false` saves a link step, but would skip its tests silently.
