@@ -14,6 +14,7 @@ use mailstore::emails::edit::{EditCommand, Edited, NewEmail, Operation, Patch};
 use mailstore::emails::{DRAFT, EmailCopy};
 use mailstore::error::{Rejection, TableError};
 use mailstore::flags::SystemFlag;
+use mailstore::ids::MailboxId;
 use mailstore::limits::{SHORT_MESSAGE_BYTES_MAX, WRITING_ALLOWANCE};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::EmailId;
@@ -24,8 +25,12 @@ use mailstore::webhook::WebhookCommand;
 use super::Abort;
 use super::webhook::report;
 use super::workspace::Workspace;
+use crate::read;
 use plan::Plan;
 use steps::Steps;
+
+/// Some clients create a message here in order to send it. No special use marks this mailbox.
+const OUTBOX: &str = "Outbox";
 
 type Refusals = BTreeMap<(Operation, EmailId), Rejection>;
 
@@ -44,6 +49,12 @@ pub(super) fn run(
     });
     let mut steps = Steps::begin(work, command, policy.as_ref());
     if let Some(mail) = &command.outgoing {
+        // The edits are those of the Email that is sent. Of two calls that send and destroy it, only the first finds it.
+        let sent = Vec::from_iter(command.edits.existing());
+        let found = locate::copies(steps.rows(), &command.located, sent.iter())?;
+        if !sent.iter().all(|id| found.contains_key(id)) {
+            return Err(Rejection::NoSuchMessage.into());
+        }
         let delivery = NewDelivery {
             outgoing: vec![mail.clone()],
             ..NewDelivery::default()
@@ -85,18 +96,30 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     carry_out(steps, Operation::Update, plans, &mut refusals)?;
 
     let found = locate::copies(steps.rows(), &command.located, edits.destroy.iter())?;
+    let mailboxes = match keeps_drafts {
+        true => read::mailboxes(steps.rows())?,
+        false => Vec::new(),
+    };
+    let of_drafts = mailboxes
+        .iter()
+        .filter(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
+    let of_drafts = Vec::from_iter(of_drafts.map(|mailbox| mailbox.id));
     let plans = edits.destroy.iter().map(|id| {
         let plan = match found.get(id) {
             None => Err(Rejection::NoSuchMessage),
-            Some(copies) if keeps_drafts && EmailCopy::keywords_of_all(copies).contains(DRAFT) => {
-                Err(Rejection::NotPermitted)
-            }
+            Some(copies) if keeps_drafts && is_draft(copies, &of_drafts) => Err(Rejection::NotPermitted),
             Some(copies) => Ok(plan::destroy(copies)),
         };
         (*id, plan)
     });
     carry_out(steps, Operation::Destroy, plans, &mut refusals)?;
     Ok(refusals)
+}
+
+/// Not every IMAP client gives its drafts the flag.
+fn is_draft(copies: &[EmailCopy], of_drafts: &[MailboxId]) -> bool {
+    EmailCopy::keywords_of_all(copies).contains(DRAFT)
+        || copies.iter().any(|copy| of_drafts.contains(&copy.mailbox))
 }
 
 /// Appends a message to its first mailbox, and copies it to the others.
@@ -111,7 +134,10 @@ fn create(steps: &mut Steps<'_>, new: &NewEmail) -> Result<(), Abort> {
     };
     let is_written = new.message.flags.system.has(SystemFlag::Draft)
         || is_in(SpecialUse::DRAFTS)
-        || is_in(SpecialUse::SENT);
+        || is_in(SpecialUse::SENT)
+        || mailboxes
+            .iter()
+            .any(|mailbox| mailbox.name.as_str().eq_ignore_ascii_case(OUTBOX));
     if is_written && new.message.size <= SHORT_MESSAGE_BYTES_MAX {
         steps.allowance = Some(WRITING_ALLOWANCE);
     }

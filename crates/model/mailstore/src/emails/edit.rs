@@ -166,7 +166,8 @@ pub struct EditRequest {
     pub edits: Edits,
     /// The modification sequence that the account must have, if any.
     pub modseq: Option<ModSeq>,
-    /// A message to send. If it is refused, nothing is edited; if an edit is refused, it leaves all the same.
+    /// A message to send. If it is refused, nothing is edited; if an edit is refused, it leaves all the same. The edits must be those
+    /// of its Email, and the request is rejected with `NoSuchMessage` if that no longer exists.
     pub submission: Option<Submission>,
 }
 

@@ -188,8 +188,8 @@ async fn send(
     )
     .await?;
     let identity = identity.ok_or_else(|| SetError::property("identityId", "there is no such identity"))?;
-    let missing = || SetError::property("emailId", "there is no such Email");
-    let id = ids::parse_email(call.id(&property::<String>(&record, "emailId")?)).ok_or_else(missing)?;
+    let id =
+        ids::parse_email(call.id(&property::<String>(&record, "emailId")?)).ok_or_else(SetError::no_email)?;
     let email = user
         .snapshot(Selection {
             emails: vec![id],
@@ -198,11 +198,11 @@ async fn send(
         .await?
         .emails
         .pop()
-        .ok_or_else(missing)?;
+        .ok_or_else(SetError::no_email)?;
     let stored = user
         .read_blob(&BlobName::of_email(id).to_string(), &call.memory)
         .await?
-        .ok_or_else(missing)?;
+        .ok_or_else(SetError::no_email)?;
     let authors = authors(&stored)?;
     let (sender, recipients) = route(&stored, envelope, identity)?;
     if !user.may_submit().await? {

@@ -258,6 +258,24 @@ fn a_refused_creation_is_reported_to_the_webhook_and_keeps_the_drafts() {
 }
 
 #[test]
+fn a_refused_creation_keeps_a_draft_that_lacks_the_flag() {
+    let mut fixture = fixture();
+    let drafts = MailboxCommand::Create {
+        name: name("Drafts"),
+        special_use: SpecialUse::DRAFTS,
+    };
+    fixture.mailbox_command(drafts).unwrap();
+    let draft = numbered(5, 10, flags(&[], &[]));
+    fixture.append("Drafts", vec![draft]).unwrap();
+    let mut command = fixture.creation(numbered(4, 6_000, flags(&[], &[])), &["A", "B"]);
+    command.edits.destroy = [email(5)].into();
+    let mut expected = refusal(Operation::Create, 4, Rejection::OverQuota);
+    expected.extend(refusal(Operation::Destroy, 5, Rejection::NotPermitted));
+    assert_eq!(fixture.edit(command).refusals, expected);
+    assert_eq!(fixture.copies(5), "Drafts");
+}
+
+#[test]
 fn a_retry_gets_the_first_reply_and_creates_no_second_email() {
     let mut fixture = fixture();
     let mut command = fixture.creation(numbered(4, 10, flags(&[], &[])), &["A", "B"]);
@@ -316,6 +334,7 @@ fn each_step_triggers_the_scripts_of_its_mailbox() {
 fn a_full_account_writes_short_messages_within_the_allowance() {
     let mut fixture = fixture();
     fixture.limit_messages(1_000);
+    fixture.create("Outbox").unwrap();
     fixture
         .append("A", vec![message(3_000_000, flags(&[], &[]))])
         .unwrap();
@@ -333,11 +352,12 @@ fn a_full_account_writes_short_messages_within_the_allowance() {
     assert!(!is_stored(10, &[], "INBOX"));
     assert!(!is_stored(SHORT_MESSAGE_BYTES_MAX + 1, &[SystemFlag::Draft], "A"));
     assert!(is_stored(SHORT_MESSAGE_BYTES_MAX, &[SystemFlag::Draft], "A"));
+    assert!(is_stored(SHORT_MESSAGE_BYTES_MAX, &[], "Outbox"));
     let further = (0..20)
         .filter(|_| is_stored(SHORT_MESSAGE_BYTES_MAX, &[], "Sent"))
         .count() as u64;
     assert_eq!(
-        1 + further,
+        2 + further,
         WRITING_ALLOWANCE.storage_bytes / u64::from(SHORT_MESSAGE_BYTES_MAX)
     );
 }

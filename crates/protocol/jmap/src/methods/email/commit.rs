@@ -96,11 +96,14 @@ async fn commit(
     let user = call.user;
     let id = call.next_request();
     let emails = &user.service.parts.emails;
-    let committed = user.call(
-        "edit",
-        |caller| async move { emails.edit(&caller, id, request).await },
-    );
-    let edited = match call.changing(committed).await? {
+    let committed = user.call("edit", |caller| async move {
+        match emails.edit(&caller, id, request).await {
+            // The Email of a submission has been destroyed meanwhile.
+            Err(StoreError::Rejected(Rejection::NoSuchMessage)) => Ok(None),
+            outcome => outcome.map(Some),
+        }
+    });
+    let edited = match call.changing(committed).await?.ok_or_else(SetError::no_email)? {
         Ok(edited) => edited,
         Err(refusal) => return Ok(Err(refusal)),
     };

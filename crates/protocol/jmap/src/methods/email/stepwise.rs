@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use mailstore::command::{Command, MessageCommand};
 use mailstore::emails::edit::{Edits, NewEmail, Operation, Patch, SetPatch};
 use mailstore::emails::{DRAFT, Selection, SendRefusal, Submission};
+use mailstore::mailbox::SpecialUse;
 use mailstore::message::EmailId;
 use mailstore::policy::Guard;
 
@@ -73,10 +74,17 @@ pub(super) async fn send(
 async fn drafts(call: &Call<'_>, emails: &BTreeSet<EmailId>) -> Result<Vec<EmailId>, MethodError> {
     let selection = Selection {
         emails: emails.iter().copied().collect(),
+        has_mailboxes: true,
         ..Selection::default()
     };
-    let found = call.user.snapshot(selection).await?.emails;
-    let drafts = found.iter().filter(|email| email.keywords().contains(DRAFT));
+    let found = call.user.snapshot(selection).await?;
+    let has_drafts = |id| {
+        let mut mailboxes = found.mailboxes.iter();
+        mailboxes.any(|mailbox| mailbox.id == id && mailbox.special_use.contains(SpecialUse::DRAFTS))
+    };
+    let drafts = found.emails.iter().filter(|email| {
+        email.keywords().contains(DRAFT) || email.copies.iter().any(|copy| has_drafts(copy.mailbox))
+    });
     Ok(drafts.map(|draft| draft.id).collect())
 }
 

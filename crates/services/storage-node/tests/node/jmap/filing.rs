@@ -111,6 +111,30 @@ async fn an_email_that_one_call_submits_twice_is_destroyed_after_both() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn of_two_calls_that_send_and_destroy_an_email_one_succeeds() {
+    let mut site = Site::new(3).await;
+    let group = site.group().await;
+    let leader = until("a leader", async || leader_of(&site.world, group)).await;
+    site.world.network.slow_down(&leader, Duration::from_millis(5));
+    let draft = site.user.import(&message("ada@example.net", "text")).await;
+    let mut other = User::start(&site.world);
+    let records = other.submission(&draft, json!({})).await["create"].take();
+    let call = || {
+        vec![(
+            "EmailSubmission/set",
+            json!({ "create": records, "onSuccessDestroyEmail": ["#s"] }),
+        )]
+    };
+    let responses = tokio::join!(site.user.0.calls(call()), other.0.calls(call()));
+    let mut refusals = <[_; 2]>::from(responses)
+        .map(|responses| responses.expect("a response")[0]["notCreated"]["s"]["properties"].to_string());
+    refusals.sort();
+    assert_eq!(refusals, [r#"["emailId"]"#, "null"]);
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(site.smarthost.taken().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_account_replaces_its_draft_and_sends_it() {
     let mut site = Site::new(1).await;
     site.append("INBOX", "", &message(DEMO, &"some text\r\n".repeat(40_000)))
