@@ -18,12 +18,14 @@ with Recorder((HOST, IMAPS_PORT), tls()) as recorder:
     configure(recorder.port)
     with Aerc() as aerc:
         aerc.lists("apples")
+        earlier = len(recorder.connections)
         Path("listed").touch()
         wait("the server to be started again", Path("started").exists)
         aerc.shows("the new message", lambda text: listed(text) == ["Pears", "apples"] or CLIENT_RACE in text)
         if CLIENT_RACE in aerc.text():
             # Responses may still be on their way.
-            wait("the server to answer all that aerc sent", lambda: not server_faults(recorder.connections[-1]))
+            later = recorder.connections[earlier:]
+            wait("the server to answer all that aerc sent", lambda: later and not any(map(server_faults, later)))
             Path("inconclusive").touch()
         else:
             aerc.do("quit")

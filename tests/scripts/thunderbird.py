@@ -107,8 +107,8 @@ class Thunderbird:
         """Waits until it listens for updates of INBOX.
 
         Thunderbird sends IDLE two seconds after its last command. It reads the continuation, asks to be woken by more
-        input, and only then notes that it is idling (nsImapProtocol::Idle). If an update arrives in between, as one
-        that was already pending can, it discards the wake-up and reads nothing more until its next command.
+        input, and only then notes that it is idling (nsImapProtocol::Idle). If an update arrives in between, it
+        discards the wake-up and reads nothing more until its next command. No server can rule that out.
         """
         until(True, lambda: self.inbox_log()[-1].endswith("idle mode async waiting") and self.imap_threads_sleep())
 

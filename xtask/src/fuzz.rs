@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::run;
 
@@ -33,6 +33,7 @@ pub fn all_targets(root: &Path) -> Result<()> {
     run::run_with(root, "cargo", &build, &variables)?;
     let programs = directory.join(host.trim()).join("debug");
     let sources = run::output(root, "git", &["ls-files", "fuzz/targets/*.rs"])?;
+    ensure!(!sources.trim().is_empty(), "Git knows no file in fuzz/targets");
     let mut failed = Vec::new();
     for source in sources.lines() {
         let name = Path::new(source)

@@ -116,6 +116,7 @@ pub fn everything(root: &Path) -> Result<()> {
 
 /// Tests every crate, a few simulated clusters and a real one, without root or system packages: `cargo xtask test`.
 pub fn quick(root: &Path) -> Result<()> {
+    install_runner(root)?;
     let mut crates = WORKSPACE.to_vec();
     crates.extend(HARNESSES.iter().flat_map(|package| ["--exclude", package]));
     let smoke = [&test_build::packages([SYSTEM_TESTS])[..], &["--test", "smoke"]].concat();
@@ -245,12 +246,14 @@ pub fn docs(root: &Path) -> Result<()> {
 
 /// Returns a command that runs each test in its own process and kills those that hang; see `.config/nextest.toml`.
 pub fn nextest(root: &Path, selection: &[&str], threads: usize) -> Result<Command> {
-    if run::require_tool(root, "cargo-nextest").is_err() {
-        run::run(root, "bash", &[".ci/install", "--runner"])?;
-    }
+    install_runner(root)?;
     let mut command = test_build::cargo(root, &["nextest", "run"], selection)?;
     command.arg(format!("--test-threads={threads}"));
     Ok(command)
+}
+
+fn install_runner(root: &Path) -> Result<()> {
+    run::require_tool(root, "cargo-nextest").or_else(|_| run::run(root, "bash", &[".ci/install", "--runner"]))
 }
 
 fn pytest(root: &Path, selection: &[&str], ignored: &[&str]) -> Result<Command> {

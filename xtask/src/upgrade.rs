@@ -40,9 +40,13 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
         ],
     )?;
     let [this, _] = test_build::servers(root)?;
-    let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
-    test.args(["--test", "cluster", "--", "--exact"]).args(TESTS);
-    test.env("FACTEUR_BINARY", built.join("debug/facteur"));
-    test.env("FACTEUR_NEXT_BINARY", this).env("DEFAULT_ENGINE", "1");
-    run::finish(test)
+    // The runner fails if it finds no test, so each gets a run of its own.
+    for name in TESTS {
+        let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
+        test.args(["--test", "cluster", "--", "--exact", name]);
+        test.env("FACTEUR_BINARY", built.join("debug/facteur"));
+        test.env("FACTEUR_NEXT_BINARY", &this).env("DEFAULT_ENGINE", "1");
+        run::finish(test)?;
+    }
+    Ok(())
 }

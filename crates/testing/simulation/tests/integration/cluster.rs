@@ -86,7 +86,7 @@ fn replicas_move_155_reaches_nodes_without_topology_replica() {
 }
 
 /// Checks seeds in which an operator changes the cluster at random moments.
-fn check_operators(seeds: impl IntoIterator<Item = u64>) -> Counts {
+pub(crate) fn check_operators(seeds: impl IntoIterator<Item = u64>) -> Counts {
     let mut all = Counts::default();
     for seed in seeds {
         let again = format!("--operators --seeds 1 --from {seed}");

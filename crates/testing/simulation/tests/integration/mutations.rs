@@ -77,18 +77,24 @@ fn play_script(script: Script, mutation: Mutation, seed: u64) -> Outcome {
     })
 }
 
-/// Checks that one of these seeds finds a defect by the expected violations. `recorded` is the one that did last, which saves the search
-/// until a change of timing selects others. Other tests verify that these seeds pass without the defect.
-fn search(mutation: Mutation, recorded: u64, seeds: Range<u64>, is_found: impl Fn(&[Violation]) -> bool) {
+/// Returns one of these seeds that finds a defect by the expected violations. `recorded` is the one that did last, which saves the search
+/// until a change of timing selects others. Other tests, or the campaign, verify that the first seeds pass without the defect.
+fn search(
+    mutation: Mutation,
+    recorded: u64,
+    seeds: Range<u64>,
+    is_found: impl Fn(&[Violation]) -> bool,
+) -> u64 {
     let mut seeds = [recorded]
         .into_iter()
         .chain(seeds.filter(|seed| *seed != recorded));
     let found = seeds.find(|seed| is_found(&play(mutation, *seed).violations));
-    assert!(found.is_some(), "{mutation:?} survived");
-    #[expect(clippy::print_stderr, reason = "the runner shows it with `--no-capture`")]
-    if let Some(seed) = found.filter(|seed| *seed != recorded) {
-        eprintln!("record seed {seed} for {mutation:?}");
+    let found = found.unwrap_or_else(|| panic!("{mutation:?} survived"));
+    #[expect(clippy::print_stderr, reason = "the runner shows it")]
+    if found != recorded {
+        eprintln!("record seed {found} for {mutation:?}");
     }
+    found
 }
 
 fn any(violations: &[Violation]) -> bool {
@@ -150,5 +156,6 @@ found! {
 /// About one seed in eight removes a node that is receiving a replica.
 #[test]
 fn finds_change_abandoned_after_promotion() {
-    search(Mutation::AbandonUnchecked, 23, 18..66, any);
+    let seed = search(Mutation::AbandonUnchecked, 23, 18..66, any);
+    crate::cluster::check_operators([seed]);
 }
