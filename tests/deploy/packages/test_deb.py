@@ -41,6 +41,7 @@ def test_package_lifecycle(machine: Machine, older: Path, package: Path) -> None
     machine.install(package)
     machine.serves()
     assert machine.service("MainPID") != before
+    assert "time-sync.target" in machine.service("After").split()
     assert settings.read_text() == edited
     machine.mail_is_there()
 
