@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use cluster_tests::chaos::CheckedLoad;
-use cluster_tests::damage::{files, flip};
+use cluster_tests::damage::files;
 use cluster_tests::disk::{Disk, FileSystem};
 use cluster_tests::imap::Status;
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, mail, wait};
@@ -86,6 +86,12 @@ fn flushed_files(server: &Server) -> Vec<PathBuf> {
             .is_some_and(|parent| parent.ends_with("keyspaces/1/tables"))
     });
     found
+}
+
+/// Returns an offset within the value of the first annotation, if a file has that.
+fn first_annotation(file: &Path) -> Option<usize> {
+    let bytes = std::fs::read(file).ok()?;
+    bytes.windows(14).position(|part| part == b"0000-0 0000-0 ")
 }
 
 fn has_snapshot(server: &Server) -> bool {
@@ -174,10 +180,13 @@ fn check_damage(damage: fn(&Path), signs: &[&str]) {
     let (mut server, mut load) = begin(on_fjall());
     let mut rounds = 0;
     load.during(40, || {
-        wait::until("a flushed memtable and a snapshot", || {
+        wait::until("a flushed annotation and a snapshot", || {
             annotate(&server, rounds);
             rounds += 1;
-            (!flushed_files(&server).is_empty() && has_snapshot(&server)).then_some(())
+            let is_flushed = flushed_files(&server)
+                .iter()
+                .any(|file| first_annotation(file).is_some());
+            (is_flushed && has_snapshot(&server)).then_some(())
         });
         server.stop();
     });
@@ -198,9 +207,16 @@ fn missing_file_rebuilds_the_tables_at_start() {
     );
 }
 
-/// Annotations make up nearly all of a file, so the damage is nearly always in one of them. Otherwise the start reads it.
+/// The damage is in an annotation, because a file also has outdated rows that nothing reads.
 #[test]
 fn damaged_block_rebuilds_the_tables_when_it_is_read() {
+    let flip = |file: &Path| {
+        if let Some(at) = first_annotation(file) {
+            let mut bytes = std::fs::read(file).expect("a file");
+            bytes[at] ^= 1;
+            std::fs::write(file, bytes).expect("a writable file");
+        }
+    };
     check_damage(flip, &[LOST, DISCARDED]);
 }
 
