@@ -101,23 +101,16 @@ mod tests {
 
     #[test]
     fn a_stage_is_charged_with_its_own_programs_and_their_children() {
-        let spin = || {
-            crate::run::run(
-                Path::new("."),
-                "sh",
-                &[
-                    "-c",
-                    "(ulimit -S -t 1; trap exit XCPU; while :; do :; done); true",
-                ],
-            )
-        };
+        // A subshell spins until the kernel has charged it with 50 ticks.
+        let script = "(while read -r stat </proc/self/stat && set -- $stat && [ $((${14} + ${15})) -lt 50 ]; do :; done); true";
+        let spin = || crate::run::run(Path::new("."), "sh", &["-c", script]);
         let ((), idle) = Times::of(|| {
             let (result, busy) = std::thread::spawn(move || Times::of(spin))
                 .join()
                 .expect("no panic");
-            assert!(result.is_ok() && busy.cpu >= Duration::from_millis(900), "{busy}");
+            assert!(result.is_ok() && busy.cpu >= TICK * 45, "{busy}");
         });
-        assert!(idle.cpu < Duration::from_millis(500), "{idle}");
+        assert!(idle.cpu < TICK * 45, "{idle}");
     }
 
     #[test]
