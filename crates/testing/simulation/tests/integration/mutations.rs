@@ -89,7 +89,8 @@ fn search(
         .into_iter()
         .chain(seeds.filter(|seed| *seed != recorded));
     let found = seeds.find(|seed| is_found(&play(mutation, *seed).violations));
-    let found = found.unwrap_or_else(|| panic!("{mutation:?} survived"));
+    assert!(found.is_some(), "{mutation:?} survived");
+    let found = found.unwrap_or(recorded);
     #[expect(clippy::print_stderr, reason = "the runner shows it")]
     if found != recorded {
         eprintln!("record seed {found} for {mutation:?}");
