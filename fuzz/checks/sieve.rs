@@ -38,7 +38,9 @@ pub fn check(bytes: &[u8]) {
         Ok(script) => script,
         Err(errors) => {
             assert!(!errors.all().is_empty(), "a failed compilation has an error");
-            let lines = source.iter().filter(|byte| **byte == b'\n').count() + 1;
+            // A script without any LF may end its lines with CR.
+            let end = if source.contains(&b'\n') { b'\n' } else { b'\r' };
+            let lines = source.iter().filter(|byte| **byte == end).count() + 1;
             for error in errors.all() {
                 assert!(error.line >= 1 && error.column >= 1, "{error}");
                 assert!(
