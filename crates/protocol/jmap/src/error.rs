@@ -227,11 +227,11 @@ impl SetError {
         )
     }
 
-    /// A client replaces a draft by one call that creates and destroys.
     pub(crate) fn no_email() -> Self {
         Self::property("emailId", "there is no such Email")
     }
 
+    /// A client replaces a draft by one call that creates and destroys.
     pub(crate) fn kept_draft() -> Self {
         Self::new(
             "forbidden",

@@ -200,7 +200,8 @@ mod tests {
 
     #[test]
     fn granted_memory_is_there_whatever_others_hold() {
-        let (account, process) = (Budget::new(100), Budget::new(1_000));
+        let account = Budget::new(100);
+        let process = Budget::new(1_000);
         let [mut sender, other] = [(); 2].map(|()| Reservation::new(&account, &process));
         let _held = other.sibling(100).expect("room");
         sender.grant(500);

@@ -34,7 +34,8 @@ pub(super) async fn composed(call: &Call<'_>, record: &mut Object) -> Result<New
 }
 
 pub(super) async fn imported(call: &Call<'_>, record: &mut Object) -> Result<NewEmail, Failure> {
-    let (mut filing, blob) = (Filing::take(call, record)?, record.remove("blobId"));
+    let mut filing = Filing::take(call, record)?;
+    let blob = record.remove("blobId");
     if let Some(unknown) = record.keys().next() {
         return Err(SetError::property(unknown, "an import has no such property").into());
     }

@@ -13,7 +13,8 @@ use crate::methods::standard::Object;
 use crate::references::unescape;
 
 pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, SetError> {
-    let (mut mailboxes, mut keywords) = (SetPatch::default(), SetPatch::default());
+    let mut mailboxes = SetPatch::default();
+    let mut keywords = SetPatch::default();
     for (path, value) in patch {
         let (property, member) = path
             .split_once('/')
