@@ -91,13 +91,10 @@ impl Identities {
             .addresses
             .first()
             .map(|address| address.as_str().to_owned());
-        let former = stored.get(LOGIN_KEY).map(|marker| own_id(&marker.email));
-        if let Some((login, inherited)) = login
-            .as_deref()
-            .map(own_id)
-            .zip(former.and_then(|id| stored.get(&id).cloned()))
+        if let Some(login) = &login
+            && let Some(inherited) = of_former_login(&stored, profile, login).cloned()
         {
-            stored.entry(login).or_insert(inherited);
+            stored.entry(own_id(login)).or_insert(inherited);
         }
         stored.retain(|id, _| ids::parse_hex::<8>("I", id).is_some());
         let addresses = &profile.addresses;
@@ -158,6 +155,31 @@ impl Identities {
         call.annotate(None, (ENTRY, Some(json!(self.stored).to_string())), self.guard)
             .await
     }
+}
+
+/// Returns the identity of the address with which the user logged in when they last saved one.
+fn of_former_login<'a>(
+    stored: &'a BTreeMap<String, Identity>,
+    profile: &Profile,
+    login: &str,
+) -> Option<&'a Identity> {
+    if let Some(marker) = stored.get(LOGIN_KEY) {
+        return stored.get(&own_id(&marker.email));
+    }
+    // Version 0.2.0 wrote no marker. Of the addresses that the account has lost, a rename most likely changed the most similar one.
+    let is_current = |email: &str| profile.addresses.iter().any(|address| address.as_str() == email);
+    let similarity = |email: &str| {
+        Vec::from_iter(
+            email
+                .split('@')
+                .zip(login.split('@'))
+                .map(|(old, new)| old == new),
+        )
+    };
+    stored
+        .values()
+        .filter(|identity| !identity.may_delete && !is_current(&identity.email))
+        .max_by_key(|identity| similarity(&identity.email))
 }
 
 /// Returns the ID of the identity of the account's address, or of an alias.

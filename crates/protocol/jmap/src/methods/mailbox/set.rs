@@ -22,6 +22,8 @@ use crate::methods::standard::{
 };
 
 const SETTABLE: [&str; 5] = ["name", "parentId", "role", "sortOrder", "isSubscribed"];
+/// Those that take a command of their own, once the mailbox has its name.
+const SET_AFTER_NAME: [&str; 3] = ["role", "sortOrder", "isSubscribed"];
 
 /// What a mailbox is to be.
 struct Wanted {
@@ -232,7 +234,7 @@ impl Editor<'_, '_> {
             json!({ "name": null, "parentId": null, "role": null, "sortOrder": 0, "isSubscribed": true });
         let requested = patched(blank, record, &SETTABLE)?;
         let (id, wanted) = without_conflict!(self.make(&requested).await)?;
-        let (tree, _) = self.converge(id, &wanted).await?;
+        let tree = self.converge(id, &wanted, &SET_AFTER_NAME).await?;
         let created = tree.0.get(&id).ok_or_else(SetError::not_found)?;
         Ok(differences(&tree.object(created), &Value::Object(record.clone())))
     }
@@ -253,7 +255,10 @@ impl Editor<'_, '_> {
 
     async fn update(&mut self, id: &str, patch: &Object) -> Result<Value, Failure> {
         let (id, wanted, requested) = without_conflict!(self.rename(id, patch).await)?;
-        let (tree, _) = self.converge(id, &wanted).await?;
+        // Writing back the others would undo a concurrent change.
+        let mut named = SET_AFTER_NAME.to_vec();
+        named.retain(|property| patch.contains_key(*property));
+        let tree = self.converge(id, &wanted, &named).await?;
         let actual = tree
             .0
             .get(&id)
@@ -297,14 +302,19 @@ impl Editor<'_, '_> {
         Ok((current.id, wanted, requested))
     }
 
-    /// Gives a mailbox its other properties, and returns the account as it is then.
-    async fn converge(&mut self, id: MailboxId, wanted: &Wanted) -> Result<(Tree, ModSeq), Failure> {
-        for property in ["role", "sortOrder", "isSubscribed"] {
+    /// Gives a mailbox these properties, and returns the account's mailboxes as they are then.
+    async fn converge(
+        &mut self,
+        id: MailboxId,
+        wanted: &Wanted,
+        properties: &[&str],
+    ) -> Result<Tree, Failure> {
+        for property in properties {
             // The mailbox may have been created or renamed already, so a refusal is reported as another value of the property.
             let changed = without_conflict!(self.change(id, wanted, property).await);
             drop(self.response.of_record(changed)?);
         }
-        Ok(self.read().await?)
+        Ok(self.read().await?.0)
     }
 
     async fn change(&mut self, id: MailboxId, wanted: &Wanted, property: &str) -> Result<(), Failure> {

@@ -78,6 +78,38 @@ async fn nothing_fails_beside_an_upload_without_pause() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn concurrent_patches_of_a_mailbox_keep_each_others_properties() {
+    let mut site = Site::new(3).await;
+    for node in site.world.names() {
+        site.world.network.slow_down(node, Duration::from_millis(5));
+    }
+    let mut other = User::start(&site.world);
+    let id = other.mailbox("Junk").await;
+    for round in 1..=12_u64 {
+        let is_subscribed = round % 2 == 0;
+        let ordering = site.user.ok(
+            "Mailbox/set",
+            json!({ "update": { &id: { "sortOrder": round } } }),
+        );
+        let subscribing = async {
+            sleep(Duration::from_millis(5 * round)).await;
+            other
+                .ok(
+                    "Mailbox/set",
+                    json!({ "update": { &id: { "isSubscribed": is_subscribed } } }),
+                )
+                .await
+        };
+        tokio::join!(ordering, subscribing);
+        let mailbox = other.ok("Mailbox/get", json!({ "ids": [&id] })).await["list"][0].take();
+        assert_eq!(
+            json!([mailbox["sortOrder"], mailbox["isSubscribed"]]),
+            json!([round, is_subscribed])
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_stepwise_path_works_below_feature_level_13_and_for_older_proxies() {
     for level in [FeatureLevel::IDENTITIES, FeatureLevel::NEWEST] {
         let mut site = Site::adjusted(3, true, |world| {

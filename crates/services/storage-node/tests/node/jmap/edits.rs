@@ -386,3 +386,35 @@ async fn a_renamed_account_keeps_its_name_and_signature() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_identity_that_version_0_2_saved_survives_a_rename() {
+    let mut site = Site::new(1).await;
+    let id = text(&site.user.ok("Identity/get", json!({})).await["list"][0]["id"]);
+    let saved = json!({
+        id: { "email": DEMO, "name": "Demo", "textSignature": "Regards" },
+        "Iffffffffffffffff": { "email": "former-alias@example.net", "name": "Sales" },
+    })
+    .to_string();
+    let entry = "/private/vendor/facteur/jmap/identities";
+    site.imap
+        .ok(&format!(
+            "SETMETADATA \"\" ({entry} {{{}+}}\r\n{saved})",
+            saved.len()
+        ))
+        .await;
+    let to = "second@example.org";
+    let router = site.world.router();
+    router
+        .account_rename(&by_address(DEMO), address(to), false)
+        .await
+        .expect("renamed");
+    let identity = super::User::named(&site.world, to, PASSWORD)
+        .ok("Identity/get", json!({}))
+        .await["list"][0]
+        .take();
+    assert_eq!(
+        json!([identity["name"], identity["textSignature"]]),
+        json!(["Demo", "Regards"])
+    );
+}
