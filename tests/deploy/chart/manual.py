@@ -9,7 +9,10 @@ import yaml
 from .rendering import CHART, Values
 
 DOCS = CHART.parents[1] / "docs"
-MANUAL = "\n".join(page.read_text() for page in sorted(DOCS.glob("*/kubernetes*.md")))
+# The shell variables that the reader has to set.
+CHOICES = {"SURVIVOR": "3", "OTHERS": "1,2", "LOST": "2"}
+SOURCE = "\n".join(page.read_text() for page in sorted(DOCS.glob("*/kubernetes*.md")))
+MANUAL = re.sub(r"\$\{(\w+):\?\}", lambda variable: CHOICES[variable[1]], SOURCE)
 
 
 def examples(heading: str) -> list[Values]:

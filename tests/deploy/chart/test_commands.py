@@ -9,7 +9,7 @@ from itertools import pairwise
 import helm_python
 import pytest
 
-from .manual import MANUAL, examples
+from .manual import DOCS, MANUAL, examples
 from .rendering import CHART, CLUSTER, RELEASE, SINGLE, Values, merged, render
 
 PAGES = MANUAL + (CHART / "README.md").read_text()
@@ -60,6 +60,13 @@ def test_saved_values_are_valid_input() -> None:
 def test_install_commands_set_the_image(command: str) -> None:
     """No image is published, so the default cannot be pulled."""
     assert "image.repository=$IMAGE,image.tag=$TAG" in command
+
+
+def test_pasting_the_recovery_page_deletes_no_data_volume() -> None:
+    """Any node may have the last copy, so the reader has to name the lost one."""
+    page = (DOCS / "install/kubernetes-recovery.md").read_text()
+    assert set(re.findall(r"data-mail-facteur-storage-(\S+)", page)) == {"${LOST:?}"}
+    assert "LOST=" not in page
 
 
 def test_finalizing_stands_alone() -> None:
