@@ -598,6 +598,26 @@ tests:
       - expr: ALERTS{alertname="BackupFailing"}
         eval_time: 55m
 
+  - name: CatchUpPending fires once for a cluster after an hour, also if a node restarts
+    interval: 1m
+    input_series:
+      - series: facteur_backup_catch_up_pending{job="facteur", instance="s1"}
+        values: 0x4 1x69 0x10
+      - series: facteur_backup_catch_up_pending{job="facteur", instance="s2"}
+        values: 0x4 1x29 stale _x9 1x29 0x10
+      - series: facteur_backup_catch_up_pending{job="prompt", instance="s3"}
+        values: 0x4 1x49 0x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="CatchUpPending", alertstate="firing"}
+        eval_time: 64m
+      - expr: ALERTS{alertname="CatchUpPending", alertstate="firing"}
+        eval_time: 66m
+        exp_samples:
+          - labels: ALERTS{alertname="CatchUpPending", alertstate="firing", severity="critical", job="facteur"}
+            value: 1
+      - expr: ALERTS{alertname="CatchUpPending"}
+        eval_time: 76m
+
   - name: RestartBlocked fires after half an hour, but not during an edit
     interval: 1m
     input_series:

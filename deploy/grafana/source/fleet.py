@@ -53,6 +53,7 @@ ALERTS = (
     "TextIndexFails",
     "BackupTooOld",
     "BackupFailing",
+    "CatchUpPending",
     "OffloadFailing",
     "OffloadedMailUnreadable",
     "ProcessRestarts",

@@ -364,6 +364,13 @@ BACKUPS = Row(
             "Failed attempts per hour. The node logs the cause, and the next attempt resumes the work.",
             (Query(f"sum by ({PROCESS}) (increase(facteur_backup_failures_total{{$where}}[1h]))", PROCESS_LEGEND),),
         ),
+        Panel(
+            "Catch-up pending",
+            "1 while mail for unknown addresses is deferred, because a catch-up or a restore of all accounts is "
+            "unfinished. CatchUpPending fires after an hour.",
+            (Query("max(facteur_backup_catch_up_pending{$where})", "pending"),),
+            runbooks=("CatchUpPending",),
+        ),
     ),
 )
 

@@ -45,6 +45,7 @@ ALERTS = {
     "TextIndexFails",
     "BackupTooOld",
     "BackupFailing",
+    "CatchUpPending",
     "OffloadFailing",
     "OffloadedMailUnreadable",
     "ProcessRestarts",

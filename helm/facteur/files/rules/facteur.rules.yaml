@@ -682,6 +682,18 @@ groups:
             storage nodes. `facteur cluster status` names the cause.
           runbook_url: docs/runbooks/BackupFailing.md
 
+      - alert: CatchUpPending
+        expr: max by (namespace, job) (facteur_backup_catch_up_pending) > 0
+        for: 1h
+        labels:
+          severity: critical
+        annotations:
+          summary: "Accounts or changes have yet to return from the backup"
+          description: >-
+            For an hour, {{ $labels.job }} has deferred mail for unknown addresses and domains, because a catch-up or a
+            restore of all accounts is unfinished. `facteur doctor` names the command to run.
+          runbook_url: docs/runbooks/CatchUpPending.md
+
       # After a failure of the bucket, the next attempt is an hour later.
       - alert: OffloadFailing
         expr: facteur_offload_healthy == 0
