@@ -100,7 +100,7 @@ async fn dispatch(
         AdminCommand::Mailbox(family) => mailbox::run(&family.command, format, service, console).await?,
         AdminCommand::Undelete(family) => undelete::run(&family.command, format, service, console).await?,
         AdminCommand::Backup(arguments) => {
-            backup::run(arguments, services.backups, console).await?;
+            backup::run(arguments, services, console).await?;
             backup::health::after_list(arguments, cluster, console).await?;
         }
         AdminCommand::Restore(arguments) => restore::run(arguments, services.backups, console).await?,

@@ -30,10 +30,17 @@ impl Machine {
 
     /// Returns the readings of both clocks.
     pub fn clocks() -> Clocks {
-        Clocks {
-            steady: Self::steady(),
-            wall: Self::timestamp(),
-        }
+        STEADY.readings(Self::timestamp())
+    }
+
+    /// Returns whether the steady clock may be about to step.
+    pub fn is_clock_unsettled() -> bool {
+        STEADY.is_unsettled(Self::timestamp())
+    }
+
+    /// Returns how many seconds the wall clock is ahead of the steady time.
+    pub fn clock_offset_seconds() -> i64 {
+        Self::timestamp().0.wrapping_sub(Self::steady().0).cast_signed() / 1000
     }
 
     /// Adjusts the steady clock to the majority of these readings.
@@ -43,7 +50,7 @@ impl Machine {
 
     /// Keeps the steady time at or after `time`, unless the rest of the cluster disagrees.
     pub fn resume_from(time: Timestamp) {
-        STEADY.advance_to(Self::timestamp(), time);
+        STEADY.resume(Self::timestamp(), time);
     }
 
     /// Returns the router's clock.
@@ -63,6 +70,14 @@ impl replicas::Environment for Machine {
 
     fn steady_now(&self) -> Timestamp {
         Self::steady()
+    }
+
+    fn clock_doubt(&self) -> Option<Timestamp> {
+        STEADY.doubt()
+    }
+
+    fn clock_setback(&self) -> Duration {
+        STEADY.setback()
     }
 
     fn uptime(&self) -> Duration {

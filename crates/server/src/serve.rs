@@ -204,7 +204,12 @@ async fn start(
             .and_then(|file| std::path::absolute(file).ok()),
         check_settings: inputs.check_settings.clone(),
     };
-    let mut server = Server::start(context, metrics, &launch).await?;
+    // A node with an empty volume waits in its start for a cluster, and has no replica to close.
+    let listed = stopped::until_listed(context.settings.clone());
+    let mut server = tokio::select! {
+        started = Box::pin(Server::start(context, metrics, &launch)) => started?,
+        () = listed => return Err(Failure::restart("stopping, because `storage.stopped` of the chart lists this node".to_owned())),
+    };
     if let Some(marker) = &marker {
         marker.write();
     }

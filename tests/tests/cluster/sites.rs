@@ -125,6 +125,36 @@ fn lose_primary_site(cluster: &mut Cluster) -> Vec<Vec<u8>> {
     })
 }
 
+/// Waits until the standbys can restart without the primary site.
+fn await_recovery_points(cluster: &Cluster) {
+    let groups = status(&cluster.nodes[0])["groups"].to_string();
+    let hosts = cluster
+        .nodes
+        .iter()
+        .zip(1..)
+        .filter(|(_, number)| groups.contains(&format!("node-{number}")));
+    for (node, _) in hosts {
+        wait::until("saved recovery points", || {
+            node.data()
+                .join("placement/recovery-points")
+                .exists()
+                .then_some(())
+        });
+    }
+}
+
+/// Starts the proxy in the second site, and returns its seeds.
+fn move_proxy(cluster: &mut Cluster) -> String {
+    let seeds = format!("[\"{}\"]", cluster.addresses[3]);
+    cluster.proxies[0].reconfigure(|options| {
+        options
+            .set("cluster", "nodes", "[]")
+            .set("cluster", "seeds", &seeds)
+    });
+    cluster.proxies[0].restart();
+    seeds
+}
+
 fn take_over(cluster: &mut Cluster) {
     cluster.nodes[3..]
         .iter_mut()
@@ -219,30 +249,10 @@ fn a_takeover_and_a_failback_account_for_every_message() {
     cluster.start_second_site(small);
     cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE]);
     assert_refused(&cluster.nodes[3], &TAKEOVER, "node-1 still answers");
-    // The standbys will restart without the primary site.
-    let groups = status(&cluster.nodes[0])["groups"].to_string();
-    let hosts = cluster
-        .nodes
-        .iter()
-        .zip(1..)
-        .filter(|(_, number)| groups.contains(&format!("node-{number}")));
-    for (node, _) in hosts {
-        wait::until("saved recovery points", || {
-            node.data()
-                .join("placement/recovery-points")
-                .exists()
-                .then_some(())
-        });
-    }
+    await_recovery_points(&cluster);
     let acknowledged = lose_primary_site(&mut cluster);
     take_over(&mut cluster);
-    let seeds = format!("[\"{}\"]", cluster.addresses[3]);
-    cluster.proxies[0].reconfigure(|options| {
-        options
-            .set("cluster", "nodes", "[]")
-            .set("cluster", "seeds", &seeds)
-    });
-    cluster.proxies[0].restart();
+    let seeds = move_proxy(&mut cluster);
     let mut expected = inbox(&cluster);
     assert!(
         expected.len() < acknowledged.len() && expected.iter().all(|message| acknowledged.contains(message))
@@ -273,4 +283,39 @@ fn a_takeover_and_a_failback_account_for_every_message() {
     // The last APPEND may have been committed without a reply.
     assert!(found.len() <= expected.len() + 1 && BTreeSet::from_iter(&found).len() == found.len());
     assert!(expected.iter().all(|message| found.contains(message)));
+}
+
+#[test]
+fn a_takeover_catches_up_with_a_backup_that_is_ahead_of_the_standbys() {
+    use super::catch_up::{ALICE, deliver, run, subjects};
+    use super::takeover::{back_up, saving_to};
+
+    let scratch = Scratch::new();
+    let options = |options| saving_to(options, &scratch);
+    let mut cluster = Cluster::start_with(3, options);
+    back_up(&cluster.nodes[0]);
+    cluster.start_second_site(options);
+    cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE]);
+    await_recovery_points(&cluster);
+    cluster.nodes[3..].iter_mut().for_each(Server::kill);
+    let new = "new@example.org";
+    cluster.nodes[0].add_account(new, &cluster.access().password, &[]);
+    assert_eq!(
+        [ALICE, new].map(|to| deliver(cluster.front(), to, "lost")),
+        [250; 2]
+    );
+    back_up(&cluster.nodes[0]);
+    cluster.nodes[..3].iter_mut().for_each(Server::kill);
+    cluster.proxies[0].kill();
+    take_over(&mut cluster);
+    move_proxy(&mut cluster);
+    await_problem(&cluster.nodes[3], "facteur backup catch-up");
+    let proxy = cluster.front();
+    wait::until("a login", || Imap::try_login(proxy.access(), ALICE).ok());
+    assert_eq!(deliver(proxy, new, "deferred") / 100, 4);
+    run(&cluster.nodes[3], "backup catch-up");
+    assert_eq!(
+        [ALICE, new].map(|user| subjects(proxy, user, "INBOX")),
+        [["lost"]; 2]
+    );
 }

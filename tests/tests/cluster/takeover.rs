@@ -5,21 +5,20 @@ use std::collections::BTreeSet;
 use cluster_tests::cluster::Cluster;
 use cluster_tests::watch::get;
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, binary, damage, lmtp, mail, wait};
-use rustix::process::Signal;
 
 use super::disaster::small;
 use super::older_copies::{append, login, restore, stored, take_snapshot};
 
 const SUPERSEDED: &str = "this data directory is superseded";
-const ROLLED_BACK: &str = "the cluster was rolled back";
+pub(super) const ROLLED_BACK: &str = "the cluster was rolled back";
 
-fn saving_to(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
+pub(super) fn saving_to(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
     small(options)
         .set("backup", "destination", &format!("{:?}", scratch.join("backups")))
         .set("backup", "log_interval", "\"1s\"")
 }
 
-fn back_up(node: &Server) {
+pub(super) fn back_up(node: &Server) {
     wait::until("a backup", || {
         node.administer(&["backup"], "").status.success().then_some(())
     });
@@ -57,7 +56,7 @@ fn mailbox_id(client: &mut Imap, mailbox: &str) -> String {
 }
 
 /// Restores everything into a new server of the newer version, and returns that with the command's output.
-fn restored(cluster_id: &str, scratch: &Scratch) -> (Server, String) {
+pub(super) fn restored(cluster_id: &str, scratch: &Scratch) -> (Server, String) {
     let server = Server::start_process(saving_to(ServerOptions::default(), scratch).program(binary::next()));
     let ended = wait::until("the restore", || {
         let ended = server.administer(&["restore", "--all", "--from", cluster_id], "");
@@ -66,13 +65,13 @@ fn restored(cluster_id: &str, scratch: &Scratch) -> (Server, String) {
     (server, ended.to_string())
 }
 
-fn id_of(node: &Server) -> String {
+pub(super) fn id_of(node: &Server) -> String {
     let status: serde_json::Value =
         serde_json::from_str(&node.admin_ok(&["cluster", "status", "-o", "json"])).expect("JSON");
     status["cluster"].as_str().expect("an ID").to_owned()
 }
 
-fn inbox_of(server: &Server) -> Vec<Vec<u8>> {
+pub(super) fn inbox_of(server: &Server) -> Vec<Vec<u8>> {
     Imap::login(server.access())
         .dump("INBOX")
         .into_iter()
@@ -213,7 +212,7 @@ fn nodes_that_are_all_rolled_back_stop_and_reuse_no_number_after_a_recovery() {
     assert_eq!(stored(&cluster).len(), 3);
 }
 
-fn copy_of(node: &Server) -> Scratch {
+pub(super) fn copy_of(node: &Server) -> Scratch {
     let snapshot = Scratch::new();
     Program::new("cp")
         .arguments(["-a"])
@@ -300,6 +299,26 @@ fn a_listed_pod_stops_its_server_and_releases_its_volume() {
 }
 
 #[test]
+fn a_listed_pod_stops_while_it_waits_for_its_cluster() {
+    let scratch = Scratch::new();
+    let list = scratch.join("stopped");
+    let mut cluster = Cluster::start_with(3, |options| {
+        small(options).variable("FACTEUR_STOPPED_NODES_FILE", &list)
+    });
+    cluster.nodes[..2].iter_mut().for_each(Server::kill);
+    std::fs::remove_dir_all(cluster.nodes[0].data()).expect("removed");
+    cluster.nodes[0].restart_without_waiting();
+    super::older_copies::await_problem(&cluster.nodes[2], "run `facteur recover` on node-3, as in");
+    std::fs::write(&list, "1").expect("written");
+    wait::until("the node to stop", || {
+        cluster.nodes[0]
+            .output()
+            .contains("stopped, because")
+            .then_some(())
+    });
+}
+
+#[test]
 fn recoveries_from_one_copy_reuse_no_number_and_supersede_the_groups_that_it_lacks() {
     let scratch = Scratch::new();
     let mut server = Server::start_with(saving_to(ServerOptions::default(), &scratch));
@@ -346,36 +365,4 @@ fn recoveries_from_one_copy_reuse_no_number_and_supersede_the_groups_that_it_lac
         (BTreeSet::from_iter(ids).len(), BTreeSet::from_iter(numbers).len()),
         (3, 3)
     );
-}
-
-#[test]
-fn a_copy_that_writes_to_the_backup_does_not_stop_the_original() {
-    let scratch = Scratch::new();
-    let options = || saving_to(ServerOptions::default(), &scratch);
-    let mut original = Server::start_with(options());
-    back_up(&original);
-    original.stop();
-    let snapshot = copy_of(&original);
-    let copy = Server::start_process(options().data(&snapshot.join("data")));
-    original.restart();
-    let append = |server: &Server, count| {
-        let messages = Vec::from_iter(
-            (0..count).map(|number| mail::message(&format!("{}-{number}", server.pid()), "text")),
-        );
-        let mut client = Imap::login(server.access());
-        for message in &messages {
-            client.append_to_inbox(message);
-        }
-        messages
-    };
-    let messages = append(&original, 9);
-    append(&copy, 1);
-    // While both run, each deletes the other's node marker, and their backups fail.
-    original.signal(Signal::STOP);
-    back_up(&copy);
-    drop(copy);
-    original.signal(Signal::CONT);
-    back_up(&original);
-    original.restart();
-    assert_eq!(inbox_of(&original), messages);
 }

@@ -1,5 +1,7 @@
 //! `facteur backup`.
 
+mod catch_up;
+mod claim;
 pub(super) mod error;
 pub(crate) mod health;
 pub(super) mod source;
@@ -19,9 +21,11 @@ use serde_json::{Value, json};
 
 use crate::arguments::CommonArguments;
 use crate::arguments::addresses::{AccountArgument, parse_account};
+use crate::arguments::consent::ConsentArguments;
 use crate::arguments::size::human;
+use crate::cluster_service::Services;
 use crate::console::Console;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::output::status_line::StatusLine;
 use crate::output::table::{Align, Column, TableWriter};
 use crate::output::views::time;
@@ -60,6 +64,13 @@ pub enum BackupCommand {
         cluster: ClusterArgument,
         #[command(flatten)]
         groups: GroupsArgument,
+    },
+    /// Get back the changes that a recovery or takeover has lost and the backup has
+    CatchUp(catch_up::CatchUpArguments),
+    /// Make this cluster the writer of its backup and bucket, in place of a copy of it
+    Claim {
+        #[command(flatten)]
+        consent: ConsentArguments,
     },
 }
 
@@ -115,9 +126,10 @@ const MESSAGE_COLUMNS: [Column; 5] = [
 
 pub(crate) async fn run(
     arguments: &BackupArguments,
-    service: &dyn Backups,
+    services: Services<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let service = services.backups;
     let format = arguments.common.output;
     match &arguments.command {
         None => {
@@ -139,6 +151,14 @@ pub(crate) async fn run(
                 (Format::Table, Some(_)) => list_times(&list.groups, console),
             }
         }
+        Some(BackupCommand::CatchUp(_) | BackupCommand::Claim { .. }) if arguments.account.is_some() => {
+            Err(CliError::Explained {
+                message: "this command concerns the whole cluster, and takes no account".to_owned(),
+                exit: Exit::Usage,
+            })
+        }
+        Some(BackupCommand::CatchUp(catch_up)) => catch_up::run(catch_up, format, service, console).await,
+        Some(BackupCommand::Claim { consent }) => claim::run(*consent, format, services, console).await,
         Some(BackupCommand::Show(show)) => {
             let query = show.query();
             let explain = |error| backup_error(error, Some(&query.account), query.mailbox.as_ref());

@@ -112,7 +112,7 @@ pub(crate) async fn run(
 }
 
 /// Runs a task, shows its progress, and returns the totals.
-async fn follow(
+pub(super) async fn follow(
     task: OffloadTask,
     services: Services<'_>,
     console: &mut Console<'_>,

@@ -179,12 +179,7 @@ async fn restore(
     let mut steps = service.restore(request.clone()).await.map_err(explain)?;
     let mut line = StatusLine::begin(console);
     while let Some(step) = steps.next().await {
-        let step = step.map_err(|error| match explain(error) {
-            CliError::Store(error @ (StoreError::OutcomeUnknown | StoreError::Unavailable(_))) => {
-                CliError::RestoreInterrupted(error)
-            }
-            error => error,
-        })?;
+        let step = step.map_err(|error| interrupted(explain(error)))?;
         if let Some(address) = &step.address {
             let (messages, waiting) = (counted(step.messages, "message"), step.waiting);
             let note = step.notes.first().filter(|_| !step.is_done);
@@ -229,7 +224,7 @@ fn failed(step: &RestoreProgress) -> u64 {
 }
 
 /// Returns the messages that were found, stored, already present, skipped and failed.
-fn message_counts(step: &RestoreProgress) -> [u64; 5] {
+pub(super) fn message_counts(step: &RestoreProgress) -> [u64; 5] {
     let (stored, present, skipped, failed) = (step.messages, step.present, step.skipped, failed(step));
     [
         stored + present + skipped + failed,
@@ -278,18 +273,35 @@ fn write_table(
             )?;
         }
     }
-    let [found, stored, present, skipped, failed] = total;
-    writeln!(
-        console.output,
-        "\nfound {found} = stored {stored} + already present {present} + skipped {skipped} + failed {failed}; removed 0"
-    )?;
+    write_total(total, console)?;
     if is_dry_run {
         writeln!(console.output, "Dry run: nothing was changed.")?;
     }
     Ok(())
 }
 
-fn value(step: &RestoreProgress) -> Value {
+/// Writes the sum of [`message_counts`].
+pub(super) fn write_total(
+    [found, stored, present, skipped, failed]: [u64; 5],
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    Ok(writeln!(
+        console.output,
+        "\nfound {found} = stored {stored} + already present {present} + skipped {skipped} + failed {failed}; removed 0"
+    )?)
+}
+
+/// Says that a restore which the server or the connection has ended can be repeated.
+pub(super) fn interrupted(error: CliError) -> CliError {
+    match error {
+        CliError::Store(error @ (StoreError::OutcomeUnknown | StoreError::Unavailable(_))) => {
+            CliError::RestoreInterrupted(error)
+        }
+        error => error,
+    }
+}
+
+pub(super) fn value(step: &RestoreProgress) -> Value {
     let [found, stored, present, skipped, failed] = message_counts(step);
     json!({
         "address": step.address.as_ref().map(Address::as_str),

@@ -43,20 +43,41 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let renewed = runtime.block_on(Box::pin(force_single_node(&context, placement, witnessed)))?;
     // A backup destination that hangs may still occupy a thread.
     runtime.shutdown_background();
-    if renewed == 0 {
+    let next = next_step(&context);
+    if renewed == 0 && next.is_empty() {
         return output::print(&format!(
             "{} is now a single-node cluster, but it has no accounts. If another node holds the mail, do not start this one, which \
-             would bounce that mail: empty its data directory, and recover the other node.\n",
+             would bounce that mail: move its data directory aside, and recover the other node.\n",
             context.name.as_str()
         ));
     }
     output::print(&format!(
         "{} is now a single-node cluster with {}. Start it as usual.\nNever \
          restart the other storage nodes with their old data. New nodes must start with empty data directories, and with this node in \
-         `cluster.seeds`: otherwise they may bootstrap another cluster.\n",
+         `cluster.seeds`: otherwise they may bootstrap another cluster. Move their old directories aside, since those may have the last mail.\n{next}",
         context.name.as_str(),
         counted(renewed, "account")
     ))
+}
+
+/// Returns the line that leads into the catch-up, if one may be needed.
+fn next_step(context: &ProcessContext) -> &'static str {
+    let known = context.known.get();
+    let forks = Vec::from_iter(
+        known
+            .iter()
+            .flat_map(|known| known.backup.forks.values())
+            .flat_map(|forks| forks.values()),
+    );
+    if forks.is_empty() {
+        ""
+    } else if forks.iter().any(|fork| fork.point().is_some()) {
+        "The backup has later changes. Once the node runs, get them back with `facteur backup catch-up`; until then, mail for unknown \
+         addresses is deferred.\n"
+    } else {
+        "The backup may have later changes. Once the node runs and reaches it, get them back with `facteur backup catch-up`; until then, \
+         mail for unknown addresses is deferred.\n"
+    }
 }
 
 /// Warns if this node may belong to a second cluster, which empty nodes have bootstrapped.
@@ -182,12 +203,22 @@ async fn force_single_node(
             let created = storage.replicas.create_lost_groups(last, takeover).await;
             created.or_exit(Exit::Software, "topology")?;
         }
-        let finished = storage.replicas.record_contradiction(None).await;
+        let finished = storage.replicas.finish_recovery(witnessed.is_overruled).await;
         finished.or_exit(Exit::Io, "recover").map(|()| renewed)
     };
     let renewed = renewed.await;
+    if renewed.is_ok()
+        && witnessed.has_asked_backup
+        && let Err(cause) = last_node::compare_with_backup(&storage).await
+    {
+        output::print_error(&format!(
+            "warning: failed to compare this node with its backup: {cause}"
+        ));
+    }
     storage.close().await;
-    if let Some(known) = context.known.get().filter(|_| renewed.is_ok())
+    // Otherwise the started node first asks there whether the original still runs.
+    let may_publish = witnessed.has_asked_backup || witnessed.is_overruled;
+    if let Some(known) = context.known.get().filter(|_| renewed.is_ok() && may_publish)
         && let Err(cause) = original::record_takeover(&context.settings, &known, takeover).await
     {
         output::print_error(&format!(

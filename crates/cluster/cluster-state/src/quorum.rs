@@ -59,9 +59,7 @@ impl ClusterState {
             }
             Command::SetNodeState(node, NodeState::Leaving) => check(Disruption::Decommission(node)),
             Command::ForgetNode(node) => self.check_voteless(node).and(self.check_leaving(node)),
-            Command::CreateGroup { on, .. } if self.is_usable(on) && !self.is_reachable(on) => {
-                Err(Refusal::Silent { node: self.name(on) })
-            }
+            Command::CreateGroup { on, .. } => self.check_new_group(on),
             Command::BeginChange {
                 group,
                 add_on,
@@ -91,7 +89,6 @@ impl ClusterState {
             | Command::Announce(_)
             | Command::FinishChange(_)
             | Command::AbandonChange(_)
-            | Command::CreateGroup { .. }
             | Command::MarkGroupInitialized(_)
             | Command::SetBalancing(_)
             | Command::SetVoters(_)
@@ -109,12 +106,23 @@ impl ClusterState {
             | Command::TakeOver(_)
             | Command::ChangeStandbys(..)
             | Command::Reconcile(..)
+            | Command::Backup(_)
             | Command::IssueApiToken(..)
             | Command::AddApiToken(_)
             | Command::RevokeApiToken(_)
             | Command::RevokeDomain(_)
             | Command::RenewBucketClaim { .. }
             | Command::Recall(_) => Ok(()),
+        }
+    }
+
+    fn check_new_group(&self, on: NodeId) -> Result<(), Refusal> {
+        if !self.topology.backup.forks.is_empty() {
+            return Err(Refusal::CatchingUp);
+        }
+        match self.is_usable(on) && !self.is_reachable(on) {
+            true => Err(Refusal::Silent { node: self.name(on) }),
+            false => Ok(()),
         }
     }
 

@@ -174,6 +174,9 @@ pub enum Refusal {
     /// The command is a step that is only safe at a certain point of a procedure.
     #[error("only the cluster itself takes this step; nothing was changed")]
     Internal,
+    /// The backup could not tell a new group from the abandoned history's group with its number.
+    #[error("the cluster has yet to catch up with its backup; run `facteur backup catch-up` first")]
+    CatchingUp,
 }
 
 impl Refusal {

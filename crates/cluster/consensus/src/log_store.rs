@@ -352,6 +352,21 @@ pub(crate) fn read_after(
     Ok(records.map(|records| records.into_iter().map(decode_record).collect()))
 }
 
+/// Returns the position of the entry at an index, or of the last purged one if that is later.
+pub(crate) fn position_from(log: &GroupLog, index: LogIndex) -> wal::Result<LogPosition> {
+    let found = purged_as_none(log.read(index..index.next(), usize::MAX))?;
+    let position = match found.and_then(|mut found| found.pop()) {
+        Some(entry) => Some(entry.position),
+        None => log.state()?.purged,
+    };
+    Ok(
+        position.map_or_else(LogPosition::default, |position| LogPosition {
+            term: position.term.0,
+            index: position.index.0,
+        }),
+    )
+}
+
 /// Maps the error for concurrently purged entries to `None`.
 fn purged_as_none(read: wal::Result<Vec<wal::Entry>>) -> wal::Result<Option<Vec<wal::Entry>>> {
     match read {

@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 mod certificates;
+mod clocks;
 mod consistency;
 mod disks;
 mod domains;
@@ -20,7 +21,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 23] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 25] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -29,6 +30,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         processes::proxies,
         disks::problems,
         nodes::absent,
+        backups::missing_accounts,
         services::problems,
         load::problems,
         redundancy::problems,
@@ -38,6 +40,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         nodes::stalled_decommissions,
         nodes::differing_settings,
         certificates::problems,
+        clocks::problems,
         backups::problems,
         offload::problems,
         domains::leftovers,

@@ -103,7 +103,8 @@ impl Process {
         kubectl(self.namespace.as_deref())
     }
 
-    fn locally(&self, advice: impl Into<String>, command: String) -> Fix {
+    /// Returns a fix that runs on the process's machine.
+    pub(crate) fn locally(&self, advice: impl Into<String>, command: String) -> Fix {
         Fix {
             on: Some(printable(&self.name)),
             ..Fix::new(advice, command)

@@ -14,6 +14,22 @@ pub trait Environment: Send + Sync + 'static {
     /// on all processes of a cluster.
     fn steady_now(&self) -> Timestamp;
 
+    /// While the clock may yet be corrected, returns the time that has certainly been reached.
+    fn clock_doubt(&self) -> Option<Timestamp> {
+        None
+    }
+
+    /// Returns the time by which anything is deleted for its age.
+    fn expiry_now(&self) -> Timestamp {
+        let now = self.steady_now();
+        self.clock_doubt().map_or(now, |reached| reached.min(now))
+    }
+
+    /// Returns how far the last correction in this process has set the steady time back.
+    fn clock_setback(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns the time since an arbitrary origin, including system suspend.
     fn uptime(&self) -> Duration;
 

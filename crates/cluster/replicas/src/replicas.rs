@@ -18,6 +18,7 @@ mod generations;
 mod guard;
 mod inspection;
 mod leadership;
+mod log_tails;
 mod membership;
 mod peers;
 mod placement;

@@ -23,6 +23,8 @@ pub struct Layout {
     awaits_initial_node: bool,
     /// The groups that may lack address records since a takeover.
     incomplete: BTreeSet<GroupId>,
+    /// Whether accounts have yet to return from a backup.
+    pub(crate) may_lack_accounts: bool,
     /// The nodes outside the primary site that have no voter, and so serve nobody.
     reserves: BTreeSet<String>,
 }
@@ -72,6 +74,7 @@ impl Layout {
             resumes_logins: false,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
+            may_lack_accounts: false,
             reserves: BTreeSet::new(),
         })
     }
@@ -88,6 +91,7 @@ impl Layout {
             resumes_logins: false,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
+            may_lack_accounts: false,
             reserves: BTreeSet::new(),
         }
     }
@@ -121,6 +125,7 @@ impl Layout {
             resumes_logins: topology.feature_level >= FeatureLevel::IDENTITIES,
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,
+            may_lack_accounts: topology.backup.may_lack_accounts(),
             redirects: BTreeMap::new(),
         }
     }

@@ -106,11 +106,12 @@ impl Router {
         }
     }
 
-    /// Fails if the whole domain of an unknown address may be on a node that has not joined.
+    /// Fails if an unknown address may yet return from a backup, or its whole domain may be on a node that has not joined.
     ///
     /// # Errors
     /// A transient error in that case.
     pub async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
+        self.check_has_all_accounts()?;
         let is_awaited = self.awaits_initial_node() && address.domain().is_some();
         match is_awaited && self.domain_of(address).await?.is_none() {
             true => Err(AWAITS_INITIAL_NODE),

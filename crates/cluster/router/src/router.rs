@@ -379,6 +379,20 @@ impl Router {
         self.routes().layout.awaits_initial_node()
     }
 
+    /// Fails while accounts have yet to return from a backup, so that an unknown address or domain proves nothing. Call it before the
+    /// lookup, during which the last one may return.
+    ///
+    /// # Errors
+    /// A transient error in that case.
+    pub fn check_has_all_accounts(&self) -> Result<(), StoreError> {
+        match self.routes().layout.may_lack_accounts {
+            true => Err(StoreError::unavailable(
+                "accounts have yet to return from the backup; see `facteur doctor`",
+            )),
+            false => Ok(()),
+        }
+    }
+
     pub(crate) fn may_lack_records(&self, slot: mailstore::Slot) -> bool {
         self.routes().layout.may_lack_records(slot)
     }

@@ -1935,6 +1935,11 @@ pub struct RestoreStep {
     /// Only in a restore of all accounts.
     #[prost(message, optional, tag = "53")]
     pub outlook: ::core::option::Option<RestoreOutlook>,
+    /// Only in a catch-up: what it has changed, and what it leaves to the operator.
+    #[prost(string, repeated, tag = "54")]
+    pub changes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "55")]
+    pub conflicts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The progress of the current stage: first the accounts are created, then their mail is stored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1949,6 +1954,16 @@ pub struct RestoreOutlook {
     #[prost(uint64, optional, tag = "4")]
     pub remaining_seconds: ::core::option::Option<u64>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CatchUpRequest {
+    /// Report the plan, and change nothing.
+    #[prost(bool, tag = "1")]
+    pub dry_run: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GiveUpRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClaimRequest {}
 /// The API behind `facteur backup` and `facteur restore`. Work stops when the caller disconnects; progress is kept, and
 /// the next call resumes it. Stable: third-party tools may use it.
 pub mod backup {
@@ -1983,6 +1998,19 @@ pub mod backup {
         super::RestoreRequest,
         crate::call::Streamed<super::RestoreStep>,
     > = Method::new("/facteur.admin.v1.Backup/DryRunRestore");
+    /// Applies the changes that a recovery or takeover has lost. An account has a last step in each stage that concerns it.
+    pub const CATCH_UP: Method<
+        super::CatchUpRequest,
+        crate::call::Streamed<super::RestoreStep>,
+    > = Method::new("/facteur.admin.v1.Backup/CatchUp");
+    /// Stops deferring the mail of accounts that a catch-up or a restore has not brought back.
+    pub const GIVE_UP: Method<super::GiveUpRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Backup/GiveUp",
+    );
+    /// Makes this cluster the writer of its backup, in place of any copy of it.
+    pub const CLAIM: Method<super::ClaimRequest, super::Done> = Method::new(
+        "/facteur.admin.v1.Backup/Claim",
+    );
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExportMessagesRequest {

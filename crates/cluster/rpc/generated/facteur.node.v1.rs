@@ -965,6 +965,8 @@ pub struct RestoreInventory {
     pub removed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(string, repeated, tag = "6")]
     pub tokens: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "7")]
+    pub has_uncreated: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BucketAccessRequest {
@@ -1690,6 +1692,9 @@ pub struct ProcessReport {
     /// The namespace of its pod.
     #[prost(string, optional, tag = "21")]
     pub namespace: ::core::option::Option<::prost::alloc::string::String>,
+    /// How far its machine's clock is ahead of the cluster's time.
+    #[prost(sint64, tag = "22")]
+    pub clock_offset_seconds: i64,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,10 +1,12 @@
 //! A storage node's clock readings, sent with its `Describe` response.
 
 use mailstore::time::Timestamp;
-use tonic::metadata::MetadataMap;
+use tonic::metadata::{MetadataMap, MetadataValue};
 
 /// The response header that carries both readings. Older versions do not send it.
 const HEADER: &str = "facteur-clocks";
+/// Earlier versions accept no third value in [`HEADER`].
+const STANDING_HEADER: &str = "facteur-clock-standing";
 
 /// Simultaneous readings of a process's clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,6 +15,19 @@ pub struct Clocks {
     pub steady: Timestamp,
     /// The machine's wall clock.
     pub wall: Timestamp,
+    /// How far they can be trusted.
+    pub standing: ClockStanding,
+}
+
+/// How far a process's clocks can be trusted, the most trustworthy first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ClockStanding {
+    /// The steady clock ignores steps of the wall clock.
+    Settled,
+    /// The process has recently restarted, so its wall clock may yet be corrected.
+    Restarted,
+    /// The wall clock was also far from the last time that the process knew.
+    Doubted,
 }
 
 impl Clocks {
@@ -21,6 +36,12 @@ impl Clocks {
         if let Ok(value) = value.parse() {
             headers.insert(HEADER, value);
         }
+        let standing = match self.standing {
+            ClockStanding::Settled => return,
+            ClockStanding::Restarted => "restarted",
+            ClockStanding::Doubted => "doubted",
+        };
+        headers.insert(STANDING_HEADER, MetadataValue::from_static(standing));
     }
 
     pub(crate) fn from_headers(headers: &MetadataMap) -> Option<Self> {
@@ -28,6 +49,11 @@ impl Clocks {
         Some(Self {
             steady: Timestamp(steady.parse().ok()?),
             wall: Timestamp(wall.parse().ok()?),
+            standing: match headers.get(STANDING_HEADER).map(MetadataValue::as_bytes) {
+                Some(b"restarted") => ClockStanding::Restarted,
+                Some(b"doubted") => ClockStanding::Doubted,
+                Some(_) | None => ClockStanding::Settled,
+            },
         })
     }
 }
@@ -41,6 +67,7 @@ mod tests {
         let clocks = Clocks {
             steady: Timestamp(1_700_000_000_000),
             wall: Timestamp(0),
+            standing: ClockStanding::Doubted,
         };
         let mut headers = MetadataMap::new();
         assert_eq!(Clocks::from_headers(&headers), None);

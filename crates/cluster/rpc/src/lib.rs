@@ -39,7 +39,7 @@ pub use addresses::AddressesClient;
 pub use admin::{AdminClient, serve_admin, serve_backups, serve_exports, serve_imports};
 pub use backup_health::BackupHealth;
 pub use call::PerActor;
-pub use clocks::Clocks;
+pub use clocks::{ClockStanding, Clocks};
 pub use cluster_admin::{ClusterAdmin, ClusterAdminClient, NodeReport, ReplicaReport, TakeoverRequest};
 pub use content::{ContentClient, ContentHandler, ContentPiece, ContentRequest, Replication};
 pub use control::{

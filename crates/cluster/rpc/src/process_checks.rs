@@ -28,6 +28,8 @@ pub struct ProcessReport {
     pub pod: Option<String>,
     /// The namespace of that pod.
     pub namespace: Option<String>,
+    /// How far its machine's clock is ahead of the cluster's time.
+    pub clock_offset_seconds: i64,
     /// The version of its binary.
     pub version: String,
     /// Its roles, as in `server.roles`.
@@ -202,7 +204,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers, waits, orphaned_targets, namespace,
+        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds,
     };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

@@ -196,7 +196,7 @@ fn apply_to_account(
         return Ok(Some((skipped, Changes::default())));
     }
     work.counters.index = index;
-    work.counters.log_time = work.counters.log_time.max(entry.time);
+    retention::follow_clock(&mut work, entry);
     work.trigger = imapsieve_event::Trigger::of(command);
     let command = command.without_context();
     if let Some(request) = &entry.request

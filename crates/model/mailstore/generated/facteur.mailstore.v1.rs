@@ -2927,8 +2927,11 @@ pub struct EntryPolicy {
     /// From feature level 13 on. The command is rejected unless all of them hold.
     #[prost(message, repeated, tag = "8")]
     pub conditions: ::prost::alloc::vec::Vec<Condition>,
+    /// From feature level 13 on. Whether the leader's clock may be wrong.
+    #[prost(bool, optional, tag = "9")]
+    pub is_clock_doubted: ::core::option::Option<bool>,
 }
-/// The last two fields of an EntryPolicy, as a proxy sends them.
+/// The expectations of an EntryPolicy, as a proxy sends them.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Guard {
     #[prost(uint64, optional, tag = "1")]

@@ -31,6 +31,7 @@ pub mod imapsieve_event;
 pub mod import;
 pub mod limits;
 pub mod links;
+pub mod log_tail;
 pub mod login;
 pub mod mailbox;
 pub mod message;

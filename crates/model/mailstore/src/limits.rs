@@ -131,3 +131,6 @@ pub const WEBHOOK_EVENTS_MAX: u32 = 10_000;
 pub const WEBHOOK_EVENT_RANGES_MAX: usize = 500;
 /// Maximum total size of an account's queued events, in bytes. Only events with many scattered UIDs reach it.
 pub const WEBHOOK_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// Maximum difference between the clocks of a group's leaders. A time that lies further ahead was read from a wrong clock.
+pub const CLOCK_ERROR_MAX: Duration = Duration::from_mins(15);

@@ -32,8 +32,20 @@ pub struct EntryPolicy {
     /// Whether the webhook follows the rules of feature level 12: large events are split, refusals and changes without an event are
     /// reported, and no event delays a purge.
     pub has_complete_events: bool,
+    /// How far the entry's time can be trusted. Leaders add it from feature level 13 on, and its presence lets an account's time follow a
+    /// corrected clock back.
+    pub clock: Option<ClockTrust>,
     /// What must hold, or the command is rejected with `DecisionConflict`.
     pub guard: Guard,
+}
+
+/// How far a leader trusts its clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ClockTrust {
+    /// Rows expire by it.
+    Trusted,
+    /// It may yet be corrected, so the entry removes nothing by age.
+    Doubted,
 }
 
 /// What a command expects of its account. The default expects nothing.
@@ -103,6 +115,7 @@ impl EntryPolicy {
             events: self.events,
             records_release: self.records_release,
             has_complete_events: self.has_complete_events,
+            clock: self.clock,
             guard: Guard::default(),
         }
     }

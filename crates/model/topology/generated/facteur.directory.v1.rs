@@ -56,6 +56,9 @@ pub struct Directory {
     /// Absent for one site with the default name. From feature level 12 on.
     #[prost(message, optional, tag = "21")]
     pub sites: ::core::option::Option<Sites>,
+    /// From feature level 13 on.
+    #[prost(message, optional, tag = "22")]
+    pub backup: ::core::option::Option<BackupState>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sites {
@@ -155,7 +158,7 @@ pub struct SlotRange {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -241,6 +244,9 @@ pub mod command {
         ChangeStandbys(super::StandbyChange),
         #[prost(message, tag = "34")]
         Reconcile(super::ReconciliationStep),
+        /// Written from feature level 13 on.
+        #[prost(message, tag = "35")]
+        Backup(super::BackupStep),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -464,6 +470,73 @@ pub struct IssuedToken {
     pub issuer: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "2")]
     pub token: ::core::option::Option<ApiToken>,
+}
+/// What the cluster has yet to get from a backup, and whether it may write to its own.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupState {
+    #[prost(message, repeated, tag = "1")]
+    pub forks: ::prost::alloc::vec::Vec<Forks>,
+    /// The IDs of the clusters whose accounts are being restored.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub restores: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(uint64, tag = "3")]
+    pub claim: u64,
+    #[prost(bool, tag = "4")]
+    pub has_yielded: bool,
+    #[prost(bool, tag = "5")]
+    pub is_unforced: bool,
+}
+/// The groups whose abandoned history may have changes that a takeover has lost.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Forks {
+    #[prost(uint64, tag = "1")]
+    pub takeover: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<Fork>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fork {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    /// The node that has yet to compare the group with the backup. The other fields are then unset.
+    #[prost(uint64, optional, tag = "2")]
+    pub uncompared_on: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
+    #[prost(uint64, tag = "4")]
+    pub index: u64,
+    #[prost(bool, tag = "5")]
+    pub has_accounts: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BackupStep {
+    #[prost(oneof = "backup_step::Step", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    pub step: ::core::option::Option<backup_step::Step>,
+}
+/// Nested message and enum types in `BackupStep`.
+pub mod backup_step {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Step {
+        #[prost(message, tag = "1")]
+        Abandon(super::Forks),
+        #[prost(message, tag = "2")]
+        Advance(super::Forks),
+        /// Only the numbers of the groups are set.
+        #[prost(message, tag = "3")]
+        Close(super::Forks),
+        #[prost(bytes, tag = "4")]
+        BeginRestore(::prost::bytes::Bytes),
+        #[prost(bytes, tag = "5")]
+        FinishRestore(::prost::bytes::Bytes),
+        #[prost(bool, tag = "6")]
+        GiveUp(bool),
+        #[prost(bool, tag = "7")]
+        MarkUnforced(bool),
+        #[prost(uint64, tag = "8")]
+        YieldClaim(u64),
+        #[prost(uint64, tag = "9")]
+        Claim(u64),
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

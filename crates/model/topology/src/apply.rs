@@ -109,12 +109,14 @@ impl Topology {
             Command::TakeOver(number) if number > self.takeover => {
                 (self.takeover, self.is_rolled_back) = (number, false);
                 self.epoch = self.epoch.max(Epoch(number.0));
+                self.backup.take_over();
             }
             Command::TakeOver(_) => {}
             Command::MarkRolledBack => self.is_rolled_back = true,
             Command::ChangeSites(change) => self.change_sites(change)?,
             Command::ChangeStandbys(group, change) => self.change_standbys(group, change)?,
             Command::Reconcile(group, step) => self.reconcile(group, step),
+            Command::Backup(step) => self.backup.step(step),
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,

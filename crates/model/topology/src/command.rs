@@ -6,6 +6,7 @@ use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::{MoveId, SlotSet};
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
+use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 use crate::reconciliation::ReconciliationStep;
@@ -107,6 +108,8 @@ pub enum Command {
     ChangeStandbys(GroupId, StandbyChange),
     /// Records the progress of a group after a takeover.
     Reconcile(GroupId, ReconciliationStep),
+    /// Changes [`Topology::backup`].
+    Backup(BackupStep),
 }
 
 impl Command {
@@ -129,6 +132,7 @@ impl Command {
             | Self::ChangeSites(_)
             | Self::ChangeStandbys(..)
             | Self::Reconcile(..) => FeatureLevel::IDENTITIES,
+            Self::Backup(_) => FeatureLevel::REMEDIES,
             Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
             Self::Bootstrap(_)
             | Self::Announce(_)

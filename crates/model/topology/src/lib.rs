@@ -9,6 +9,7 @@
 
 mod api_tokens;
 mod apply;
+mod backup_state;
 mod bucket_claim;
 pub mod codec;
 mod command;
@@ -29,6 +30,7 @@ mod testing;
 
 pub use api_tokens::{API_TOKENS_MAX, AdminRole, ApiToken, ApiTokenHash};
 pub use apply::apply;
+pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks};
 pub use bucket_claim::{BucketClaim, ClaimToken, OffloadPhase, RecallStep};
 pub use command::{Announcement, Command, CommandApplied, Rejection};
 pub use model::{

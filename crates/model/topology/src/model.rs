@@ -9,6 +9,7 @@ use mailstore::ids::{NodeId, ReplicaId, Takeover};
 use mailstore::slots::MoveId;
 
 use crate::api_tokens::{ApiToken, ApiTokenHash};
+use crate::backup_state::BackupState;
 use crate::bucket_claim::BucketClaim;
 use crate::moves::SlotMove;
 use crate::sites::Sites;
@@ -65,6 +66,8 @@ impl FeatureLevel {
     pub const IDENTITIES: Self = Self(12);
     /// Adds atomic edits of Emails, and commands that are guarded by less than the whole account.
     pub const EMAIL_EDITS: Self = Self(13);
+    /// The same level: catching up from a backup, choosing its writer, and correcting the clock.
+    pub const REMEDIES: Self = Self::EMAIL_EDITS;
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::EMAIL_EDITS;
 }
@@ -116,6 +119,8 @@ pub struct Topology {
     pub is_rolled_back: bool,
     /// Which site has the voters, and which the standbys.
     pub sites: Sites,
+    /// What it has yet to get from a backup, and whether it may write to its own.
+    pub backup: BackupState,
 }
 
 /// A storage node.

@@ -8,7 +8,8 @@ use mailstore::slots::{MoveId, SlotCommand, SlotStep};
 use mailstore::time::Timestamp;
 use mailstore::{GroupId, Takeover};
 
-use crate::model::{Epoch, Group, NodeState, Topology};
+use crate::backup_state::{BackupStep, Fork};
+use crate::model::{Epoch, FeatureLevel, Group, NodeState, Topology};
 use crate::moves::{MoveOutcome, SlotMove};
 use crate::reconciliation::Reconciliation;
 use crate::sites::Sites;
@@ -89,6 +90,14 @@ impl Topology {
                 unchecked: survivors,
             },
         };
+        after.backup.take_over();
+        if self.feature_level >= FeatureLevel::REMEDIES {
+            let forks = plan
+                .voters
+                .iter()
+                .map(|(group, (_, node))| (*group, Fork::Uncompared(*node)));
+            after.backup.step(BackupStep::Abandon(number, forks.collect()));
+        }
         for name in &plan.revoked_tokens {
             // It may have descended from an earlier one.
             let _ = after.revoke_api_token(name);

@@ -53,6 +53,7 @@ pub(crate) fn one_node(groups: u32) -> Topology {
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        backup: Default::default(),
         sites: Default::default(),
     }
 }

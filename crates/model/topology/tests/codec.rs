@@ -78,6 +78,7 @@ fn topology() -> Topology {
         has_domain_links: false,
         takeover: Default::default(),
         is_rolled_back: false,
+        backup: Default::default(),
         sites: topology::Sites {
             primary: "site-0".into(),
             standby: Some("site-1".into()),
@@ -205,4 +206,33 @@ fn command_from_newer_version_is_rejected() {
     assert!(decode_command(later).is_err());
     assert!(decode_command(Bytes::new()).is_err());
     assert!(decode_topology(Bytes::new()).is_err(), "no slots");
+}
+
+#[test]
+fn backup_steps_round_trip() {
+    use mailstore::time::Timestamp;
+    use topology::{BackupStep, Fork, ForkPoint, Forks};
+
+    let point = ForkPoint { term: 3, index: 9 };
+    let forks = [
+        Fork::Uncompared(NodeId(2)),
+        Fork::Behind(point),
+        Fork::HasAccounts(point),
+    ];
+    let forks = Forks::from_iter((1..).map(GroupId).zip(forks));
+    let takeover = mailstore::Takeover(7);
+    let steps = [
+        BackupStep::Abandon(takeover, forks.clone()),
+        BackupStep::Advance(takeover, forks),
+        BackupStep::Close(takeover, [GroupId(2)].into()),
+        BackupStep::BeginRestore(ClusterId([1; 16])),
+        BackupStep::FinishRestore(ClusterId([1; 16])),
+        BackupStep::GiveUp,
+        BackupStep::MarkUnforced,
+        BackupStep::Yield(Timestamp(4)),
+        BackupStep::Claim(Timestamp(5)),
+    ];
+    for command in steps.map(Command::Backup) {
+        assert_eq!(decode_command(encode_command(&command)), Ok(command));
+    }
 }

@@ -8,7 +8,7 @@ use router::TopologyAccess;
 use rpc::{OwnCluster, Testimony};
 use storage_node::NodeBackups;
 use tokio::time::{sleep, timeout};
-use topology::{Command, FeatureLevel};
+use topology::{Command, FeatureLevel, Topology};
 
 use super::ProcessContext;
 use super::storage::{Storage, or_exit_on_start_error};
@@ -20,11 +20,19 @@ const BACKUP_WAIT_MAX: Duration = Duration::from_secs(5);
 const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_secs(5);
 const LINGER_TIME: Duration = Duration::from_secs(1);
 
+const RECORDED_EARLIER: &str = "an earlier start has recorded this in the file `placement/fence`. If you have since copied newer data over this \
+    directory, it mixes the files of both: copy that data into a new directory instead";
+
 /// Fails if an earlier process in this data directory was contradicted.
 pub(super) fn check_unrecorded(context: &ProcessContext) -> Result<(), Failure> {
-    let recorded = replicas::recorded_contradiction(&*context.data.disk());
-    or_exit_on_start_error(recorded, "cannot start")?
-        .map_or(Ok(()), |contradiction| Err(failure(contradiction)))
+    let disk = context.data.disk();
+    let Some(contradiction) =
+        or_exit_on_start_error(replicas::recorded_contradiction(&*disk), "cannot start")?
+    else {
+        return Ok(());
+    };
+    let known = replicas::persisted_topology(&*disk).ok().flatten();
+    Err(failure(contradiction, known.as_ref()).advise(RECORDED_EARLIER))
 }
 
 /// Executes a committed takeover, and asks the witnesses before any replica serves.
@@ -34,6 +42,7 @@ pub(super) async fn consult(
     access: &TopologyAccess,
 ) -> Result<(), Failure> {
     let (replicas, backups): (_, &NodeBackups) = (&storage.replicas, storage.node.as_ref());
+    backups.connect(access);
     or_exit_on_start_error(
         Box::pin(storage.node.take_over(replicas)).await,
         "cannot take over",
@@ -47,7 +56,10 @@ pub(super) async fn consult(
     }
     match replicas.contradiction().is_some() || access.known().get().is_some_and(|known| known.is_rolled_back)
     {
-        true => Err(failure(replicas.await_contradiction().await)),
+        true => Err(failure(
+            replicas.await_contradiction().await,
+            access.known().get().as_deref(),
+        )),
         false => Ok(()),
     }
 }
@@ -62,7 +74,7 @@ pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: Topol
         }
     };
     let can_announce =
-        |known: &topology::Topology| known.nodes.len() > 1 && known.feature_level >= FeatureLevel::IDENTITIES;
+        |known: &Topology| known.nodes.len() > 1 && known.feature_level >= FeatureLevel::IDENTITIES;
     if contradiction == Contradiction::RolledBack
         && access.known().get().is_some_and(|known| can_announce(&known))
     {
@@ -77,7 +89,7 @@ pub(super) async fn watch(replicas: Replicas, cluster: OwnCluster, access: Topol
         let _ = timeout(ANNOUNCEMENT_TIME_MAX, announce).await;
         sleep(LINGER_TIME).await;
     }
-    failure(contradiction)
+    failure(contradiction, access.known().get().as_deref())
 }
 
 /// A compromised proxy must not be able to stop a cluster permanently.
@@ -89,9 +101,32 @@ fn fence(replicas: &Replicas, testimony: Testimony) {
     }
 }
 
-fn failure(contradiction: Contradiction) -> Failure {
-    match contradiction {
-        Contradiction::TakingOver => Failure::restart(contradiction.to_string()),
-        _ => Failure::new(Exit::Config, format!("cluster: {contradiction}")),
+fn failure(contradiction: Contradiction, known: Option<&Topology>) -> Failure {
+    let failure = Failure::new(Exit::Config, format!("cluster: {contradiction}"));
+    match (contradiction, known) {
+        (Contradiction::TakingOver, _) => Failure::restart(contradiction.to_string()),
+        (Contradiction::RolledBack, Some(known)) => failure.advise(rollback_remedy(known)),
+        _ => failure,
+    }
+}
+
+/// Returns the steps that keep both the backup's mail and what the rolled-back nodes have accepted.
+fn rollback_remedy(known: &Topology) -> String {
+    let complete = known
+        .nodes
+        .iter()
+        .filter(|(id, _)| known.replicas_on(**id).count() == known.groups.len());
+    let complete = Vec::from_iter(complete.map(|(_, node)| node.name.as_str()));
+    match !complete.is_empty() && known.feature_level >= FeatureLevel::REMEDIES {
+        true => format!(
+            "otherwise stop all storage nodes, run `facteur recover` on {}, start that node, and run `facteur backup catch-up`",
+            complete.join(" or ")
+        ),
+        false => format!(
+            "otherwise keep the data directories, bootstrap a new cluster with the same backup, and run `facteur restore --all --from {}`. \
+             Then add the mail that only the old nodes have: run `facteur salvage --to DIR` on each, and \
+             `facteur import --from maildir:DIR/%u --accounts LIST` with the addresses that DIR has",
+            known.cluster
+        ),
     }
 }

@@ -51,6 +51,7 @@ pub fn observe(
             observe_text_indexes(&meter, &indexes);
         }
         backups::observe(&meter, &storage.node);
+        backups::observe_missing_accounts(&meter, known.clone());
         offload::observe(&meter, &storage.node);
     }
 }

@@ -33,6 +33,8 @@ pub struct Witnessed {
     pub last_group: Option<GroupId>,
     /// Whether the operator has chosen to supersede whatever they know.
     pub is_overruled: bool,
+    /// Whether the backup destination has answered, or there is none.
+    pub has_asked_backup: bool,
 }
 
 impl Witnessed {
@@ -86,8 +88,9 @@ impl Witnessed {
             }
             Ok(())
         };
-        if let Err(cause) = at_destination(settings, known, ask).await {
-            self.unasked.push(format!("the backup destination: {cause}"));
+        match at_destination(settings, known, ask).await {
+            Ok(()) => self.has_asked_backup = true,
+            Err(cause) => self.unasked.push(format!("the backup destination: {cause}")),
         }
     }
 }

@@ -13,6 +13,7 @@ use host::durable_file;
 use mailstore::StoreError;
 use mailstore::ports::BoxStream;
 use mailstore::time::Timestamp;
+use replicas::Environment;
 use router::TopologyAccess;
 use rpc::{NodeDescription, Submission, TopologyHandler};
 
@@ -96,13 +97,24 @@ pub async fn keep_synchronized(access: TopologyAccess, data: DataDir) {
         }
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
+            () = until_unsettled() => {}
             () = access.node_lost() => tokio::time::sleep(SYNC_RETRY_INTERVAL).await,
         }
     }
 }
 
+async fn until_unsettled() {
+    loop {
+        tokio::time::sleep(SYNC_RETRY_INTERVAL).await;
+        if Machine::is_clock_unsettled() {
+            return;
+        }
+    }
+}
+
 async fn persist(data: &DataDir) {
-    let (path, time) = (data.join(CLOCK_FILE), Machine::steady());
+    let path = data.join(CLOCK_FILE);
+    let time = Machine.expiry_now();
     let written =
         tokio::task::spawn_blocking(move || durable_file::replace(&path, format!("{}\n", time.0).as_bytes()));
     // This only matters if the wall clock is wrong at the next start.

@@ -7,7 +7,7 @@ use mailstore::command::{
 use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
-use mailstore::policy::{EntryPolicy, Guard, Origin};
+use mailstore::policy::{ClockTrust, EntryPolicy, Guard, Origin};
 use mailstore::script::ScriptCommand;
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
@@ -204,6 +204,10 @@ impl AccountStore {
                 has_wide_limits,
                 records_release: level >= FeatureLevel::IDENTITIES,
                 has_complete_events: level >= FeatureLevel::IDENTITIES,
+                clock: (level >= FeatureLevel::REMEDIES).then(|| match self.environment().clock_doubt() {
+                    Some(_) => ClockTrust::Doubted,
+                    None => ClockTrust::Trusted,
+                }),
                 events: if has_wide_limits {
                     policy.events
                 } else {

@@ -17,10 +17,11 @@ impl MtaDirectory for AccountRouter {
         if self.backends().default_backends.names(name) {
             return Ok(true);
         }
+        let completeness = self.check_has_all_accounts();
         match self.indexed_domain(name).await.map_err(temporary)? {
-            Some(domain) => Ok(domain.settings.hosting == Hosting::On),
+            Some(domain) if domain.settings.hosting == Hosting::On => Ok(true),
             None if self.awaits_initial_node() => Err(temporary(AWAITS_INITIAL_NODE)),
-            None => Ok(false),
+            Some(_) | None => completeness.map(|()| false).map_err(temporary),
         }
     }
 

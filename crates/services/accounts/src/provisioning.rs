@@ -69,6 +69,8 @@ impl AccountRouter {
     }
 
     async fn provision(&self, user: &AccountToProvision) -> Result<AddressRecord, StoreError> {
+        // The user's own account would then find its address taken.
+        self.check_has_all_accounts()?;
         let addition = self.prepare_creation(&user.address).await?;
         self.note_domain(DomainName::of(&user.address)).await?;
         let defaults = self.default_limits(&user.address).await?;

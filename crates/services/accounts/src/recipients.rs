@@ -58,6 +58,22 @@ impl AccountRouter {
         sent: &EnvelopeAddress,
         purpose: Purpose,
     ) -> Result<Recipient, RecipientRefusal> {
+        let completeness = self.check_has_all_accounts();
+        match (
+            self.find_recipient(sent, purpose, completeness.is_ok()).await,
+            completeness,
+        ) {
+            (Err(RecipientRefusal::Unknown), Err(cause)) => Err(temporary(cause)),
+            (found, _) => found,
+        }
+    }
+
+    async fn find_recipient(
+        &self,
+        sent: &EnvelopeAddress,
+        purpose: Purpose,
+        has_all_accounts: bool,
+    ) -> Result<Recipient, RecipientRefusal> {
         let whole = sent.whole();
         if let Some(account) = self.local_account(whole).await? {
             let by = Candidate {
@@ -76,6 +92,10 @@ impl AccountRouter {
         let is_longer =
             |candidate: &&Candidate<'_>| local.is_none_or(|found| found.by.sent != candidate.sent);
         let longer: Vec<_> = candidates.iter().take_while(is_longer).copied().collect();
+        // A missing account would come before a shorter user, a backend, an identity source and the catch-all.
+        if !has_all_accounts && !local.is_some_and(|found| longer.is_empty() || found.by.sent.has_plus()) {
+            return Err(RecipientRefusal::Unknown);
+        }
         let found = match self.default_backend(&target) {
             // The backend knows its own users, and asking an identity source would auto-provision an account here.
             Some(backend) => match self.find_on_backend(backend, &longer, local).await? {

@@ -37,6 +37,9 @@ impl AccountRouter {
                 "team addresses need `facteur cluster finalize-upgrade`",
             ));
         }
+        if is_from_source {
+            self.check_has_all_accounts()?;
+        }
         let accounts = match self.prepare_creation(&address).await? {
             AccountCreation::New(account) => (account, None),
             AccountCreation::Resumed(earlier) => (self.new_account_id(&address, None), Some(earlier)),

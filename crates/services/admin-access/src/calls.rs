@@ -155,6 +155,9 @@ mailstore::backup_calls!(guarded {
     backup_show(query) = logged(Site, Account(&query.account)).with_any(query.mailbox.as_ref());
     backup_verify(from, groups) = quiet(Site, Target::Site);
     restore(request) = restoring(&request), then follow;
+    backup_catch_up(is_dry_run) = logged(Site, Target::Site).with_any(is_dry_run.then_some("dry run")), then follow;
+    backup_give_up() = logged(Site, Target::Site);
+    backup_claim() = logged(Site, Target::Site);
 });
 
 /// A call that is logged only if it is denied.

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use account_store::AccountStore;
-use backup::{Destination, LogArchive, Repository, Retention};
+use backup::{Destination, LogArchive, Repository, Retention, Writer};
 use bulkhead::Bulkhead;
 use mailstore::GroupId;
 use mailstore::time::Timestamp;
@@ -77,6 +77,8 @@ pub(crate) struct BackupAgent {
     pub(crate) attaching: tokio::sync::Mutex<()>,
     /// Whether the replicas know what the destination has.
     pub(crate) has_consulted: AtomicBool,
+    /// The rank with which this node has found a copy of its cluster at the destination.
+    pub(crate) yielded: Mutex<Option<Writer>>,
     pub(crate) destination_state: Mutex<DestinationState>,
     /// Names accounts whose restore is unfinished.
     pub(crate) restore_problem: Mutex<Option<String>>,
@@ -104,6 +106,8 @@ pub(crate) struct Counters {
 
 /// The backup state of one group.
 pub(crate) struct GroupBackup {
+    /// The cluster's rank when this state was created. Another rank needs another timeline.
+    pub(crate) writer: Writer,
     pub(crate) archive: tokio::sync::Mutex<Option<LogArchive>>,
     pub(crate) requests: Mutex<BackupRequests>,
     pub(crate) times: Mutex<Times>,
@@ -130,8 +134,9 @@ impl GroupBackup {
         }
     }
 
-    fn new(now: Timestamp) -> Self {
+    fn new(writer: Writer, now: Timestamp) -> Self {
         Self {
+            writer,
             archive: tokio::sync::Mutex::default(),
             requests: Mutex::default(),
             failures: Mutex::default(),
@@ -152,6 +157,7 @@ impl BackupAgent {
             attached: Mutex::default(),
             attaching: tokio::sync::Mutex::default(),
             has_consulted: AtomicBool::new(false),
+            yielded: Mutex::default(),
             destination_state: Mutex::default(),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),
@@ -178,10 +184,14 @@ impl BackupAgent {
     }
 
     pub(crate) fn group(&self, group: GroupId, now: Timestamp) -> Arc<GroupBackup> {
+        let writer = self.follow_rank();
+        let create = || Arc::new(GroupBackup::new(writer, now));
         let mut groups = self.groups.lock();
-        let kept = groups
-            .entry(group)
-            .or_insert_with(|| Arc::new(GroupBackup::new(now)));
+        let kept = groups.entry(group).or_insert_with(create);
+        if kept.writer < writer {
+            *kept = create();
+        }
+        kept.requests.lock().forget_future(self.store.steady_now());
         Arc::clone(kept)
     }
 

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 use std::pin::pin;
 use std::time::Duration;
 
-use backup::{BackupLocation, Repository};
+use backup::{BackupLocation, Repository, Writer};
 use mailstore::{ClusterId, StoreError};
 use rpc::BackupHealth;
 
@@ -33,6 +33,8 @@ pub fn visit_interval_max(location: &BackupLocation) -> Duration {
 pub(crate) enum DestinationState {
     #[default]
     Unchecked,
+    /// The node waits whether a copy of it answers there.
+    Asking,
     Working,
     Failed(String),
     /// These nodes write elsewhere or nowhere.
@@ -44,6 +46,10 @@ impl DestinationState {
         match self {
             Self::Working => None,
             Self::Unchecked => Some("the backup destination has not been checked yet".to_owned()),
+            Self::Asking => Some(
+                "backups begin within about a minute, unless a copy of this node answers at the destination"
+                    .to_owned(),
+            ),
             Self::Failed(cause) => Some(format!("the backup destination is unusable: {cause}")),
             Self::Split(nodes) => Some(format!(
                 "the backup destination is not shared with {}; check `backup.destination` and the mount \
@@ -86,20 +92,33 @@ impl BackupAgent {
     pub(crate) async fn writable_repository(&self) -> backup::Result<Repository> {
         let _attaching = self.attaching.lock().await;
         self.replicas.check_unfenced()?;
+        let writer = self.follow_rank();
         let attached = self.attached.lock().clone();
         if let Some(repository) = attached {
             return Ok(repository);
         }
-        self.check_may_write().await?;
-        let (node, takeover) = (self.replicas.placement().this, self.replicas.takeover());
         let repository = self
-            .options
-            .destination
-            .attach(self.cluster()?, node, takeover)
-            .await?;
+            .attach(writer)
+            .await
+            .inspect_err(|error| self.heed(error, writer))?;
         *self.attached.lock() = Some(repository.clone());
         self.publish_health();
         Ok(repository)
+    }
+
+    async fn attach(&self, writer: Writer) -> backup::Result<Repository> {
+        self.check_may_write().await?;
+        let destination = &self.options.destination;
+        let repository = destination.open(self.cluster()?).await?;
+        // A recovery also stops a cluster that has yielded.
+        repository.takeovers().await?.check_current(writer)?;
+        if self.has_yielded() {
+            return Err(backup::Error::Rival);
+        }
+        self.check_is_original(&repository, writer).await?;
+        destination
+            .attach(self.cluster()?, self.replicas.placement().this, writer)
+            .await
     }
 
     /// Checks the destination periodically.
@@ -107,7 +126,13 @@ impl BackupAgent {
         let is_s3 = matches!(self.options.destination.location, BackupLocation::S3(_));
         loop {
             let mut check = pin!(self.check_destination());
-            let state = match tokio::time::timeout(CHECK_TIMEOUT, &mut check).await {
+            let mut checked = tokio::time::timeout(CHECK_TIMEOUT, &mut check).await;
+            if checked.is_err() && matches!(*self.destination_state.lock(), DestinationState::Asking) {
+                checked =
+                    tokio::time::timeout(visit_interval_max(&self.options.destination.location), &mut check)
+                        .await;
+            }
+            let state = match checked {
                 Ok(state) => state,
                 Err(_) => {
                     self.set_state(DestinationState::Failed(format!(
@@ -127,11 +152,12 @@ impl BackupAgent {
 
     /// Checks the destination now, and publishes the result.
     pub(crate) async fn check_destination(&self) -> DestinationState {
+        let writer = self.follow_rank();
         let state = match self.nodes_elsewhere().await {
             Ok(nodes) if nodes.is_empty() => DestinationState::Working,
             Ok(nodes) => DestinationState::Split(nodes),
             Err(error) => {
-                self.fence_if_superseded(&error);
+                self.heed(&error, writer);
                 DestinationState::Failed(error.to_string())
             }
         };
@@ -175,11 +201,13 @@ impl BackupAgent {
         self.writable_repository().await?.node_markers().await
     }
 
-    fn set_state(&self, state: DestinationState) {
+    pub(crate) fn set_state(&self, state: DestinationState) {
         let before = std::mem::replace(&mut *self.destination_state.lock(), state.clone());
         if discriminant(&before) != discriminant(&state) {
             let destination = &self.options.destination.location;
-            if let Some(problem) = state.problem() {
+            if matches!(state, DestinationState::Asking) {
+                tracing::info!(%destination, "asking whether a copy of this node uses the backup");
+            } else if let Some(problem) = state.problem() {
                 tracing::error!(%destination, problem, "backups do not work");
             } else {
                 tracing::info!(%destination, "the backup destination works");
@@ -199,6 +227,9 @@ impl BackupAgent {
     }
 
     fn first_failure(&self, counts_bodies: bool) -> Option<String> {
+        if self.has_yielded() {
+            return Some(backup::Error::Rival.to_string());
+        }
         let of_destination = self.destination_state.lock().problem();
         of_destination.or_else(|| {
             self.groups.lock().iter().find_map(|(id, group)| {

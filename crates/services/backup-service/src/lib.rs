@@ -12,6 +12,7 @@ mod agent;
 mod bodies;
 mod error;
 mod flush;
+mod forks;
 mod health;
 mod identity;
 mod lost_group;
@@ -23,6 +24,7 @@ mod service;
 mod show;
 mod source;
 mod witness;
+mod writer;
 
 pub use agent::{BackupAge, BackupOptions, BackupStats};
 pub use health::visit_interval_max;

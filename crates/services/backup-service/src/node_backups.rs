@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::{GroupId, Outage, StoreError};
 use replicas::Replicas;
+use router::TopologyAccess;
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::{BackupAgent, BackupOptions, BackupStats};
@@ -18,6 +19,7 @@ use crate::health::DestinationState;
 pub struct NodeBackups {
     pub(crate) store: AccountStore,
     agent: Arc<OnceLock<Arc<BackupAgent>>>,
+    pub(crate) access: Arc<OnceLock<TopologyAccess>>,
 }
 
 impl NodeBackups {
@@ -27,6 +29,7 @@ impl NodeBackups {
         Self {
             store,
             agent: Arc::default(),
+            access: Arc::default(),
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use backup::Progress;
 use mailstore::AccountId;
+use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::plural::counted;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::time::Timestamp;
@@ -76,6 +77,13 @@ impl BackupRequests {
         }
     }
 
+    /// Forgets the times that a wrong clock has left. Such a run would fulfil every later request, and such a request would never end.
+    pub(crate) fn forget_future(&mut self, now: Timestamp) {
+        let limit = now.after(CLOCK_ERROR_MAX);
+        self.saved.retain(|run| run.began <= now);
+        self.waiting.retain(|request| request.since < limit);
+    }
+
     /// Records a failure and backs off until `pause`, unless a new request arrives.
     pub(crate) fn fail(&mut self, text: String, pause: Timestamp) {
         self.failure = Some(Failure { text, pause });
@@ -83,7 +91,9 @@ impl BackupRequests {
 
     /// Returns whether the group is backing off.
     pub(crate) fn is_paused(&self, now: Timestamp) -> bool {
-        self.failure.as_ref().is_some_and(|failure| failure.pause > now)
+        self.failure
+            .as_ref()
+            .is_some_and(|failure| now < failure.pause && failure.pause < now.after(CLOCK_ERROR_MAX))
     }
 
     /// Returns the scope of the next requested run.

@@ -5,6 +5,7 @@
 //! completed by repeating it.
 
 mod all;
+pub(crate) mod catch_up;
 mod counterparts;
 mod counters;
 mod extras;
@@ -52,6 +53,8 @@ pub(crate) use outlook::Outlook;
 use present::{Present, partition};
 use successor::is_served;
 use target::{Target, uid_list};
+
+const STILL_DEFERRING: &str = "mail for unknown addresses stays deferred until this command succeeds, or until `facteur backup catch-up --give-up`";
 
 /// A restore request and its progress channel.
 pub(crate) struct Restorer {

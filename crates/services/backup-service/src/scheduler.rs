@@ -74,6 +74,13 @@ impl BackupAgent {
         request: BackupRequest,
     ) -> Result<BackupProgress, StoreError> {
         self.store.replication().read_barrier(group).await?;
+        if self.has_yielded() {
+            let failure = Some(backup::Error::Rival.to_string());
+            return Ok(BackupProgress {
+                failure,
+                ..BackupProgress::default()
+            });
+        }
         let progress = self
             .group(group, self.store.steady_now())
             .requests
@@ -145,6 +152,12 @@ impl BackupAgent {
             none => none.insert(self.open_archive(id, group).await?),
         };
         archive.take(&source).await?;
+        // A file that keeps its wrong time must not hold up new mail.
+        let corrected =
+            archive.correct_times(self.store.steady_now(), self.store.environment().clock_setback());
+        if let Err(error) = corrected.await {
+            tracing::warn!(group = id.0, %error, "failed to correct the times in the backup; the group's next leader tries again");
+        }
         // Entries that the previous leader left unsaved have already waited.
         let is_overdue = is_takeover && archive.has_run();
         if is_overdue || archive.is_due(now, self.options.log_interval) {
@@ -258,7 +271,10 @@ impl BackupAgent {
 
     async fn prune_backup(&self, files: &backup::GroupFiles, group: &GroupBackup) -> backup::Result<()> {
         let now = self.store.steady_now();
-        if group.times.lock().pruned <= now.before(PRUNE_INTERVAL) {
+        // A catch-up needs the abandoned history, and its state at the fork.
+        let may_prune =
+            self.state(|state| state.forks.is_empty()) && self.store.environment().clock_doubt().is_none();
+        if may_prune && group.times.lock().pruned <= now.before(PRUNE_INTERVAL) {
             let pruned = files.prune(&self.options.retention, now).await?;
             tracing::debug!(group = files.group().0, ?pruned, "pruned old backups");
             group.failures.lock().pruning = pruned.is_suspended.then_some(PRUNING_SUSPENDED);
@@ -273,7 +289,7 @@ impl BackupAgent {
 
     /// Logs a failure and pauses the group. Returns the cause, unless another node leads the group by now.
     fn record_failure(&self, id: GroupId, group: &GroupBackup, error: &backup::Error) -> Option<String> {
-        self.fence_if_superseded(error);
+        self.heed(error, group.writer);
         if !self.store.replication().leads(id) {
             return None;
         }

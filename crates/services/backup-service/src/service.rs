@@ -17,12 +17,12 @@ use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
 use mailstore::{ClusterId, GroupId, Outage, Rejection, StoreError};
 use mailstore_engine::read;
-use topology::Epoch;
+use topology::{BackupStep, Epoch};
 
 use crate::error::store_error;
 use crate::identity::{Resolution, ambiguous};
 use crate::node_backups::NodeBackups;
-use crate::restore::{Outlook, Restorer};
+use crate::restore::{Outlook, Restorer, catch_up};
 use crate::show;
 
 /// Interval between progress reports.
@@ -262,6 +262,31 @@ impl Backups for BackupService {
             restorer.run(&measured).await
         });
         Ok(steps.map_ok(move |step| outlook.add_to(step)).boxed())
+    }
+
+    async fn backup_catch_up(
+        &self,
+        is_dry_run: bool,
+    ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
+        let repository = self.repository(None).await?;
+        self.backups.check_can_record()?;
+        let service = self.clone();
+        Ok(progress_stream(move |sender| {
+            catch_up::run(service, repository, is_dry_run, sender)
+        }))
+    }
+
+    async fn backup_give_up(&self) -> Result<(), StoreError> {
+        self.backups.record(BackupStep::GiveUp).await?;
+        tracing::warn!(
+            "gave up what is still missing from the backup, on request; mail for unknown addresses bounces again"
+        );
+        Ok(())
+    }
+
+    async fn backup_claim(&self) -> Result<(), StoreError> {
+        self.started().await?;
+        self.backups.claim().await
     }
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use consensus::{CallCost, LogPosition};
 use mailstore::command::Subject;
 use mailstore::domain::Domain;
+use mailstore::log_tail::Logged;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
@@ -19,7 +20,7 @@ use crate::agent::BackupAgent;
 const PAGE_ACCOUNTS: usize = 256;
 
 /// The group whose runs list the API tokens. Every cluster has it.
-const TOKEN_GROUP: GroupId = GroupId(1);
+pub(crate) const TOKEN_GROUP: GroupId = GroupId(1);
 
 /// Sorts after every key.
 const AFTER_ALL_KEYS: [u8; 1] = [u8::MAX];
@@ -82,6 +83,9 @@ impl GroupSource<'_> {
 impl Source for GroupSource<'_> {
     async fn position(&self) -> Result<Position, StoreError> {
         self.agent.replicas.check_unfenced()?;
+        if self.agent.has_yielded() {
+            return Err(StoreError::unavailable("a copy of this cluster uses the backup"));
+        }
         let applied = self.agent.store.replication().applied(self.group);
         let LogPosition { term, index } =
             applied.ok_or(StoreError::unavailable("no replica is running on this node"))?;
@@ -99,6 +103,10 @@ impl Source for GroupSource<'_> {
         Ok(read
             .await?
             .map(|entries| entries.into_iter().map(committed).collect()))
+    }
+
+    async fn logged(&self, index: u64) -> Logged {
+        self.agent.replicas.logged(self.group, index).await
     }
 
     async fn accounts(&self, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError> {

@@ -3,10 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use backup::{Position, Repository};
+use backup::{Position, Repository, Writer};
 use consensus::LogPosition;
 use futures::{StreamExt, TryStreamExt, stream};
-use replicas::Contradiction;
 
 use crate::agent::BackupAgent;
 
@@ -22,17 +21,22 @@ impl BackupAgent {
     pub(crate) async fn consult_destination(&self) -> backup::Result<()> {
         if !self.has_consulted.load(Ordering::Relaxed) {
             let repository = self.options.destination.open(self.cluster()?).await?;
-            self.expect_history_of(&repository)
+            let writer = self.writer();
+            self.expect_history_of(&repository, writer)
                 .await
-                .inspect_err(|error| self.fence_if_superseded(error))?;
+                .inspect_err(|error| self.heed(error, writer))?;
             self.has_consulted.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    async fn expect_history_of(&self, repository: &Repository) -> backup::Result<()> {
+    async fn expect_history_of(&self, repository: &Repository, writer: Writer) -> backup::Result<()> {
         let takeovers = &repository.takeovers().await?;
-        takeovers.check_current(self.replicas.takeover())?;
+        takeovers.check_current(writer)?;
+        // The backup has the history of the copy until this cluster's claim has arrived there.
+        if self.has_yielded() || takeovers.claim() < writer.claim {
+            return Ok(());
+        }
         let groups = Vec::from_iter(self.replicas.placement().here().map(|(group, _)| group));
         let groups = stream::iter(groups.into_iter().filter(|group| *group != replicas::TOPOLOGY)).map(Ok);
         groups
@@ -56,11 +60,5 @@ impl BackupAgent {
         // Each group is confirmed again before its first write.
         let _ = tokio::time::timeout(COMPARISON_WAIT_MAX, compared).await;
         Ok(self.replicas.check_unfenced()?)
-    }
-
-    pub(crate) fn fence_if_superseded(&self, error: &backup::Error) {
-        if let backup::Error::Superseded(takeover) = error {
-            self.replicas.fence(Contradiction::Superseded(*takeover));
-        }
     }
 }

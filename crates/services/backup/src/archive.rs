@@ -8,14 +8,15 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use mailstore::command::{Command, Subject};
+use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::slots::{SlotState, SlotStep};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
-use packs::file::new_id;
+use packs::file::{FileId, new_id};
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::items::PackWriter;
 use crate::log::SavedEntry;
 use crate::names::{Position, RunName, SegmentName, Timeline};
@@ -49,6 +50,8 @@ pub struct LogArchive {
     is_contended: bool,
     /// The last position written to the repository.
     written: Position,
+    /// The last file that this archive wrote.
+    last_segment: Option<SegmentName>,
     /// The last position written or buffered.
     taken: Position,
     time: Timestamp,
@@ -63,7 +66,7 @@ pub struct LogArchive {
 
 impl LogArchive {
     /// Resumes the group's newest timeline, or starts a new one if the log does not continue from its end. A timeline never
-    /// spans a takeover, because the superseded nodes may still extend it.
+    /// spans a takeover or a claim, because the superseded nodes may still extend it.
     ///
     /// # Errors
     /// Source and destination errors.
@@ -76,8 +79,13 @@ impl LogArchive {
             let end = ends.max_by_key(|(at, _)| at.index);
             // If no entries are archived yet, resume from the first run.
             let end = end.or(runs.first().map(|run| (run.from, run.ended)));
+            let history = takeovers.of_term(source.position().await?.term);
+            let end = end
+                .filter(|(at, _)| takeovers.of_term(at.term) == history && line.began >= takeovers.claim());
+            if end.is_some_and(|(at, time)| takeovers.is_current(line, at, time)) {
+                files.check_log_end(line, None, source).await?;
+            }
             if let Some(end) = end
-                && takeovers.of_term(end.0.term) == takeovers.of_term(source.position().await?.term)
                 && source.entries(end.0, 1).await?.is_some()
             {
                 return Ok(Self {
@@ -92,12 +100,21 @@ impl LogArchive {
     /// Starts a timeline. Nothing can be restored from it until it has a run.
     async fn begin(files: GroupFiles, source: &dyn Source) -> Result<Self> {
         let [a, b, c, d, ..] = new_id();
+        let now = source.now();
+        // Timelines are ordered by this time, whatever the clock said when the last one began.
+        let after_last = files
+            .timelines()
+            .await?
+            .pop()
+            .map(|last| Timestamp(last.began.0.saturating_add(1)));
         let line = Timeline {
-            began: source.now(),
+            began: now
+                .max(after_last.unwrap_or(now))
+                .max(files.check_writer().await?.claim()),
             id: u32::from_be_bytes([a, b, c, d]),
         };
         let at = source.position().await?;
-        Ok(Self::new(files, line, (at, line.began), None))
+        Ok(Self::new(files, line, (at, now), None))
     }
 
     fn new(
@@ -114,6 +131,7 @@ impl LogArchive {
             listed_runs: Vec::new(),
             is_contended: false,
             written: at,
+            last_segment: None,
             taken: at,
             time,
             buffer: Vec::new(),
@@ -250,10 +268,7 @@ impl LogArchive {
             time: self.time,
         };
         let (line, packs): (_, Vec<_>) = (self.line, written.packs.iter().map(|pack| pack.id).collect());
-        let bytes = self.files.put_segment(line, &name, &self.buffer, &packs).await?;
-        self.files
-            .update_manifest(source.last_group(), |manifest| manifest.add_segment(line, name))
-            .await?;
+        let bytes = self.extend_timeline(name, &packs, source).await?;
         // A previous leader may still be saving or pruning. This also holds for the first write, which follows a handover.
         let runs = self.files.runs(line).await?;
         self.is_contended |= runs != self.listed_runs;
@@ -282,6 +297,83 @@ impl LogArchive {
         self.buffered_since = None;
         (self.written, self.bytes) = (self.taken, 0);
         Ok(written.bytes + bytes)
+    }
+
+    /// Writes the buffer as a log file, unless a copy of the cluster has extended the timeline.
+    async fn extend_timeline(
+        &mut self,
+        name: SegmentName,
+        packs: &[FileId],
+        source: &dyn Source,
+    ) -> Result<u64> {
+        let Self { files, line, .. } = &*self;
+        let mut checked = files.check_log_end(*line, self.last_segment, source).await?;
+        let bytes = files.put_segment(*line, &name, &self.buffer, packs).await?;
+        loop {
+            let mut newer = None;
+            let updated = files.update_manifest(source.last_group(), |manifest| {
+                newer = manifest
+                    .log_end(*line)
+                    .filter(|last| *last != name && Some(*last) != checked);
+                if newer.is_none() {
+                    manifest.add_segment(*line, name);
+                }
+            });
+            updated.await?;
+            let Some(newer) = newer else { break };
+            let outcome = files.check_segment(*line, &newer, source).await;
+            if matches!(outcome, Err(Error::Rival)) {
+                files
+                    .delete(
+                        &crate::log::path(*line, &name),
+                        "a copy of the cluster wrote first",
+                    )
+                    .await?;
+            }
+            outcome?;
+            checked = Some(newer);
+        }
+        self.last_segment = Some(name);
+        Ok(bytes)
+    }
+
+    /// Moves the times that lie in the future back by `setback`, the amount by which the clock has been corrected. Otherwise a restore to an
+    /// earlier time would stop at them, and no run would be due. Without a known amount, the latest time becomes `now`.
+    ///
+    /// # Errors
+    /// Destination errors. New files have the right time nevertheless.
+    pub async fn correct_times(&mut self, now: Timestamp, setback: Duration) -> Result<()> {
+        let latest = self.last_run.map_or(self.time, |run| run.ended.max(self.time));
+        if latest <= now.after(CLOCK_ERROR_MAX) {
+            return Ok(());
+        }
+        let error = setback.max(Duration::from_millis(latest.0 - now.0));
+        tracing::warn!(
+            group = self.files.group().0,
+            ?error,
+            "correcting the times that a wrong clock has left in the backup"
+        );
+        let corrected = |time: Timestamp| {
+            if time > now.after(CLOCK_ERROR_MAX) {
+                time.before(error)
+            } else {
+                time
+            }
+        };
+        self.buffer
+            .iter_mut()
+            .for_each(|entry| entry.time = corrected(entry.time));
+        self.time = self
+            .buffer
+            .iter()
+            .map(|entry| entry.time)
+            .fold(corrected(self.time), Timestamp::max);
+        self.buffered_since = self.buffered_since.map(corrected);
+        self.last_run = self.last_run.map(|run| RunName {
+            ended: corrected(run.ended),
+            ..run
+        });
+        self.files.redate(self.line, corrected).await
     }
 
     /// Returns how many bodies of written entries could not be read since the last call. Only a run saves them.

@@ -9,7 +9,7 @@ use mailstore::time::Timestamp;
 
 use crate::error::{Damage, Error, Result};
 use crate::manifest::{MANIFEST, Manifest};
-use crate::names::{RunName, SegmentName, Timeline};
+use crate::names::{Position, RunName, SegmentName, Timeline};
 use crate::repository::{GroupFiles, Takeovers};
 
 #[derive(Debug, Default)]
@@ -21,6 +21,8 @@ pub(crate) struct Catalog {
     pub(crate) manifest_damage: Option<Damage>,
     /// Whether nodes that a recovery had abandoned have written files since. Their runs are left out.
     pub(crate) has_superseded: bool,
+    /// Set if it has only an abandoned history, up to this index. Its runs are then ordered by position.
+    pub(crate) last_index: Option<u64>,
 }
 
 /// Both lists are sorted in ascending order.
@@ -32,6 +34,14 @@ pub(crate) struct TimelineFiles {
 
 impl GroupFiles {
     pub(crate) async fn catalog(&self) -> Result<Catalog> {
+        let mut catalog = self.all_files().await?;
+        catalog.drop_superseded(&self.takeovers().await?);
+        catalog.normalize();
+        Ok(catalog)
+    }
+
+    /// Returns the files of all histories, which have yet to be [normalized](Catalog::normalize).
+    pub(crate) async fn all_files(&self) -> Result<Catalog> {
         let mut catalog = Catalog::default();
         // Read the manifest first, so the listing includes every file written before the manifest's newest.
         let manifest = match self.manifest().await {
@@ -56,11 +66,6 @@ impl GroupFiles {
             files.runs.extend(recorded.runs);
             files.segments.extend(recorded.log_ends);
         }
-        catalog.drop_superseded(&self.takeovers().await?);
-        let newest = catalog.lines.keys().next_back().copied();
-        for (line, files) in &mut catalog.lines {
-            files.normalize(Some(*line) == newest);
-        }
         Ok(catalog)
     }
 
@@ -83,6 +88,13 @@ impl GroupFiles {
 }
 
 impl Catalog {
+    pub(crate) fn normalize(&mut self) {
+        let newest = self.lines.keys().next_back().copied();
+        for (line, files) in &mut self.lines {
+            files.normalize(Some(*line) == newest);
+        }
+    }
+
     fn drop_superseded(&mut self, takeovers: &Takeovers) {
         let succession = takeovers.succession(&self.runs());
         self.lines.retain(|_, files| {
@@ -133,6 +145,9 @@ impl Catalog {
         let runs = lines.flat_map(|(line, files)| files.runs.iter().map(|run| (*line, *run)));
         let mut runs: Vec<_> = runs.collect();
         runs.sort_unstable_by_key(|(_, run)| std::cmp::Reverse(*run));
+        if self.last_index.is_some() {
+            runs.sort_by_key(|(line, run)| std::cmp::Reverse((*line, run.from.index)));
+        }
         runs
     }
 
@@ -155,6 +170,16 @@ impl Catalog {
 }
 
 impl TimelineFiles {
+    /// Returns the last position that one of its files names.
+    pub(crate) fn end(&self) -> Option<Position> {
+        let logged = self
+            .segments
+            .iter()
+            .filter(|segment| !segment.is_gap())
+            .map(|segment| segment.last);
+        self.runs.iter().map(|run| run.from).chain(logged).max()
+    }
+
     /// Returns the first and last entry that lie between complete runs and before the first log file.
     fn unlogged_entries(&self) -> Option<(u64, u64)> {
         let complete = self.runs.iter().filter(|run| run.is_complete);

@@ -83,6 +83,11 @@ pub enum Error {
     /// The cluster was recovered without the node that is writing.
     #[error("the cluster was recovered without this node (takeover {})", .0.0)]
     Superseded(Takeover),
+    /// Another cluster with the same ID uses the destination.
+    #[error(
+        "a copy of this cluster also uses the backup, so this one has stopped writing to it; `facteur backup claim` chooses the writer"
+    )]
+    Rival,
     /// Runs exist, and none can be read.
     #[error("no run in the backup can be read: `backup.key_file` is wrong, or the backup is damaged")]
     Unreadable,
@@ -119,6 +124,7 @@ impl Error {
             | Self::InvalidDestination(_)
             | Self::Unreadable
             | Self::Superseded(_)
+            | Self::Rival
             | Self::WeakKey
             | Self::NoSuchAccount => ErrorKind::Client,
             Self::Missing { .. }

@@ -10,6 +10,7 @@
 //! restores them as an import. Start reading at `repository.rs`, then `save.rs`.
 #![deny(missing_docs)]
 
+mod abandoned;
 mod archive;
 mod bodies;
 mod catalog;
@@ -25,10 +26,12 @@ mod overview;
 mod pack;
 mod prune;
 mod reader;
+mod redate;
 mod references;
 mod repack;
 mod repository;
 mod retention;
+mod rival;
 mod rows;
 mod run;
 mod save;
@@ -38,6 +41,7 @@ mod state;
 mod tests;
 mod verify;
 
+pub use abandoned::EMPTY_GROUP_INDEX;
 pub use archive::LogArchive;
 pub use bodies::GroupBodies;
 pub use coverage::Coverage;
@@ -46,7 +50,7 @@ pub use names::{Position, RunName, SegmentName, Timeline};
 pub use overview::Overview;
 pub use packs::{Location as BackupLocation, S3Credentials, S3Identity, S3Location, SealKey as BackupKey};
 pub use prune::Pruned;
-pub use repository::{Destination, GroupFiles, Repository, Takeovers};
+pub use repository::{Destination, GroupFiles, Repository, Takeovers, Writer};
 pub use retention::Retention;
 pub use run::{Run, SavedAccount};
 pub use save::{Progress, Scope};

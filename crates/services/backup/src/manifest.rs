@@ -51,6 +51,10 @@ pub(crate) struct RecordedTimeline {
 }
 
 impl Manifest {
+    pub(crate) fn log_end(&self, line: Timeline) -> Option<SegmentName> {
+        self.lines.get(&line)?.log_ends.last().copied()
+    }
+
     pub(crate) fn add_run(&mut self, line: Timeline, run: RunName) {
         self.lines.entry(line).or_default().runs.insert(run);
     }

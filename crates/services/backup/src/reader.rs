@@ -33,12 +33,16 @@ pub(crate) struct Packs {
 
 impl GroupReader {
     pub(crate) async fn open(files: GroupFiles) -> Result<Arc<Self>> {
-        Ok(Arc::new(Self {
-            catalog: files.catalog().await?,
+        Ok(Self::of(files.catalog().await?, files))
+    }
+
+    pub(crate) fn of(catalog: Catalog, files: GroupFiles) -> Arc<Self> {
+        Arc::new(Self {
+            catalog,
             files,
             packs: OnceCell::new(),
             missing_packs: OnceCell::new(),
-        }))
+        })
     }
 
     pub(crate) async fn packs(&self) -> Result<&Packs> {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::time::Timestamp;
-use mailstore::{ClusterId, GroupId, Takeover};
+use mailstore::{ClusterId, GroupId};
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt};
 use packs::file::{self, FileId, FrameReader, Kind, TRAILER_BYTES};
@@ -25,7 +25,7 @@ use crate::verify::Fault;
 use node_marker::NodeMarker;
 
 pub use destination::Destination;
-pub use takeovers::Takeovers;
+pub use takeovers::{Takeovers, Writer};
 
 /// The format version that is written. Later versions can read it.
 pub(crate) const FORMAT: u32 = 1;
@@ -55,8 +55,8 @@ pub struct Repository {
     manifest_locks: Arc<[Mutex<()>; MANIFEST_LOCKS]>,
     /// The marker of the node that writes through this handle.
     node_marker: Option<NodeMarker>,
-    /// The takeover number of that node.
-    writer: Option<Takeover>,
+    /// The cluster that this node belongs to.
+    writer: Option<Writer>,
 }
 
 /// What a destination contains.

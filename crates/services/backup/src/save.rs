@@ -125,6 +125,7 @@ impl GroupFiles {
                 id: u32::from_be_bytes([a, b, c, d]),
             };
             self.check_writer().await?;
+            self.check_log_end(line, None, source).await?;
             self.put_run(line, &name, &run).await?;
             self.update_manifest(source.last_group(), |manifest| manifest.add_run(line, name))
                 .await?;

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::command::{Entry, Subject};
 use mailstore::domain::Domain;
+use mailstore::log_tail::Logged;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 
@@ -25,6 +26,9 @@ pub trait Source: Send + Sync {
     /// # Errors
     /// When the log cannot be read.
     async fn entries(&self, after: Position, bytes_max: usize) -> Result<Option<Vec<Committed>>, StoreError>;
+
+    /// Returns what the replica has committed at an index.
+    async fn logged(&self, index: u64) -> Logged;
 
     /// Returns the next page of accounts after `after`, in ascending order; empty at the end.
     ///

@@ -54,9 +54,9 @@ impl StateQuery {
 
 /// A group's state at a point in time.
 pub struct GroupState {
-    reader: Arc<GroupReader>,
+    pub(crate) reader: Arc<GroupReader>,
     wanted: StateQuery,
-    line: Timeline,
+    pub(crate) line: Timeline,
     pub(crate) name: RunName,
     pub(crate) run: Run,
     /// Accounts that were backed up individually after the run, and when.
@@ -202,7 +202,8 @@ impl GroupState {
                 }
             };
             let is_contiguous = name.first <= reached + 1;
-            for entry in entries.into_iter().filter(|entry| entry.index > seen) {
+            let indexes = seen + 1..=reader.catalog.last_index.unwrap_or(u64::MAX);
+            for entry in entries.into_iter().filter(|entry| indexes.contains(&entry.index)) {
                 self.keep(entry, is_contiguous)?;
             }
             seen = seen.max(name.last.index);
@@ -270,7 +271,10 @@ impl GroupState {
     }
 
     /// Returns the domains that had settings. The run may already reflect some of the entries, which set values and can be repeated.
-    pub(crate) fn domains(&self) -> Result<Vec<Domain>> {
+    ///
+    /// # Errors
+    /// If an entry cannot be decoded.
+    pub fn domains(&self) -> Result<Vec<Domain>> {
         let saved = self.run.domains.iter();
         let mut domains: BTreeMap<_, _> = saved
             .map(|domain| (Subject::Domain(domain.name.id()), domain.clone()))
@@ -450,7 +454,7 @@ impl GroupState {
     }
 
     /// Returns the last entry that is known to have changed an account.
-    fn last_index_of(&self, id: AccountId) -> Option<u64> {
+    pub(crate) fn last_index_of(&self, id: AccountId) -> Option<u64> {
         let logged = self
             .entries_of(&Subject::Account(id))
             .last()
@@ -458,7 +462,7 @@ impl GroupState {
         logged.max(self.saved(id).map(|saved| saved.index))
     }
 
-    async fn fallback(&self) -> Result<Option<&Self>> {
+    pub(crate) async fn fallback(&self) -> Result<Option<&Self>> {
         let load = || async {
             let mut runs = self.reader.catalog.runs();
             runs.retain(|(_, run)| run.is_complete && *run < self.name);
@@ -499,7 +503,12 @@ impl GroupState {
     }
 
     /// Applies an account's entries up to an index, each under the header as it was then. Also returns the added bodies.
-    fn replay(&self, id: AccountId, mut rows: MemoryRows, last: u64) -> Result<(MemoryRows, Vec<BlobId>)> {
+    pub(crate) fn replay(
+        &self,
+        id: AccountId,
+        mut rows: MemoryRows,
+        last: u64,
+    ) -> Result<(MemoryRows, Vec<BlobId>)> {
         let (mut header, mut added) = (self.header.clone(), Vec::new());
         let mut steps = self.entries_of(&Subject::Header).peekable();
         for saved in self
@@ -525,7 +534,10 @@ impl GroupState {
     }
 
     /// Returns the state of every slot that a move has touched.
-    pub(crate) fn slot_states(&self) -> Result<Vec<(Slot, SlotState)>> {
+    ///
+    /// # Errors
+    /// If its header cannot be decoded.
+    pub fn slot_states(&self) -> Result<Vec<(Slot, SlotState)>> {
         Ok(read::slot_states(&self.final_header)?)
     }
 

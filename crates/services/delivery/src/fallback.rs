@@ -135,7 +135,7 @@ impl Fallbacks {
     async fn is_past_restore(&self, account: AccountId) -> Result<bool, StoreError> {
         Ok(
             match self.store.read_account(account, tables::account).await?.state {
-                AccountState::Removed { purge_after } => purge_after <= self.store.steady_now(),
+                AccountState::Removed { purge_after } => purge_after <= self.store.environment().expiry_now(),
                 AccountState::Active | AccountState::Suspended => false,
             },
         )

@@ -25,6 +25,7 @@ use account_store::AccountStore;
 use accounts::AccountRouter;
 use futures::future::BoxFuture;
 use mailstore::command::Subject;
+use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::outgoing::{OutgoingNumber, OutgoingQueue, Route};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -49,6 +50,8 @@ use crate::srs::SenderRewriting;
 const FOUND_MAX: usize = 64;
 /// How long an idle connection is kept open.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// No attempt takes longer. Mail that is due later than this and the longest pause was scheduled by a wrong clock, and is due at once.
+const PAUSE_PLAUSIBLE: Duration = Duration::from_hours(2);
 /// The pause of a sender task that has no connection or no quorum.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// How long shutdown waits for outstanding SMTP replies. Without them, the next leader sends duplicates.
@@ -306,6 +309,17 @@ impl Outbox {
             .query_group(queue.group, Subject::Account(queue.account), query);
         match found.await {
             Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => Ok(None),
+            Ok(Some(mut found)) => {
+                let now = self.store.steady_now();
+                if found.next.due
+                    > now
+                        .after(self.options.pause_max.max(PAUSE_PLAUSIBLE))
+                        .after(CLOCK_ERROR_MAX)
+                {
+                    found.next.due = now;
+                }
+                Ok(Some(found))
+            }
             found => found,
         }
     }

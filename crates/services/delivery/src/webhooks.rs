@@ -16,6 +16,7 @@ use account_store::AccountStore;
 use futures::future::{BoxFuture, join_all};
 use mailstore::StoreError;
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::time::Timestamp;
 use mailstore::webhook::{EventNumber, WebhookCommand};
 use mailstore_engine::read;
@@ -80,6 +81,8 @@ struct Progress {
     rejected: Option<(EventNumber, Timestamp)>,
     /// The dropped events that the metric has counted.
     counted_lost: u64,
+    /// When it was last read or changed.
+    updated: Timestamp,
 }
 
 impl Webhooks {
@@ -188,9 +191,10 @@ impl Webhooks {
             self.update(queue, |progress| progress.counted_lost = 0);
         }
         let account = queue.account;
+        let expiry_now = self.store.environment().expiry_now();
         let (number, notice) = match (gap, first) {
-            (_, Some(event)) if event.time.after(LIFETIME) <= now => {
-                let expire = WebhookCommand::Expire(now.before(LIFETIME).after(EXPIRY_SLACK));
+            (_, Some(event)) if event.time.after(LIFETIME) <= expiry_now => {
+                let expire = WebhookCommand::Expire(expiry_now.before(LIFETIME).after(EXPIRY_SLACK));
                 tracing::info!(%account, event = event.number.0, "dropping webhook events that are three days old");
                 return self.commit(queue, expire).await.map(|()| true);
             }
@@ -310,6 +314,13 @@ impl Webhooks {
     fn update(&self, queue: AccountQueue, change: impl FnOnce(&mut Progress)) -> Progress {
         let mut all = self.progress.lock();
         let progress = all.entry(queue).or_default();
+        let now = self.store.steady_now();
+        if std::mem::replace(&mut progress.updated, now) > now.after(CLOCK_ERROR_MAX) {
+            // The clock has been set back.
+            progress.retry = now;
+            progress.uncommitted = progress.uncommitted.map(|(count, _)| (count, now));
+            progress.rejected = None;
+        }
         change(progress);
         *progress
     }

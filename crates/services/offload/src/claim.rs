@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::{BlobId, GroupId, StoreError};
 use packs::{Bucket, BucketError, ObjectName};
 use replicas::random;
@@ -37,10 +38,13 @@ impl Offloader {
     pub(crate) async fn keep_claim(&self) {
         let interval = self.options.times.claim_interval;
         loop {
-            let (claim, due) = (self.known_claim(), self.store.steady_now().before(interval));
-            let is_recent =
-                claim.found.is_some() && claim.issued.last().is_some_and(|last| last.time() > due);
-            let renewed = match self.is_finalized() && !is_recent {
+            let claim = self.known_claim();
+            let now = self.store.steady_now();
+            let is_fresh = |token: &ClaimToken| {
+                now.before(interval) < token.time() && token.time() < now.after(CLOCK_ERROR_MAX)
+            };
+            let is_recent = claim.found.is_some() && claim.issued.last().is_some_and(is_fresh);
+            let renewed = match self.is_finalized() && !is_recent && !self.backup.may_be_copy() {
                 true => self.renew_claim().await.map(|()| true),
                 false => Ok(false),
             };
@@ -75,7 +79,7 @@ impl Offloader {
         let claim = self.current_claim().await?;
         let found = match found {
             Found::Token(token) if claim.knows(token) => Some(token),
-            Found::Token(token) if self.is_of_lost_site(token) => None,
+            Found::Token(token) if self.is_of_abandoned_history(token) => None,
             Found::Token(_) => {
                 self.put(ObjectName::Conflict, Bytes::from_static(CONFLICT_TEXT.as_bytes()))
                     .await?;
@@ -99,11 +103,12 @@ impl Offloader {
         self.issue_token(found).await
     }
 
-    /// Returns whether a token is from the time whose changes a takeover has lost.
-    fn is_of_lost_site(&self, token: ClaimToken) -> bool {
+    /// Returns whether a token is from the time whose changes a takeover or a published recovery has lost.
+    fn is_of_abandoned_history(&self, token: ClaimToken) -> bool {
         self.store.replication().known_topology().is_some_and(|known| {
             let since = known.sites.salvage_since;
-            since.is_some_and(|since| since <= token.time()) && token.time().seconds() <= known.takeover.0
+            (since.is_some_and(|since| since <= token.time()) || self.backup.is_writer())
+                && token.time().seconds() <= known.takeover.0
         })
     }
 
@@ -138,6 +143,11 @@ impl Offloader {
     /// # Errors
     /// Also if the bucket fails.
     pub async fn check_claim(&self) -> Result<(), OffloadError> {
+        if self.backup.may_be_copy() {
+            return Err(OffloadError::Paused(
+                "a copy of this cluster may use the backup and the bucket".to_owned(),
+            ));
+        }
         let (found, claim) = (self.read_claim().await?, self.known_claim());
         let oldest = self
             .store

@@ -27,7 +27,11 @@ impl Offloader {
     /// Retires the packs that have stayed pending, and deletes those that have stayed retired. Returns the number deleted.
     pub(crate) async fn clean_up(&self, owner: Owner) -> Result<u64, OffloadError> {
         let (group, account) = owner;
-        let before = self.store.steady_now().before(self.options.times.settle_time);
+        let before = self
+            .store
+            .environment()
+            .expiry_now()
+            .before(self.options.times.settle_time);
         let (pending, retired) = self.query(owner, move |rows| settled(rows, before)).await?;
         for id in pending {
             self.change(account, PackCommand::Abandon(id)).await?;

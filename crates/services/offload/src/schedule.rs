@@ -1,5 +1,7 @@
 //! The background jobs, and the daily run over the groups that a node leads.
 
+use std::time::Duration;
+
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
@@ -8,12 +10,16 @@ use crate::error::OffloadError;
 use crate::offloader::Offloader;
 use crate::tally::{Tally, is_deposed};
 
+/// Pause before a group that waits for its backup or for a node is tried again. Its failure is reported until then.
+const PAUSED_RETRY_DELAY: Duration = Duration::from_secs(15);
+
 impl Offloader {
     /// Keeps the claim to the bucket, and runs on schedule. Never returns, and is cancel-safe.
     pub async fn maintain(&self) {
         let runs = async {
             loop {
-                tokio::time::sleep(self.options.times.claim_interval / 12).await;
+                let _ =
+                    tokio::time::timeout(self.options.times.claim_interval / 12, self.until_paused()).await;
                 self.run_due_groups().await;
             }
         };
@@ -27,6 +33,21 @@ impl Offloader {
             self.trim_cache(),
             runs
         );
+    }
+
+    async fn until_paused(&self) {
+        loop {
+            tokio::time::sleep(PAUSED_RETRY_DELAY).await;
+            if self
+                .state
+                .lock()
+                .groups
+                .values()
+                .any(|group| matches!(group.failure, Some(OffloadError::Paused(_))))
+            {
+                return;
+            }
+        }
     }
 
     /// Scans the groups whose day has come, and works on the accounts that are left.

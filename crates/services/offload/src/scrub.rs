@@ -24,6 +24,12 @@ const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The backup, which holds every body whether or not it is offloaded.
 pub trait SavedBodies: Send + Sync + 'static {
+    /// Returns whether another cluster with this one's ID uses the backup, or may. The bucket is then that cluster's too.
+    fn may_be_copy(&self) -> bool;
+
+    /// Returns whether this node writes to the backup, where its last takeover has then stopped all earlier histories.
+    fn is_writer(&self) -> bool;
+
     /// Saves all that a group which this node leads has applied. Fails with a clause that says why it has no working backup.
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>>;
 

@@ -75,7 +75,10 @@ impl Node {
         if self.store.feature_level() < FeatureLevel::SCRIPTS {
             return 0;
         }
-        let cutoffs = self.options.retention.cutoffs(self.store.steady_now());
+        let cutoffs = self
+            .options
+            .retention
+            .cutoffs(self.store.environment().expiry_now());
         let mut totals = ExpiryTotals::default();
         for group in self.store.replication().groups() {
             self.expire_group(group, &cutoffs, &mut totals).await;
@@ -152,7 +155,7 @@ impl Node {
             retention,
             self_service,
         } = &self.options.undelete;
-        let now = self.store.steady_now();
+        let now = self.store.environment().expiry_now();
         // If undelete was disabled, everything retained earlier is purged now.
         let deleted_before = retention.map_or(now, |retention| now.before(retention));
         let mailbox = self_service.mailbox.clone().filter(|_| retention.is_some());

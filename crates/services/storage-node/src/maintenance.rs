@@ -53,7 +53,16 @@ impl Node {
         router: &AccountRouter,
         groups: &[GroupId],
     ) -> Result<u64, StoreError> {
-        let now = self.store.steady_now();
+        // The abandoned history may have brought an account back.
+        if self
+            .store
+            .replication()
+            .known_topology()
+            .is_some_and(|known| !known.backup.forks.is_empty())
+        {
+            return Ok(0);
+        }
+        let now = self.store.environment().expiry_now();
         let mut purged = 0;
         for &group in groups {
             if !self.store.replication().leads(group) {

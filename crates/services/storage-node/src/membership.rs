@@ -41,6 +41,7 @@ impl Membership {
     /// # Errors
     /// If the topology rejects this node, which must then not continue with its data.
     pub async fn run(&self, stop: CancellationToken) -> Result<(), StartError> {
+        self.node.backups.connect(&self.access);
         let work = async {
             tokio::select! {
                 () = self.replicas.follow_topology(stop.clone()) => Ok(()),
@@ -50,6 +51,7 @@ impl Membership {
                 () = self.report_missing_scram() => Ok(()),
                 () = self.index_domains() => Ok(()),
                 () = self.reconcile_takeovers() => Ok(()),
+                () = self.node.backups.keep_state(&self.replicas) => Ok(()),
                 refused = self.announce() => refused,
             }
         };

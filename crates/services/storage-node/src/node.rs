@@ -253,6 +253,14 @@ impl AsRef<NodeBackups> for Node {
 struct Saved(NodeBackups);
 
 impl SavedBodies for Saved {
+    fn may_be_copy(&self) -> bool {
+        self.0.may_be_copy()
+    }
+
+    fn is_writer(&self) -> bool {
+        self.0.is_writer()
+    }
+
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(self.0.catch_up(group))
     }

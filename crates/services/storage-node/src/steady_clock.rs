@@ -4,13 +4,16 @@
 //! Storage rejects requests older than its record of responses, so all processes of a cluster must roughly agree on the
 //! time. Each polls the clocks of the topology group's nodes and follows the median. One wrong wall clock therefore
 //! affects no other process, and a process that starts on it is corrected.
+//!
+//! A machine's clock is often wrong after a boot. For an hour after a restart, the clock is therefore on *probation*: if most of those
+//! nodes are, it follows the steps of their wall clocks, but never to before the time that they had already reached.
 
 use std::time::Duration;
 
 use consensus::Uptime;
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
-use rpc::Clocks;
+use rpc::{ClockStanding, Clocks};
 
 /// The slew rate: the clock gains or loses at most one part in this many.
 const SLEW_DIVISOR: u32 = 20;
@@ -18,6 +21,10 @@ const SLEW_DIVISOR: u32 = 20;
 /// Maximum offset between clocks that is slewed. A clock that differs by more started from a wrong wall clock, and is
 /// stepped.
 const STEP_THRESHOLD: Duration = Duration::from_secs(10);
+
+const PROBATION_TIME: Duration = Duration::from_hours(1);
+/// A clock that skips more than this is doubted during its probation. A wrong time zone is at least an hour.
+const GAP_MAX: Duration = Duration::from_mins(30);
 
 /// A clock that starts at the wall clock time and advances steadily, also during system suspend. It measures the age of
 /// tokens and requests, so that a wall clock step neither ends open sessions nor rejects their changes.
@@ -32,6 +39,20 @@ struct State {
     at: Duration,
     /// The cluster's median wall clock time and the uptime when it was read: the slew target.
     common: Option<(Timestamp, Duration)>,
+    /// Whether one of the last readings was doubted.
+    has_doubted_peer: bool,
+    probation: Option<Probation>,
+    /// The size of the last step backwards.
+    setback: Duration,
+}
+
+#[derive(Clone, Copy)]
+struct Probation {
+    /// The uptime at which it began.
+    began: Duration,
+    /// The time that had certainly been reached by then.
+    reached: Timestamp,
+    is_doubted: bool,
 }
 
 impl SteadyClock {
@@ -42,6 +63,9 @@ impl SteadyClock {
             shown: wall,
             at: uptime(),
             common: None,
+            has_doubted_peer: false,
+            probation: None,
+            setback: Duration::ZERO,
         };
         Self {
             uptime,
@@ -60,30 +84,108 @@ impl SteadyClock {
         let mut state = self.state.lock();
         let now = (self.uptime)();
         let shown = state.at(now, wall);
-        let steady = median(others.iter().map(|clocks| clocks.steady), shown);
-        let common = median(others.iter().map(|clocks| clocks.wall), wall);
-        if u128::from(shown.0.abs_diff(steady.0)) > STEP_THRESHOLD.as_millis() {
-            let (from, to) = (shown.seconds(), steady.seconds());
+        let common = median(others, |clocks| clocks.wall, wall);
+        let on_probation = others
+            .iter()
+            .filter(|clocks| clocks.standing != ClockStanding::Settled);
+        let target = match on_probation.count() * 2 > others.len() {
+            true => common,
+            false => median(others, |clocks| clocks.steady, shown),
+        };
+        if distance(shown, target) > STEP_THRESHOLD {
             tracing::warn!(
-                from,
-                to,
+                from = shown.seconds(),
+                to = target.seconds(),
                 "the local clock is wrong; stepping to the cluster's time"
             );
-            (state.shown, state.at) = (steady, now);
+            if target < shown {
+                state.setback = distance(shown, target);
+            } else if distance(shown, target) > GAP_MAX {
+                let reached = state.reached(now).map_or(shown, |reached| reached.min(shown));
+                state.probation = Some(Probation {
+                    began: now,
+                    reached,
+                    is_doubted: true,
+                });
+            }
+            (state.shown, state.at) = (target, now);
         }
         state.common = (!others.is_empty()).then_some((common, now));
+        state.has_doubted_peer = others
+            .iter()
+            .any(|clocks| clocks.standing == ClockStanding::Doubted);
     }
 
-    /// Advances the clock to at least `time`. Synchronising with the cluster can still step it back.
-    pub fn advance_to(&self, wall: Timestamp, time: Timestamp) {
+    /// Advances the clock to at least the time that an earlier process has `reached`, and begins its probation. Synchronising with the
+    /// cluster can still step it back.
+    pub fn resume(&self, wall: Timestamp, reached: Timestamp) {
         let mut state = self.state.lock();
         let now = (self.uptime)();
-        let shown = state.at(now, wall).max(time);
+        let shown = state.at(now, wall).max(reached);
         (state.shown, state.at) = (shown, now);
+        let is_doubted = distance(wall, reached) > GAP_MAX;
+        if is_doubted {
+            tracing::info!(
+                wall = wall.seconds(),
+                reached = reached.seconds(),
+                "the clock is far from its last reading; nothing expires by it for an hour"
+            );
+        }
+        state.probation = Some(Probation {
+            began: now,
+            reached,
+            is_doubted,
+        });
+    }
+
+    /// Returns the readings by which other processes synchronise.
+    pub fn readings(&self, wall: Timestamp) -> Clocks {
+        let mut state = self.state.lock();
+        let now = (self.uptime)();
+        Clocks {
+            steady: state.at(now, wall),
+            wall: state.reached(now).map_or(wall, |reached| reached.max(wall)),
+            standing: match state.probation(now) {
+                None => ClockStanding::Settled,
+                Some(probation) if probation.is_doubted => ClockStanding::Doubted,
+                Some(_) => ClockStanding::Restarted,
+            },
+        }
+    }
+
+    /// Returns whether a step may be imminent, so that the process must synchronise often.
+    pub fn is_unsettled(&self, wall: Timestamp) -> bool {
+        let own = self.readings(wall);
+        let is_off =
+            own.standing != ClockStanding::Settled && distance(own.steady, own.wall) > STEP_THRESHOLD;
+        is_off || self.state.lock().has_doubted_peer
+    }
+
+    /// See [`replicas::Environment::clock_doubt`].
+    pub fn doubt(&self) -> Option<Timestamp> {
+        let state = self.state.lock();
+        state.probation.filter(|probation| probation.is_doubted)?;
+        state.reached((self.uptime)())
+    }
+
+    /// See [`replicas::Environment::clock_setback`].
+    pub fn setback(&self) -> Duration {
+        self.state.lock().setback
     }
 }
 
 impl State {
+    fn probation(&self, now: Duration) -> Option<Probation> {
+        self.probation
+            .filter(|probation| now < probation.began + PROBATION_TIME)
+    }
+
+    /// During the probation, returns the time that has certainly been reached.
+    fn reached(&self, now: Duration) -> Option<Timestamp> {
+        self.probation(now)
+            .map(|probation| probation.reached.after(now.saturating_sub(probation.began)))
+    }
+
     fn at(&mut self, now: Duration, wall: Timestamp) -> Timestamp {
         let step = millis(now.saturating_sub(self.at));
         // Sub-millisecond remainders carry over, and the correction waits until it amounts to a millisecond.
@@ -106,13 +208,25 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns the median, which no minority can move far. Of two middle values, it picks the one closer to `own`.
-fn median(times: impl Iterator<Item = Timestamp>, own: Timestamp) -> Timestamp {
-    let mut times: Vec<Timestamp> = times.collect();
-    times.sort_unstable();
-    let (lower, upper) = (times.len().saturating_sub(1) / 2, times.len() / 2);
-    let between = times.get(lower..=upper).unwrap_or_default().iter().copied();
-    between.min_by_key(|time| time.0.abs_diff(own.0)).unwrap_or(own)
+fn distance(one: Timestamp, other: Timestamp) -> Duration {
+    Duration::from_millis(one.0.abs_diff(other.0))
+}
+
+/// Returns the median, which no minority can move far. Of two middle values, it picks the more trustworthy. Of two settled ones, that is
+/// the one closer to `own`; of two others the earlier, so that all processes agree.
+fn median(readings: &[Clocks], time: fn(&Clocks) -> Timestamp, own: Timestamp) -> Timestamp {
+    let mut readings = readings.to_vec();
+    readings.sort_unstable_by_key(time);
+    let middle = readings
+        .get(readings.len().saturating_sub(1) / 2..=readings.len() / 2)
+        .unwrap_or_default();
+    let rank = |clocks: &&Clocks| {
+        (
+            clocks.standing,
+            (clocks.standing == ClockStanding::Settled).then(|| distance(time(clocks), own)),
+        )
+    };
+    middle.iter().min_by_key(rank).map_or(own, time)
 }
 
 #[cfg(test)]
@@ -133,6 +247,7 @@ mod tests {
         Clocks {
             steady: Timestamp(time),
             wall: Timestamp(time),
+            standing: ClockStanding::Settled,
         }
     }
 
@@ -202,6 +317,48 @@ mod tests {
         }
     }
 
+    fn rebooted(wall: u64) -> SteadyClock {
+        let clock = clock(wall);
+        clock.resume(Timestamp(wall), Timestamp(START));
+        clock
+    }
+
+    fn alone_at(clock: &SteadyClock, wall: u64) -> u64 {
+        clock.synchronise(Timestamp(wall), &[clock.readings(Timestamp(wall))]);
+        clock.at(Timestamp(wall)).0
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn correction_after_a_boot_is_followed_and_nothing_expires_for_an_hour() {
+        for wrong in [0, START, START + 11 * HOUR] {
+            let clock = rebooted(wrong);
+            assert_eq!(alone_at(&clock, wrong), wrong.max(START));
+            assert!(clock.is_unsettled(Timestamp(START + 2 * HOUR)));
+            assert_eq!(alone_at(&clock, START + 2 * HOUR), START + 2 * HOUR);
+            assert_eq!(clock.doubt(), Some(Timestamp(START)));
+            tokio::time::advance(PROBATION_TIME).await;
+            assert_eq!(clock.doubt(), None);
+            assert_eq!(
+                alone_at(&clock, START + 9 * HOUR),
+                START + 3 * HOUR,
+                "a later step is only slewed"
+            );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn two_nodes_agree_on_the_right_clock() {
+        let fast = Timestamp(START + 9 * HOUR);
+        for right in [START, START + 2 * HOUR].map(Timestamp) {
+            let nodes = [fast, right].map(|wall| (rebooted(wall.0), wall));
+            let readings = nodes.each_ref().map(|(clock, wall)| clock.readings(*wall));
+            for (clock, wall) in nodes {
+                clock.synchronise(wall, &readings);
+                assert_eq!(clock.at(wall), right);
+            }
+        }
+    }
+
     /// All wall clocks are stepped, followed by a rolling restart.
     #[tokio::test(start_paused = true)]
     async fn restarted_process_follows_running_peers() {
@@ -209,6 +366,7 @@ mod tests {
         let went_on = Clocks {
             steady: Timestamp(START),
             wall: Timestamp(set),
+            standing: ClockStanding::Settled,
         };
         let clock = clock(set);
         clock.synchronise(Timestamp(set), &[right(set), went_on, went_on]);
@@ -220,9 +378,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn clock_resumes_from_earlier_reading() {
         let clock = clock(START - 3 * HOUR);
-        clock.advance_to(Timestamp(START - 3 * HOUR), Timestamp(START));
+        clock.resume(Timestamp(START - 3 * HOUR), Timestamp(START));
         assert_eq!(clock.at(Timestamp(START - 3 * HOUR)), Timestamp(START));
-        clock.advance_to(Timestamp(START - 3 * HOUR), Timestamp(START - HOUR));
+        clock.resume(Timestamp(START - 3 * HOUR), Timestamp(START - HOUR));
         assert_eq!(clock.at(Timestamp(START - 3 * HOUR)), Timestamp(START));
     }
 }

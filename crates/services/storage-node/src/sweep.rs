@@ -139,7 +139,11 @@ impl Node {
         report: &mut ContentReport,
     ) -> Result<Option<BlobId>, StoreError> {
         // Taken before the rows are read: they do not reference content stored after this time.
-        let unused_since = self.store.steady_now().before(self.options.blob_grace);
+        let unused_since = self
+            .store
+            .environment()
+            .expiry_now()
+            .before(self.options.blob_grace);
         let replication = self.store.replication();
         let named = replication
             .referenced_blobs(group, after, RANGE_BLOBS_MAX)

@@ -480,6 +480,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "1 if the backup destination works and is shared by all nodes, and the last attempt for each led group succeeded.",
     ),
+    gauge(
+        "facteur_backup_catch_up_pending",
+        &[],
+        "1 while mail for unknown addresses is deferred, because a catch-up or a restore of all accounts is unfinished.",
+    ),
     counter(
         "facteur_backup_failures",
         &[],

@@ -63,10 +63,20 @@ impl SimEnvironment {
 
     /// Returns the readings of both clocks.
     pub fn clocks(&self) -> Clocks {
-        Clocks {
-            steady: Environment::steady_now(self),
-            wall: Environment::now(self),
-        }
+        self.steady.lock().readings(Environment::now(self))
+    }
+
+    /// Makes the steady clock that of a process which has just booted with the present wall clock.
+    pub fn reboot_clock(&self) {
+        let reached = Environment::steady_now(self);
+        self.begin_process(&[]);
+        self.steady.lock().resume(Environment::now(self), reached);
+    }
+
+    /// Synchronises the steady clock as a standalone server does.
+    pub fn synchronise_alone(&self) {
+        let own = self.clocks();
+        self.steady.lock().synchronise(Environment::now(self), &[own]);
     }
 
     /// Steps the wall clock forward, as an operator would; monotonic time is unaffected.
@@ -98,6 +108,14 @@ fn uptime(origin: Instant, skipped_millis: &Arc<AtomicU64>) -> consensus::Uptime
 }
 
 impl Environment for SimEnvironment {
+    fn clock_doubt(&self) -> Option<Timestamp> {
+        self.steady.lock().doubt()
+    }
+
+    fn clock_setback(&self) -> Duration {
+        self.steady.lock().setback()
+    }
+
     fn now(&self) -> Timestamp {
         let elapsed = u64::try_from(self.uptime().as_millis()).unwrap_or(u64::MAX);
         let right = EPOCH.0.saturating_add(elapsed);

@@ -71,6 +71,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        backup: Default::default(),
         sites: Default::default(),
     };
     (topology, (1..=3).map(report).collect())

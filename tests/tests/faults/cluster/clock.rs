@@ -102,6 +102,81 @@ fn processes_starting_with_skewed_clocks_follow_their_peers() {
     }
 }
 
+fn has_offset(server: &Server) -> bool {
+    server.administer(&["doctor"], "").text().contains("the clock of")
+}
+
+#[test]
+fn a_wrong_clock_at_one_boot_leaves_writes_and_the_backup_right() {
+    for wrong in ["+9h", "-9h"] {
+        let scratch = Scratch::new();
+        let clock = scratch.file("clock", "+0");
+        let options = with_clock(ServerOptions::default(), &clock).set("storage", "groups", "1");
+        let options = options.set("backup", "destination", &format!("{:?}", scratch.join("backups")));
+        let mut server = Server::start_with(options.set("backup", "log_interval", "\"1s\""));
+        let append = |server: &Server| {
+            Imap::login(server.access()).append_to_inbox(&mail::message(wrong, "at what time?"));
+            server.admin_ok(&["backup"]);
+        };
+        append(&server);
+        server.stop();
+        std::fs::write(&clock, wrong).expect("another time");
+        server.restart();
+        append(&server);
+        // The machine was off for two hours.
+        std::fs::write(&clock, "+2h").expect("another time");
+        wait::until("the correction", || (!has_offset(&server)).then_some(()));
+        append(&server);
+        wait::until("all three messages at the present time", || {
+            let restore = ["restore", &server.access().user, "--at", "0s", "--dry-run"];
+            server
+                .administer(&restore, "")
+                .text()
+                .contains("found 3 ")
+                .then_some(())
+        });
+        server.restart();
+        append(&server);
+        assert!(!has_offset(&server));
+        server.admin_ok(&["backup", "verify"]);
+        let shown = |at: &[&str]| server.admin_ok(&[&["backup", "show", &server.access().user], at].concat());
+        wait::until("no state in the future", || {
+            (shown(&["--at", "0s"]) == shown(&[])).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_node_that_boots_with_a_fast_clock_follows_its_only_peer() {
+    let scratch = Scratch::new();
+    let clock = scratch.file("clock", "+0");
+    let plan = Plan {
+        nodes: 3,
+        proxies: 1,
+        ..Plan::default()
+    };
+    let mut cluster = Cluster::build(plan, |party, options| match party {
+        Party::Node(0) => with_clock(options, &clock),
+        _ => options,
+    });
+    cluster.nodes.iter_mut().for_each(Server::kill);
+    std::fs::write(&clock, "+9h").expect("another time");
+    cluster.nodes[..2]
+        .iter_mut()
+        .for_each(Server::restart_without_waiting);
+    let access = cluster.access();
+    for is_wrong in [true, false] {
+        wait::until("the doctor to know", || {
+            (has_offset(&cluster.nodes[1]) == is_wrong).then_some(())
+        });
+        for user in [&access.user, &access.other_user] {
+            wait::until("a login", || Imap::try_login(access, user).ok())
+                .append_to_inbox(&mail::message("Clocks", "at what time?"));
+        }
+        std::fs::write(&clock, "+0").expect("another time");
+    }
+}
+
 /// Returns how often a process has reloaded certificates since it started.
 fn renewals(process: &Server) -> usize {
     process.output().matches("certificate reloaded").count()
@@ -139,15 +214,22 @@ fn certificates_are_renewed_over_two_years() {
             node.kill();
             node.restart();
         }
+        if month > 1 {
+            // The node has restarted within the hour, so it follows its clock.
+            wait::until("the node's step", || {
+                let doctor = cluster.nodes[0].administer(&["doctor"], "");
+                (!doctor.text().contains("the clock of node-1")).then_some(())
+            });
+        }
         let subject = format!("month {month}");
-        // Skipping a month ends sessions, whose tokens must be renewed more often.
-        let mut session = Imap::login(&access);
         // The proxy takes a moment to notice that the only storage node's clock has changed.
-        wait::until("both clocks to agree", || {
+        let mut session = wait::until("both clocks to agree", || {
+            // Skipping a month ends sessions, whose tokens must be renewed more often.
+            let mut session = Imap::try_login(&access, &access.user).ok()?;
             let response = session
                 .append("INBOX", "", &mail::message(&subject, "stored"))
                 .ok()?;
-            (response.status == Status::Ok).then_some(())
+            (response.status == Status::Ok).then_some(session)
         });
         let recipients = [access.user.clone()];
         let replies = lmtp::deliver(access.lmtp, &recipients, &mail::message(&subject, "delivered"));

@@ -156,6 +156,7 @@ pub const TABLE: &[Row] = &[
             "mailstore",
             "mailstore-engine",
             "replicas",
+            "router",
             "rpc",
             "throttle",
             "topology",

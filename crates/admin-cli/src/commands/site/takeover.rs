@@ -96,10 +96,17 @@ pub(super) async fn run(
         false => "the accounts that have survived",
     };
     let next = diagnosis::describe_salvage(&served).map(|next| format!(" {next}"));
+    let catch_up = match served.backup.may_lack_accounts() {
+        true => " The backup may have later changes; get them back with `facteur backup catch-up`.",
+        false => "",
+    };
     confirm(
         format,
         console,
-        &format!("Site {site} serves {accounts}.{}", next.unwrap_or_default()),
+        &format!(
+            "Site {site} serves {accounts}.{catch_up}{}",
+            next.unwrap_or_default()
+        ),
     )
 }
 

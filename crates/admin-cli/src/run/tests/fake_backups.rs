@@ -189,6 +189,21 @@ impl Backups for FakeBackups {
         Ok(stream::iter(steps.map(Ok)).boxed())
     }
 
+    async fn backup_catch_up(
+        &self,
+        _: bool,
+    ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
+        Ok(stream::empty().boxed())
+    }
+
+    async fn backup_give_up(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    async fn backup_claim(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     async fn restore(
         &self,
         order: RestoreRequest,

@@ -88,6 +88,7 @@ impl Default for FakeCluster {
             bucket_claim: Default::default(),
             takeover: Default::default(),
             is_rolled_back: false,
+            backup: Default::default(),
             sites: Default::default(),
         };
         let mut topology = None;

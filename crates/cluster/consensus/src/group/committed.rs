@@ -4,7 +4,7 @@ use mailstore::Entry;
 use wal::LogIndex;
 
 use super::Group;
-use crate::log_store::read_after;
+use crate::log_store::{position_from, read_after};
 use crate::machine::Machine;
 use crate::types::EntryPayload;
 use crate::{Error, LogPosition, MailMachine, Result, wire};
@@ -17,6 +17,19 @@ impl Group<MailMachine> {
     pub fn applied(&self) -> Option<LogPosition> {
         let state = self.machine.applier.state();
         state.last.as_ref().map(wire::position)
+    }
+
+    /// Returns the position of an applied entry, or of the last purged one if that is later.
+    ///
+    /// # Errors
+    /// [`Error::Log`].
+    pub async fn position_from(&self, index: u64) -> Result<LogPosition> {
+        let log = self.log.clone();
+        Ok(self
+            .machine
+            .blocking
+            .run(move || position_from(&log, LogIndex(index)))
+            .await??)
     }
 
     /// Returns applied entries after a position: about `bytes_max` bytes, but at least one entry if there is any.

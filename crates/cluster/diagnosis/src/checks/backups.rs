@@ -9,6 +9,11 @@ use crate::fix::Fix;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 
+const CLAIM_ADVICE: &str = "If this cluster is the copy, stop it, or remove its `[backup]`. If it was reverted to a snapshot, stop it and run \
+    `facteur recover`, which gets the later mail back. Otherwise make it the writer.";
+const DEFERRED: &str = "mail to unknown addresses is deferred";
+const GIVE_UP: &str = "`facteur backup catch-up --give-up` does without what is missing.";
+
 /// A problem that storage nodes report about their backups.
 struct Reported<'a> {
     cause: &'a str,
@@ -60,6 +65,10 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
                     Fix::new(advice, "facteur restore --help"),
                 )
             }
+            false if cluster.state.topology.backup.has_yielded => (
+                "backups have stopped, because a copy of this cluster uses them",
+                Fix::new(CLAIM_ADVICE, "facteur backup claim"),
+            ),
             false => ("backups do not work", test_destination(cluster, found.first)),
         };
         Problem::new(Check::Backups, &format!("{}: {summary}", found.names), fix).in_detail(&found.line())
@@ -76,6 +85,34 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         ))
     });
     failing.chain(overdue).collect()
+}
+
+pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
+    let state = &cluster.state.topology.backup;
+    let restores = state.restores.iter().map(|from| {
+        let advice =
+            format!("Wait for the restore. If it has ended, repeat it with the same arguments. {GIVE_UP}");
+        let fix = Fix::new(advice, format!("facteur restore --all --from {from}"));
+        Problem::new(
+            Check::Backups,
+            &format!("{DEFERRED} until all accounts are restored"),
+            fix,
+        )
+    });
+    let catch_up = (!state.forks.is_empty()).then(|| {
+        let is_behind = state
+            .forks
+            .values()
+            .flat_map(|forks| forks.values())
+            .any(|fork| fork.point().is_some());
+        let text = format!(
+            "{DEFERRED}, because the backup {} changes that this cluster lacks",
+            if is_behind { "has" } else { "may have" }
+        );
+        let advice = format!("Get them back once the backup destination works. {GIVE_UP}");
+        Problem::new(Check::Backups, &text, Fix::new(advice, "facteur backup catch-up"))
+    });
+    restores.chain(catch_up).collect()
 }
 
 fn test_destination(cluster: &Diagnosis, node: NodeId) -> Fix {

@@ -61,7 +61,7 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
                 let text = format!("the TLS handshake with {name} fails: {reason}");
                 return (text, reissue_rejected(&cluster.node_process(node)));
             }
-            Some(_) => return blank(&name, has_leaders),
+            Some(_) => return blank(cluster, &name, has_leaders),
             None => {}
         }
         let mut advice = "Start it, or repair the network to it.".to_owned();
@@ -140,7 +140,7 @@ fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
 }
 
 /// Describes a node that runs, but has lost its data.
-fn blank(name: &str, has_leaders: bool) -> (String, Fix) {
+fn blank(cluster: &Diagnosis, name: &str, has_leaders: bool) -> (String, Fix) {
     let fix = match has_leaders {
         true => Fix::new(
             "If its disk is only unmounted, mount it and restart the node. If the disk or volume is lost, replace the node; it then \
@@ -148,14 +148,35 @@ fn blank(name: &str, has_leaders: bool) -> (String, Fix) {
             format!("facteur node replace {}", word(name)),
         ),
         false => Fix::new(
-            "Mount its disk and restart it, or start the other nodes. Do not replace a node now. If a majority has lost its data, see \
-             `facteur recover --help`.",
+            format!(
+                "Mount its disk and restart it, or start the other nodes. Do not replace a node now. {}",
+                recovery_advice(cluster)
+            ),
             "facteur cluster members",
         ),
     };
     (
         format!("{name} cannot rejoin: it has started with an empty data directory"),
         fix,
+    )
+}
+
+/// Names the nodes that still have their data, and the page on recovering from one.
+fn recovery_advice(cluster: &Diagnosis) -> String {
+    let state = &cluster.state;
+    let survivors = state
+        .topology
+        .nodes
+        .keys()
+        .filter(|node| state.is_reachable(**node));
+    let survivors = Vec::from_iter(survivors.map(|node| word(&state.name(*node))));
+    let page = match cluster.processes.iter().any(|process| process.pod.is_some()) {
+        true => "Repairing and recovering on Kubernetes",
+        false => "Recovering a cluster",
+    };
+    format!(
+        "If a majority has lost its data, keep all that is left, and run `facteur recover` on {}, as in \"{page}\" in the manual.",
+        survivors.join(" or ")
     )
 }
 

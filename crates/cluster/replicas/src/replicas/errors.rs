@@ -85,8 +85,8 @@ pub enum StartError {
     },
     /// This node was removed from the cluster, and its replicas were replaced.
     #[error(
-        "this node was removed from the cluster and its data is obsolete; to rejoin, start it with an \
-         empty data directory"
+        "this node was removed from the cluster and its data is obsolete; to rejoin, move its data directory aside, and start it with an \
+         empty data directory. Keep the old one until `facteur doctor` finds all well"
     )]
     TakenOut,
     /// This node was removed from the cluster, and another node now has its name.

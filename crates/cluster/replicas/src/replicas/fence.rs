@@ -15,12 +15,16 @@ use futures::future::BoxFuture;
 use mailstore::{GroupId, StoreError, Takeover};
 use parking_lot::Mutex;
 use prost::Message;
+use tokio::time::Instant;
 
 use super::checksummed_file::ChecksummedFile;
 use super::{Replicas, StartError};
+use crate::Replication;
 
 const FILE: ChecksummedFile = ChecksummedFile::new("fence", b"ffence-1");
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long doubt about one group holds back the others. That group may have no quorum.
+const HOLD_TIME_MAX: Duration = Duration::from_secs(10);
 const FENCED: StoreError =
     StoreError::unavailable("the storage node's data is not the cluster's current history");
 
@@ -31,7 +35,7 @@ pub enum Contradiction {
     #[error(
         "this data directory is superseded: the cluster was recovered or taken over without it (takeover {}). \
          `facteur salvage --to DIR` exports mail that only this node has; after a takeover, `facteur site status` in the other site \
-         shows the `--since` to add. To rejoin, start it with an empty data directory, and \
+         shows the `--since` to add. Keep the directory until that mail is imported. To rejoin, move it aside, and start \
          with a node of the recovered cluster in `cluster.seeds`",
         .0.0
     )]
@@ -39,9 +43,7 @@ pub enum Contradiction {
     /// The backup has committed history that a quorum lacks.
     #[error(
         "the cluster was rolled back: its backup has changes that the nodes lack, so UIDs would be assigned twice. Start the \
-         nodes with their current data directories if those still exist. Otherwise bootstrap a new cluster and run \
-         `facteur restore --all`, which keeps the newer mail; or stop all nodes, run `facteur recover` on one, and get that mail \
-         back with `facteur restore ADDRESS --in-place --at TIME`, for a time before the recovery"
+         nodes with their current data directories if those still exist"
     )]
     RolledBack,
     /// A recovery has begun to change the data directory.
@@ -66,6 +68,8 @@ struct State {
     is_provisional: bool,
     /// Positions in the backup that the local replicas are not yet known to have.
     unconfirmed: BTreeMap<GroupId, LogPosition>,
+    /// Until when they hold back the other groups; set by the first request that waits.
+    hold_until: Option<Instant>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -168,15 +172,42 @@ impl Replicas {
         self.inner.fence.is_raised.load(Ordering::Acquire)
     }
 
-    /// Fails unless the local replica of a group may serve. Fences the node if it leads without the expected history.
+    /// Fails unless the local replica of a group may serve. Fences the node if it leads without the expected history. A leader
+    /// also waits for the node's other groups, because a group with nothing newer in the backup cannot notice a rollback.
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] on a fenced node, and those of a read barrier.
     pub async fn confirm_history(&self, id: GroupId) -> Result<(), StoreError> {
         match self.is_history_in_doubt() {
-            true => self.compare_history(id).await,
+            true => {
+                self.compare_history(id).await?;
+                self.await_other_groups(id).await
+            }
             false => Ok(()),
         }
+    }
+
+    fn await_other_groups(&self, id: GroupId) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            // A follower must redirect its caller at once.
+            while self.is_history_in_doubt() && self.leads(id) {
+                self.check_unfenced()?;
+                let now = Instant::now();
+                if now
+                    >= *self
+                        .inner
+                        .fence
+                        .state
+                        .lock()
+                        .hold_until
+                        .get_or_insert(now + HOLD_TIME_MAX)
+                {
+                    break;
+                }
+                tokio::time::sleep(POLL_INTERVAL / 4).await;
+            }
+            Ok(())
+        })
     }
 
     fn compare_history(&self, id: GroupId) -> BoxFuture<'_, Result<(), StoreError>> {
@@ -257,7 +288,10 @@ impl Replicas {
     ///
     /// # Errors
     /// Disk errors.
-    pub async fn record_contradiction(&self, contradiction: Option<Contradiction>) -> Result<(), StartError> {
+    pub(super) async fn record_contradiction(
+        &self,
+        contradiction: Option<Contradiction>,
+    ) -> Result<(), StartError> {
         let saved = Saved {
             superseded_by: match contradiction {
                 Some(Contradiction::Superseded(takeover)) => Some(takeover.0),

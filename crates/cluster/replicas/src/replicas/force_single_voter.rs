@@ -23,7 +23,7 @@ impl Replicas {
     /// Makes every local replica the only voter of its group, and returns the entries that were skipped; see
     /// [`consensus::Groups::force_single_voter`]. The replicas must be stopped. Idempotent. Call
     /// [`force_single_voter`](Self::force_single_voter) once they are running. The node does not start until
-    /// [`record_contradiction`](Self::record_contradiction) says that the recovery is complete.
+    /// [`finish_recovery`](Self::finish_recovery).
     ///
     /// The terms and this node's generation continue from `takeover`, which no lost node has counted up to.
     ///
@@ -44,6 +44,7 @@ impl Replicas {
             gaps.extend(recovered.map_err(failed)?.map(|gap| (group, gap)));
         }
         self.record_contradiction(Some(Contradiction::Recovering)).await?;
+        self.begin_recovery(takeover).await?;
         for (group, replica) in placement.here() {
             let forced = self.inner.groups.force_single_voter(replica, takeover.0).await;
             forced.map_err(|source| StartError::Replica { group, source })?;
@@ -103,7 +104,8 @@ impl Replicas {
         }
         self.persist_topology(&topology).await?;
         self.inner.known.learn(topology.clone());
-        self.adopt(Placement::of(&topology, this)).await.map(drop)
+        self.adopt(Placement::of(&topology, this)).await?;
+        self.keep_recovered_tails().await.map(drop)
     }
 
     /// Creates empty groups up to `last` in a recovered node. The lost history had them, and in the backup only a newer state of a group

@@ -59,6 +59,7 @@ impl Replicas {
             | Command::MarkDomainsLinked
             | Command::MarkRolledBack
             | Command::Reconcile(..)
+            | Command::Backup(_)
             | Command::IssueApiToken(..)
             | Command::Recall(_)
             | Command::AddApiToken(_) => return self.change_topology(command).await,

@@ -177,6 +177,7 @@ impl Placement {
             bucket_claim: Default::default(),
             takeover: Default::default(),
             is_rolled_back: false,
+            backup: Default::default(),
             sites: Default::default(),
         }
     }

@@ -59,6 +59,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        backup: Default::default(),
         sites: Default::default(),
     }
 }

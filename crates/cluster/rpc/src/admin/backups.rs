@@ -40,6 +40,10 @@ calls! {
     fn backup_verify(cluster: Option<ClusterId>, groups: Option<u32>)
         -> BoxStream<Result<VerifyStep, StoreError>> as Items
         = backup::VERIFY_BACKUPS(VerifyBackupsRequest { cluster, groups }) for Admin via backups;
+    fn backup_catch_up(dry_run: bool) -> BoxStream<Result<RestoreProgress, StoreError>> as Items
+        = backup::CATCH_UP(CatchUpRequest { dry_run }) for Admin via backups;
+    fn backup_give_up() -> () = backup::GIVE_UP(GiveUpRequest {}) for Admin via backups;
+    fn backup_claim() -> () = backup::CLAIM(ClaimRequest {}) for Admin via backups;
 
     client {
         async fn restore(
@@ -131,7 +135,7 @@ messages! {
         => SavedMessage { uid, seconds => date, zone_minutes as TimeZone, size => size_bytes, sender, subject };
     RestoreProgress => RestoreStep {
         address as EmptyIfNone, as_of, is_done => done, messages, present, lost, waiting, failures, skipped,
-        refused, notes, outlook,
+        refused, notes, outlook, changes, conflicts,
     };
     RestoreOutlook => RestoreOutlook { stage => restores_mail, done, total, remaining => remaining_seconds as Option<Seconds> };
 }

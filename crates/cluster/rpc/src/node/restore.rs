@@ -42,7 +42,7 @@ type Progress = Embedded<admin::RestoreStep>;
 
 messages! {
     RestoreInventory => RestoreInventory {
-        has_accounts, missing_accounts, messages, domains as Set, removed as Set, tokens as Set,
+        has_accounts, missing_accounts, messages, domains as Set, removed as Set, tokens as Set, has_uncreated,
     };
 }
 

@@ -107,7 +107,10 @@ fn append(work: &mut Workspace<'_>, header: &mut IndexHeader, changes: &[Change]
 }
 
 fn trim(work: &mut Workspace<'_>, header: &mut IndexHeader) -> Result<(), TableError> {
-    let (oldest, mut trimmed) = (state_at(work.counters.log_time.before(LOG_RETENTION)), Vec::new());
+    let (oldest, mut trimmed) = (
+        state_at(super::retention::expiry_time(work).before(LOG_RETENTION)),
+        Vec::new(),
+    );
     read::each_change_row(work.stored(), State::default(), &mut |changes| {
         let last = changes.last().map_or(State::default(), |(number, _)| *number);
         if last >= oldest && header.changes <= LOG_CHANGES_MAX {

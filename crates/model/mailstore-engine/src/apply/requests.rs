@@ -50,7 +50,7 @@ pub(super) fn recorded(
     }
     let forgotten = work.counters.requests_floor;
     if forgotten.is_some_and(|floor| minute(request.created) <= floor)
-        || request.created < entry.time.before(REQUEST_RETENTION)
+        || (!work.is_clock_doubted && request.created < entry.time.before(REQUEST_RETENTION))
     {
         return unknown;
     }

@@ -5,15 +5,37 @@ use super::requests;
 use super::workspace::Workspace;
 use crate::layout::expunge_log::Expiry;
 use crate::layout::key;
+use mailstore::command::Entry;
 use mailstore::error::{DecodeError, TableError};
-use mailstore::limits::{EXPUNGED_RECORDS_MAX, EXPUNGED_RETENTION, TRACKING_RECORDS_MAX};
+use mailstore::limits::{CLOCK_ERROR_MAX, EXPUNGED_RECORDS_MAX, EXPUNGED_RETENTION, TRACKING_RECORDS_MAX};
+use mailstore::policy::ClockTrust;
 use mailstore::time::Timestamp;
 
 /// Maximum number of rows of each kind that one entry prunes.
 const PRUNED_MAX: usize = 32;
 
+/// Advances the account's time to that of an entry. It falls only when a clock has been corrected.
+pub(super) fn follow_clock(work: &mut Workspace<'_>, entry: &Entry) {
+    let clock = entry.policy.as_ref().and_then(|policy| policy.clock);
+    let time = &mut work.counters.log_time;
+    if entry.time > *time || (clock.is_some() && entry.time.after(CLOCK_ERROR_MAX) < *time) {
+        *time = entry.time;
+    }
+    work.is_clock_doubted = clock == Some(ClockTrust::Doubted);
+}
+
+/// Returns the time by which rows expire.
+pub(super) fn expiry_time(work: &Workspace<'_>) -> Timestamp {
+    match work.is_clock_doubted {
+        true => Timestamp(0),
+        false => work.counters.log_time,
+    }
+}
+
 pub(super) fn prune(work: &mut Workspace<'_>, time: Timestamp) -> Result<(), TableError> {
-    prune_requests(work, time)?;
+    if !work.is_clock_doubted {
+        prune_requests(work, time)?;
+    }
     prune_expunged(work)?;
     prune_tracking_records(work)
 }
@@ -48,7 +70,7 @@ fn prune_requests(work: &mut Workspace<'_>, time: Timestamp) -> Result<(), Table
 }
 
 fn prune_expunged(work: &mut Workspace<'_>) -> Result<(), TableError> {
-    let horizon = work.counters.log_time.before(EXPUNGED_RETENTION);
+    let horizon = expiry_time(work).before(EXPUNGED_RETENTION);
     let expired = |time: Timestamp| time < horizon;
     let mut records = work.counters.expunged_records;
     let oldest = work.counters.expunged_oldest;
@@ -87,7 +109,7 @@ fn prune_expunged(work: &mut Workspace<'_>) -> Result<(), TableError> {
 
 /// Prunes expired Sieve tracking records, but never those that this entry writes.
 fn prune_tracking_records(work: &mut Workspace<'_>) -> Result<(), TableError> {
-    let now = work.counters.log_time;
+    let now = expiry_time(work);
     let mut count = work.counters.tracking_records;
     if count <= TRACKING_RECORDS_MAX && work.counters.tracking_next_expiry.is_none_or(|until| until > now) {
         return Ok(());

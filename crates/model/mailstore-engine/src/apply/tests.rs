@@ -4,6 +4,7 @@ mod access_key;
 mod account;
 mod annotation;
 mod bounds;
+mod clock;
 mod emails;
 mod expiry;
 mod imapsieve_event;

@@ -59,6 +59,8 @@ pub(super) struct Workspace<'a> {
     pub(super) is_discarding: bool,
     /// Whether the end of a hold on the outgoing queue is recorded.
     pub(super) records_release: bool,
+    /// Whether the entry's time may be wrong, so that nothing expires.
+    pub(super) is_clock_doubted: bool,
     /// Who caused the entry, if its policy says so.
     pub(super) origin: Option<Origin>,
     /// Whether a keyword that does not fit is dropped instead of failing the command.
@@ -164,6 +166,7 @@ impl<'a> Workspace<'a> {
             has_wide_limits: false,
             is_discarding: false,
             records_release: false,
+            is_clock_doubted: false,
             origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),

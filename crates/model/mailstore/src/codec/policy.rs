@@ -5,7 +5,7 @@ use super::proto;
 use crate::annotation::EntryName;
 use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
-use crate::policy::{Condition, EntryPolicy, Guard, Origin};
+use crate::policy::{ClockTrust, Condition, EntryPolicy, Guard, Origin};
 use crate::webhook::EventKinds;
 
 impl From<&EntryPolicy> for proto::EntryPolicy {
@@ -21,6 +21,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: policy.events.0,
+            is_clock_doubted: policy.clock.map(|clock| clock == ClockTrust::Doubted),
             expected_modseq: policy.guard.modseq.map(|modseq| modseq.0),
             conditions: all(&policy.guard.conditions),
         }
@@ -43,6 +44,10 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: EventKinds(policy.events),
+            clock: policy.is_clock_doubted.map(|is_doubted| match is_doubted {
+                true => ClockTrust::Doubted,
+                false => ClockTrust::Trusted,
+            }),
             guard: Guard {
                 modseq: policy.expected_modseq.map(ModSeq),
                 conditions: each(policy.conditions)?,

@@ -237,6 +237,10 @@ pub struct RestoreProgress {
     pub notes: Vec<String>,
     /// How far a restore of all accounts has come.
     pub outlook: Option<RestoreOutlook>,
+    /// What a catch-up has changed, apart from storing messages.
+    pub changes: Vec<String>,
+    /// The changes of the abandoned history that a catch-up leaves to the operator.
+    pub conflicts: Vec<String>,
 }
 
 /// A stage of a restore of all accounts.
@@ -306,6 +310,8 @@ pub struct RestoreInventory {
     pub removed: BTreeSet<AccountId>,
     /// The names of API tokens.
     pub tokens: BTreeSet<String>,
+    /// Whether an account or one of its aliases could not be created, although its address may be free.
+    pub has_uncreated: bool,
 }
 
 impl RestoreInventory {
@@ -317,6 +323,7 @@ impl RestoreInventory {
         self.domains.extend(other.domains);
         self.removed.extend(other.removed);
         self.tokens.extend(other.tokens);
+        self.has_uncreated |= other.has_uncreated;
     }
 }
 
@@ -365,5 +372,24 @@ port! {
         /// # Errors
         /// As [`backup_show`](Self::backup_show).
         async fn restore(&self, request: RestoreRequest) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError>;
+
+        /// Applies the changes that a recovery or takeover has lost and the backup has. An account has a last step in each stage that
+        /// concerns it.
+        ///
+        /// # Errors
+        /// As [`back_up`](Self::back_up).
+        async fn backup_catch_up(&self, is_dry_run: bool) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError>;
+
+        /// Stops waiting for the accounts of an unfinished catch-up or restore.
+        ///
+        /// # Errors
+        /// If group 0 is unavailable.
+        async fn backup_give_up(&self) -> Result<(), StoreError>;
+
+        /// Makes this cluster the writer of its backup, in place of any copy of it.
+        ///
+        /// # Errors
+        /// As [`back_up`](Self::back_up).
+        async fn backup_claim(&self) -> Result<(), StoreError>;
     }
 }

@@ -19,6 +19,7 @@ use crate::compose::ProcessContext;
 use crate::compose::clients::Clients;
 use crate::compose::storage::Storage;
 use crate::compose::webhook;
+use crate::machine::Machine;
 use crate::probes::{Probed, Probes};
 
 /// Timeout of a probe. They run concurrently, and `facteur doctor` must end within 10 seconds.
@@ -111,6 +112,7 @@ impl OwnReport {
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             foreign_callers: self.members.foreign_callers(),
             waits: self.waits.report(),
+            clock_offset_seconds: Machine::clock_offset_seconds(),
             ..self.fixed.clone()
         }
     }

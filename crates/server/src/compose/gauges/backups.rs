@@ -2,6 +2,7 @@
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
+use router::TopologyCache;
 use storage_node::{BackupAge, BackupStats, Node};
 
 /// Registers a storage node's backup metrics, if backups are enabled.
@@ -46,5 +47,16 @@ pub fn observe(meter: &Meter, node: &Node) {
     meter
         .u64_observable_counter("facteur_backup_failures")
         .with_callback(move |observer| observer.observe(failures(), &[]))
+        .build();
+}
+
+/// Registers whether accounts have yet to return from a backup.
+pub fn observe_missing_accounts(meter: &Meter, known: TopologyCache) {
+    meter
+        .u64_observable_gauge("facteur_backup_catch_up_pending")
+        .with_callback(move |observer| {
+            let is_pending = known.get().is_some_and(|known| known.backup.may_lack_accounts());
+            observer.observe(is_pending.into(), &[]);
+        })
         .build();
 }

@@ -1,7 +1,7 @@
 //! Restores all missing accounts, as in a cluster that replaces a lost one.
 //!
-//! All accounts are created before any mail is restored. From then on incoming mail for them is deferred instead of
-//! bounced, and every grantee exists. Removed accounts are created last, when it is known which domains the backup has.
+//! All accounts are created before any mail is restored. Until then mail for all unknown addresses is deferred, and from then on
+//! only that of unfinished accounts. Every grantee then exists. Removed accounts are created last, when it is known which domains the backup has.
 //! The other nodes take [shares](super::spread) of the work.
 
 use std::collections::BTreeMap;
@@ -16,12 +16,13 @@ use mailstore::ports::backup::{RestoreInventory, RestoreStage};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 use parking_lot::Mutex;
+use topology::BackupStep;
 
 use super::removed::{is_former, purge_time};
 use super::spread::Spread;
 use super::successor::{Successors, is_served};
 use super::target::Target;
-use super::{Outlook, Restorer, Saved};
+use super::{Outlook, Restorer, STILL_DEFERRING, Saved};
 use crate::error::store_error;
 use crate::identity::{continues, only_shares_id};
 
@@ -71,6 +72,13 @@ pub(super) struct SavedGroup<'a> {
 impl Restorer {
     /// Restores all missing accounts. Damage does not stop the rest from being restored.
     pub(super) async fn restore_missing(&self, outlook: &Outlook) -> Result<(), StoreError> {
+        let backups = &self.service.backups;
+        let cluster = self.repository.cluster();
+        let defers_mail = backups.can_record() && !self.request.is_dry_run;
+        let was_deferring = backups.agent()?.state(|state| state.restores.contains(&cluster));
+        if defers_mail {
+            backups.record(BackupStep::BeginRestore(cluster)).await?;
+        }
         let last_group = self.service.last_group(&self.repository);
         let coverage = self.repository.coverage(self.at, last_group).await;
         let coverage = coverage.map_err(store_error)?;
@@ -105,6 +113,16 @@ impl Restorer {
             spread.create_removed_accounts().await?;
         }
         let found = spread.inventory.lock().clone();
+        // A request that finds no account at all probably lacks `--from`, or names the wrong time.
+        let may_lack_accounts = match found.has_accounts {
+            true => found.has_uncreated || spread.report.lock().has_failures(),
+            false => was_deferring || (!self.is_own && spread.report.lock().has_failures()),
+        };
+        if defers_mail && may_lack_accounts {
+            spread.report.lock().fail(STILL_DEFERRING.to_owned());
+        } else if defers_mail {
+            backups.record(BackupStep::FinishRestore(cluster)).await?;
+        }
         outlook.begin(RestoreStage::Mail, found.missing_accounts, found.messages);
         spread.run(RestoreStage::Mail).await?;
         let (mut unattributed, found) = (spread.report.into_inner(), spread.inventory.into_inner());
@@ -200,12 +218,19 @@ impl Restorer {
             }
             Err(backup::Error::Unrestorable(files)) => {
                 target.step.lost = group.then.messages_of(id);
+                group.inventory.lock().has_uncreated = true;
                 target.fail(format!("account {id} cannot be read from the backup"));
                 files.iter().for_each(|damage| target.fail(damage.to_string()));
                 Ok(true)
             }
             Err(error) => Err(store_error(error)),
         };
+        if outcome
+            .as_ref()
+            .is_err_and(|error| *error != Rejection::AddressTaken.into())
+        {
+            group.inventory.lock().has_uncreated = true;
+        }
         match (pass, outcome) {
             (Pass::Accounts | Pass::RemovedAccounts, _) if target.step.address.is_none() => Ok(()),
             (Pass::Accounts | Pass::RemovedAccounts, _) => target.report_progress().await,

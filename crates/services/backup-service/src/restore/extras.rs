@@ -70,7 +70,7 @@ impl Restorer {
             self.add_annotations_of_others(target, saved).await?;
         }
         if !is_copy {
-            self.add_queue(target, saved).await?;
+            self.add_queue(target, saved, None).await?;
         }
         list_omissions(target, rows, is_copy)
     }
@@ -148,7 +148,7 @@ impl Restorer {
             }
         }
         if target.is_outdated && !is_copy {
-            self.add_queue(target, saved).await?;
+            self.add_queue(target, saved, None).await?;
         }
         match target.is_outdated {
             true => list_omissions(target, &saved.state.rows, is_copy),
@@ -226,7 +226,7 @@ impl Restorer {
         Ok(is_newer != Some(false))
     }
 
-    async fn store_part(&self, target: &Target, part: Part) -> Result<(), StoreError> {
+    pub(super) async fn store_part(&self, target: &Target, part: Part) -> Result<(), StoreError> {
         let (router, mut extras) = (&self.service.router, AccountExtras::default());
         match part {
             Part::Alias(alias) if self.request.is_dry_run => {

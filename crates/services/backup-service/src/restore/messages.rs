@@ -148,10 +148,7 @@ impl Restorer {
             } else {
                 SpecialUse::NONE
             },
-            subscribed: wanted.is_subscribed || !is_completing,
-            uid_validity: None,
-            uid_next: None,
-            highest_modseq: ModSeq::ZERO,
+            ..like(&mailbox, wanted.is_subscribed || !is_completing)
         };
         // Do not create an empty copy, or a mailbox that the user has renamed or deleted since the first restore.
         let is_optional = mode == Mode::Add(RestoreDestination::Separate)
@@ -201,6 +198,40 @@ impl Restorer {
         self.restore_messages(target, saved, transfer, unnumbered).await
     }
 
+    /// Adds the messages of a saved mailbox that are not `present` to the mailbox `into`, or else to one with the saved name.
+    pub(super) async fn add_absent(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        (wanted, into): (WantedMailbox, Option<MailboxId>),
+        present: &Mutex<Present>,
+    ) -> Result<(), StoreError> {
+        let WantedMailbox {
+            mailbox,
+            is_subscribed,
+            mut messages,
+        } = wanted;
+        let all = messages.len();
+        messages.retain(|(record, _)| !present.lock().take_named(record));
+        target.step.present += (all - messages.len()) as u64;
+        if self.request.is_dry_run {
+            target.step.messages += messages.len() as u64;
+            return Ok(());
+        }
+        target.step.waiting += messages.len() as u64;
+        let transfer = Transfer {
+            name: &mailbox.name,
+            into,
+            new: Some(like(&mailbox, is_subscribed)),
+            messages,
+            batches_at_once: 1,
+        };
+        let absent = |message: &(MessageRecord, MessageState), content: Bytes| {
+            (!present.lock().take_same(&content)).then(|| unnumbered(message, &mailbox, content))
+        };
+        self.restore_messages(target, saved, transfer, absent).await
+    }
+
     /// Gives messages that were restored from an older state their saved flags, unless the user has changed them since.
     async fn update_flags(
         &self,
@@ -235,7 +266,7 @@ impl Restorer {
     }
 
     /// Creates or updates a mailbox. Returns `None` in a dry run.
-    async fn import_mailbox(
+    pub(super) async fn import_mailbox(
         &self,
         account: &AccountSelector,
         mailbox: ImportedMailbox,
@@ -422,6 +453,18 @@ fn destination(
         .unwrap_or(mailbox)
         .name
         .clone())
+}
+
+/// Describes a new mailbox that has the name and the special uses of a saved one, but none of its numbers.
+pub(super) fn like(saved: &Mailbox, subscribed: bool) -> ImportedMailbox {
+    ImportedMailbox {
+        name: saved.name.clone(),
+        special_use: saved.special_use,
+        subscribed,
+        uid_validity: None,
+        uid_next: None,
+        highest_modseq: ModSeq::ZERO,
+    }
 }
 
 /// Returns the mailbox of the same name in the state that a partial restore was made from.

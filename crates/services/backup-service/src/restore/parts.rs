@@ -29,6 +29,10 @@ use super::counterparts::Counterparts;
 const FREEZE_DURATION: Duration = Duration::from_mins(10);
 /// The part that every login changes. The later time wins, so it never conflicts.
 pub(super) const LAST_LOGIN: &str = "last login";
+pub(super) const PASSWORD: &str = "password";
+pub(super) const TEMPORARY_PASSWORD: &str = "temporary password";
+pub(super) const LOGIN_RULES: &str = "login rules";
+pub(super) const CUSTOMER_PROTOCOLS: &str = "protocols of the customer";
 
 /// One part of an account, in the form in which it is restored.
 #[derive(Clone, PartialEq, Eq)]
@@ -53,12 +57,16 @@ pub(super) fn parts_of(
     counterparts: &Counterparts,
 ) -> Result<Parts, StoreError> {
     let info = tables::account_info(rows)?;
-    let account = info.account;
+    // Unlike the one in `info`, it has its credentials.
+    let account = tables::account(rows)?;
     let initial = [
-        ("password", AccountCommand::SetCredentials(account.credentials)),
+        (
+            PASSWORD,
+            AccountCommand::SetCredentials(account.credentials.clone()),
+        ),
         ("quota", AccountCommand::SetLimits(account.limits)),
         (
-            "login rules",
+            LOGIN_RULES,
             AccountCommand::ChangeLogin(LoginChange::SetRules(read::login_rules(rows)?)),
         ),
     ];
@@ -107,10 +115,10 @@ pub(super) fn parts_of(
     }
     if account.marks.has(AccountMarks::TEMPORARY_PASSWORD) {
         let mark = AccountCommand::Border(BorderCommand::SetPassword {
-            credentials: tables::account(rows)?.credentials,
+            credentials: account.credentials,
             is_temporary: true,
         });
-        parts.push(change("temporary password".to_owned(), Command::Account(mark)));
+        parts.push(change(TEMPORARY_PASSWORD.to_owned(), Command::Account(mark)));
     }
     Ok(parts)
 }
@@ -135,10 +143,7 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
                     is_by_customer,
                 }))
             });
-        parts.push((
-            "protocols of the customer".to_owned(),
-            Part::Commands(steps.into()),
-        ));
+        parts.push((CUSTOMER_PROTOCOLS.to_owned(), Part::Commands(steps.into())));
     }
     let Forwarding { forward, vacation } = info.forwarding.clone();
     let mut add = |what: &str, command| {

@@ -9,6 +9,7 @@ use mailstore::ports::DeliveryContent;
 use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
+use mailstore_engine::rows::MemoryRows;
 use replicas::decrypt_body;
 
 use super::target::Target;
@@ -21,9 +22,19 @@ const PAGE_ENTRIES: usize = 64;
 const REPEAT_TIME_MAX: Duration = Duration::from_hours(7 * 24);
 
 impl Restorer {
-    /// Queues the saved copies of team addresses, forwards and redirects again, and lists the other entries.
-    pub(super) async fn add_queue(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
-        let (mut after, mut restored, mut omitted) = (None, 0, 0);
+    /// Queues the saved copies of team addresses, forwards and redirects again, and lists the other entries. Those that an `earlier`
+    /// state had are left out.
+    pub(super) async fn add_queue(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        earlier: Option<&MemoryRows>,
+    ) -> Result<(), StoreError> {
+        let known = earlier
+            .map(|rows| read::outgoing_after(rows, None, usize::MAX))
+            .transpose()?;
+        let mut after = known.and_then(|known| Some(known.last()?.number));
+        let (mut restored, mut omitted) = (0, 0);
         loop {
             let page = read::outgoing_after(&saved.state.rows, after, PAGE_ENTRIES)?;
             let Some(last) = page.last() else { break };
@@ -73,6 +84,7 @@ impl Restorer {
                 target.fail(format!(
                     "queued message {number}: damaged or missing in the backup"
                 ));
+                target.is_partial = true;
                 return Ok(false);
             };
             if !self.request.is_dry_run {

@@ -9,7 +9,7 @@ use mailstore::address::Address;
 use mailstore::ports::AccountSelector;
 use mailstore::ports::backup::RestoreProgress;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, MailboxId, StoreError, UidSet};
+use mailstore::{AccountId, MailboxId, Rejection, StoreError, UidSet};
 use mailstore_engine::rows::MemoryRows;
 use parking_lot::Mutex;
 
@@ -49,6 +49,8 @@ pub(super) struct Target {
     pub(super) step: RestoreProgress,
     failures: Vec<String>,
     notes: Vec<String>,
+    changes: Vec<String>,
+    conflicts: Vec<String>,
     progress: ProgressSender<RestoreProgress>,
 }
 
@@ -76,6 +78,8 @@ impl Target {
             },
             failures: Vec::new(),
             notes: Vec::new(),
+            changes: Vec::new(),
+            conflicts: Vec::new(),
             progress,
         }
     }
@@ -87,6 +91,42 @@ impl Target {
     /// Lists something that was not restored. This makes the exit code non-zero.
     pub(super) fn fail(&mut self, failure: String) {
         self.failures.push(failure);
+    }
+
+    /// Lists something that a catch-up changes.
+    pub(super) fn changed(&mut self, what: String) {
+        self.changes.push(what);
+    }
+
+    /// Lists a change of the abandoned history that a catch-up leaves to the operator. Repeating the command would not apply it.
+    pub(super) fn conflict(&mut self, conflict: String) {
+        tracing::info!(account = %self.id, conflict, "the catch-up leaves out a change of the abandoned history");
+        self.conflicts.push(conflict);
+    }
+
+    /// Lists a catch-up's change by its outcome: a rejected one is a conflict.
+    pub(super) fn record(&mut self, what: &str, outcome: Result<(), StoreError>) -> Result<(), StoreError> {
+        match outcome {
+            Ok(()) => self.changed(what.to_owned()),
+            Err(StoreError::Rejected(rejection)) if rejection != Rejection::OutcomeUnknown => {
+                self.conflict(format!("{what}: {rejection}"))
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Turns the failures into conflicts.
+    pub(super) fn accept_failures(&mut self) {
+        std::mem::take(&mut self.failures)
+            .into_iter()
+            .for_each(|failure| self.conflict(failure));
+    }
+
+    /// Returns whether the last step would say nothing.
+    pub(super) fn is_blank(&self) -> bool {
+        let lists = [&self.failures, &self.notes, &self.changes, &self.conflicts];
+        lists.iter().all(|list| list.is_empty()) && self.step.messages + self.step.present == 0
     }
 
     pub(super) fn has_failures(&self) -> bool {
@@ -147,25 +187,35 @@ impl Target {
     /// Sends the final report. Messages that were not attempted because of an error count as failed.
     pub(super) async fn finish(mut self, error: Option<&StoreError>) -> Result<(), StoreError> {
         let mut failures: Vec<String> = error.iter().map(ToString::to_string).collect();
-        let (mut seen, mut bytes, mut omitted) = (HashSet::new(), 0, 0);
-        for failure in self.failures.iter().filter(|failure| seen.insert(*failure)) {
-            bytes += failure.len();
-            match bytes <= FAILURES_BYTES_MAX {
-                true => failures.push(failure.clone()),
-                false => omitted += 1,
-            }
-        }
-        failures.extend((omitted > 0).then(|| format!("{omitted} more failures are not listed")));
+        failures.extend(bounded(&self.failures, "failures"));
         let step = RestoreProgress {
             is_done: true,
             refused: self.step.refused + self.step.waiting,
             waiting: 0,
             failures,
             notes: self.notes,
+            changes: bounded(&self.changes, "changes"),
+            conflicts: bounded(&self.conflicts, "conflicts"),
             ..self.step
         };
         send_progress(&mut self.progress, step).await
     }
+}
+
+/// Returns the distinct lines that fit into a step.
+fn bounded(lines: &[String], what: &str) -> Vec<String> {
+    let mut seen = HashSet::new();
+    let mut listed = Vec::new();
+    let mut bytes = 0;
+    for line in lines.iter().filter(|line| seen.insert(*line)) {
+        bytes += line.len();
+        if bytes <= FAILURES_BYTES_MAX {
+            listed.push(line.clone());
+        }
+    }
+    let omitted = seen.len() - listed.len();
+    listed.extend((omitted > 0).then(|| format!("{omitted} more {what} are not listed")));
+    listed
 }
 
 /// Formats UIDs as an IMAP sequence set.

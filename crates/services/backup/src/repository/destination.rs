@@ -6,10 +6,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use mailstore::{ClusterId, NodeId, Takeover};
+use mailstore::{ClusterId, NodeId};
 
 use super::node_marker::NODES;
-use super::{CLUSTERS, MARKER, Repository};
+use super::{CLUSTERS, MARKER, Repository, Writer};
 use crate::BackupKey;
 use crate::BackupLocation;
 use crate::error::{Error, Result};
@@ -17,6 +17,7 @@ use crate::error::{Error, Result};
 /// File in the data directory that names the backup directory in use. It distinguishes an unmounted share from a new,
 /// empty directory after a restart.
 const RECORD: &str = "backup-directory";
+const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Where a storage node keeps backups.
 #[derive(Clone, Debug)]
@@ -43,19 +44,50 @@ impl Destination {
         repository.existing_or_created().await
     }
 
-    /// Opens the repository for a node to write to, and writes that node's takeover number and marker.
+    /// Opens the repository for a node to write to, and writes that node's rank and marker.
     ///
     /// # Errors
     /// As [`open`](Self::open), [`Error::Superseded`], or when the destination is not writable.
-    pub async fn attach(&self, cluster: ClusterId, node: NodeId, takeover: Takeover) -> Result<Repository> {
-        let repository = self.open(cluster).await?.written_by(takeover).await?;
+    pub async fn attach(&self, cluster: ClusterId, node: NodeId, writer: Writer) -> Result<Repository> {
+        let repository = self.open(cluster).await?.written_by(writer).await?;
         let repository = repository
-            .with_node_marker(node, self.directory().is_some())
+            .with_node_marker(
+                node,
+                &self.blocking(Self::place).await?,
+                self.directory().is_some(),
+            )
             .await?;
         if let Err(error) = self.blocking(Self::record).await {
             tracing::warn!(%error, "failed to record the backup directory; an unmounted share may go unnoticed");
         }
         Ok(repository)
+    }
+
+    /// Returns whether a node last wrote to the repository from another place. In the same place, the lock of the data directory proves that
+    /// the earlier process has ended.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn has_moved(&self, repository: &Repository, node: NodeId, writer: Writer) -> Result<bool> {
+        let place = self.blocking(Self::place).await?;
+        let prefix = format!("{}-{writer}-", node.0);
+        let markers = repository.node_markers().await?;
+        Ok(markers
+            .iter()
+            .filter_map(|name| name.strip_prefix(&prefix))
+            .any(|rest| !rest.starts_with(&place)))
+    }
+
+    /// Identifies the data directory during this boot of the machine. Where that is unknown, every place is a new one.
+    fn place(&self) -> Result<String> {
+        let directory = fs::metadata(&self.data_dir).map_err(|source| Error::io(&self.data_dir, source))?;
+        let boot = fs::read(BOOT_ID_FILE).unwrap_or_else(|_| packs::file::new_id().to_vec());
+        let parts = [
+            &boot[..],
+            &directory.dev().to_be_bytes(),
+            &directory.ino().to_be_bytes(),
+        ];
+        Ok(format!("{:.16}", blake3::hash(&parts.concat()).to_hex().as_str()))
     }
 
     pub(super) fn directory(&self) -> Option<&Path> {

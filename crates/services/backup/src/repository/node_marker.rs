@@ -1,7 +1,8 @@
 //! Node markers: empty files by which nodes recognize the destination that they write to.
 //!
-//! A node writes `clusters/ID/nodes/NODE-RANDOM` each time it opens the destination. If it no longer finds that file, the
+//! A node writes `clusters/ID/nodes/NODE-WRITER-PLACE-RANDOM` each time it opens the destination. If it no longer finds that file, the
 //! destination was unmounted, emptied or replaced. If it does not find the file of a peer, the two do not share a destination.
+//! A marker of the same node from another *place*, which is a data directory during one boot, may be that of a running copy.
 //! Markers hold no backup data.
 
 use std::collections::BTreeSet;
@@ -22,6 +23,7 @@ pub(super) const NODES: &str = "nodes";
 #[derive(Clone, Debug)]
 pub(super) struct NodeMarker {
     path: Path,
+    pub(super) node: NodeId,
     /// Whether each access checks the marker. An unmounted share looks like an empty directory and accepts writes; a bucket
     /// has no such state.
     guards_access: bool,
@@ -29,10 +31,19 @@ pub(super) struct NodeMarker {
 
 impl Repository {
     /// Writes a new marker for a node, and deletes its earlier ones.
-    pub(super) async fn with_node_marker(self, node: NodeId, guards_access: bool) -> Result<Self> {
+    pub(super) async fn with_node_marker(
+        self,
+        node: NodeId,
+        place: &str,
+        guards_access: bool,
+    ) -> Result<Self> {
         let prefix = format!("{}-", node.0);
         let earlier = self.node_markers().await?;
-        let path = self.nodes_path(&format!("{prefix}{:032x}", u128::from_be_bytes(new_id())));
+        let writer = self.writer.unwrap_or_default();
+        let path = self.nodes_path(&format!(
+            "{prefix}{writer}-{place}-{:032x}",
+            u128::from_be_bytes(new_id())
+        ));
         self.put(&path, Bytes::new()).await?;
         for name in earlier.iter().filter(|name| name.starts_with(&prefix)) {
             // Backups work without the permission to delete.
@@ -42,7 +53,11 @@ impl Repository {
                 break;
             }
         }
-        let node_marker = Some(NodeMarker { path, guards_access });
+        let node_marker = Some(NodeMarker {
+            path,
+            node,
+            guards_access,
+        });
         Ok(Self { node_marker, ..self })
     }
 

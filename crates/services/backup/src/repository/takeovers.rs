@@ -2,14 +2,16 @@
 //!
 //! `clusters/ID/takeovers/` holds empty files. Each recovery leaves its number, which is also the first term of the new history, so the
 //! term in a file's name tells which history wrote it. A recovery also asks there whether a node still uses the destination.
+//! An operator's choice between two copies of one history leaves a *claim*.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use mailstore::Takeover;
 use mailstore::time::Timestamp;
+use mailstore::{NodeId, Takeover};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use packs::file::new_id;
@@ -21,14 +23,47 @@ use crate::names::{Position, RunName, Timeline};
 /// Follows the number of a recovery below feature level 12. No node has that number, so it must stop none.
 const UNNUMBERED: &str = "-unnumbered";
 const QUESTION: &str = "question-";
+/// Precedes a node's ID in a question that only that node answers.
+const NODE_QUESTION: &str = "node-";
+const CLAIM: &str = "claim-";
+/// Precedes the number of an abandoned history that a later one has caught up with.
+const CAUGHT_UP: &str = "caught-up-";
 const ANSWER: &str = "answer-";
 const ANSWER_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The rank of a cluster among those with the same ID. Only the highest may write.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Writer {
+    /// Its takeover number.
+    pub takeover: Takeover,
+    /// Its last claim since then, or zero. Its timelines begin no earlier.
+    pub claim: Timestamp,
+}
+
+impl fmt::Display for Writer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}.{}", self.takeover.0, self.claim.0)
+    }
+}
+
+impl Writer {
+    fn parse(name: &str) -> Option<Self> {
+        let (takeover, claim) = name.split_once('.')?;
+        Some(Self {
+            takeover: Takeover(takeover.parse().ok()?),
+            claim: Timestamp(claim.parse().ok()?),
+        })
+    }
+}
 
 /// The recoveries that a destination knows of.
 #[derive(Clone, Debug, Default)]
 pub struct Takeovers {
     /// Each with whether the nodes have its number.
     numbers: BTreeMap<Takeover, bool>,
+    /// The highest claim.
+    claimant: Writer,
+    pub(crate) caught_up: BTreeSet<Takeover>,
 }
 
 /// When each later history of a group began to write. What an earlier one wrote afterwards is *superseded*.
@@ -41,7 +76,12 @@ impl Takeovers {
             let number = name.strip_suffix(UNNUMBERED);
             Some((Takeover(number.unwrap_or(name).parse().ok()?), number.is_none()))
         };
+        let after = |prefix| names.iter().filter_map(move |name| name.strip_prefix(prefix));
         Self {
+            claimant: after(CLAIM).filter_map(Writer::parse).max().unwrap_or_default(),
+            caught_up: after(CAUGHT_UP)
+                .filter_map(|number| number.parse().ok().map(Takeover))
+                .collect(),
             numbers: names.iter().filter_map(parse).collect(),
         }
     }
@@ -52,16 +92,39 @@ impl Takeovers {
         self.of_term(u64::MAX)
     }
 
-    /// Fails if nodes have a higher number than this one.
+    /// Returns whether the destination knows of a takeover.
+    #[must_use]
+    pub fn contains(&self, number: Takeover) -> bool {
+        self.numbers.contains_key(&number)
+    }
+
+    /// Fails if nodes have a higher rank than this one.
     ///
     /// # Errors
-    /// [`Error::Superseded`].
-    pub fn check_current(&self, own: Takeover) -> Result<()> {
+    /// [`Error::Superseded`] or [`Error::Rival`].
+    pub fn check_current(&self, own: Writer) -> Result<()> {
         let later = self
             .numbers
             .iter()
-            .rfind(|(number, is_numbered)| **is_numbered && **number > own);
-        later.map_or(Ok(()), |(number, _)| Err(Error::Superseded(*number)))
+            .rfind(|(number, is_numbered)| **is_numbered && **number > own.takeover);
+        match later {
+            Some((number, _)) => Err(Error::Superseded(*number)),
+            None if self.claimant > own => Err(Error::Rival),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether a file in a timeline belongs to the current history and its writer, given the file's last position and time.
+    pub(crate) fn is_current(&self, line: Timeline, at: Position, time: Timestamp) -> bool {
+        // A recovery may lack a whole group, whose ID is then used again from term 1.
+        let newest = self.highest();
+        (self.of_term(at.term) == newest || time.seconds() > newest.0) && line.began >= self.claimant.claim
+    }
+
+    /// Returns the time before which no timeline of the current writer begins.
+    #[must_use]
+    pub fn claim(&self) -> Timestamp {
+        self.claimant.claim
     }
 
     /// Returns the history that a term belongs to.
@@ -112,17 +175,53 @@ impl Repository {
         self.put(&self.takeover_path(&name), Bytes::new()).await
     }
 
-    /// Makes this handle that of a node with this number; see [`renew_takeover`](Self::renew_takeover).
-    pub(super) async fn written_by(self, takeover: Takeover) -> Result<Self> {
+    /// Records that a later history has what an abandoned one had.
+    ///
+    /// # Errors
+    /// When the destination is not writable.
+    pub async fn record_caught_up(&self, history: Takeover) -> Result<()> {
+        self.put(
+            &self.takeover_path(&format!("{CAUGHT_UP}{}", history.0)),
+            Bytes::new(),
+        )
+        .await
+    }
+
+    /// Returns a claim that outranks all others, and follows all timelines.
+    ///
+    /// # Errors
+    /// When the destination does not respond.
+    pub async fn next_claim(&self, now: Timestamp) -> Result<Timestamp> {
+        let mut last = now.max(self.takeovers().await?.claim());
+        for group in self.groups().await? {
+            last = self
+                .group(group)
+                .timelines()
+                .await?
+                .iter()
+                .map(|line| line.began)
+                .fold(last, Timestamp::max);
+        }
+        Ok(Timestamp(last.0.saturating_add(1)))
+    }
+
+    /// Returns the rank of the node that writes through this handle, if one does.
+    #[must_use]
+    pub fn writer(&self) -> Option<Writer> {
+        self.writer
+    }
+
+    /// Makes this handle that of a node with this rank; see [`renew_takeover`](Self::renew_takeover).
+    pub(super) async fn written_by(self, writer: Writer) -> Result<Self> {
         let repository = Self {
-            writer: Some(takeover),
+            writer: Some(writer),
             ..self
         };
         repository.renew_takeover().await?;
         Ok(repository)
     }
 
-    /// Checks that the writer is not superseded, records its number if that is missing, and answers a recovery's question.
+    /// Checks that the writer is not superseded, records its rank if that is missing, and answers the questions of copies.
     ///
     /// # Errors
     /// [`Error::Superseded`], or when the destination is not writable.
@@ -130,16 +229,24 @@ impl Repository {
         let (names, own) = (self.takeover_files().await?, self.writer.unwrap_or_default());
         let takeovers = Takeovers::of(&names);
         takeovers.check_current(own)?;
-        if own > Takeover::default() && !takeovers.numbers.contains_key(&own) {
-            self.record_takeover(own, true).await?;
+        if own.takeover > Takeover::default() && !takeovers.contains(own.takeover) {
+            self.record_takeover(own.takeover, true).await?;
         }
-        let questions = names.iter().filter_map(|name| name.strip_prefix(QUESTION));
+        if own.claim > Timestamp(0) && own > takeovers.claimant {
+            self.put(&self.takeover_path(&format!("{CLAIM}{own}")), Bytes::new())
+                .await?;
+        }
+        let for_node = self.node_marker.as_ref().map(|marker| node_question(marker.node));
+        let questions = names.iter().filter_map(|name| {
+            name.strip_prefix(QUESTION)
+                .or_else(|| name.strip_prefix(for_node.as_ref()?))
+        });
         for answer in questions
             .map(|id| format!("{ANSWER}{id}"))
             .filter(|answer| !names.contains(answer))
         {
             tracing::warn!(
-                "`facteur recover` is running on a copy of this cluster's data; telling it that this node is alive"
+                "a copy of this cluster's data wants to use its backup; telling it that this node is alive"
             );
             self.put(&self.takeover_path(&answer), Bytes::new()).await?;
         }
@@ -154,9 +261,23 @@ impl Repository {
         if self.node_markers().await?.is_empty() {
             return Ok(false);
         }
-        let id = format!("{:032x}", u128::from_be_bytes(new_id()));
-        let (question, answer) = (format!("{QUESTION}{id}"), format!("{ANSWER}{id}"));
         let before = self.ends().await?;
+        // Earlier versions do not answer.
+        Ok(self.is_answered(QUESTION, patience).await? || self.ends().await? != before)
+    }
+
+    /// Returns whether a process that writes here as this node answers within `patience`.
+    ///
+    /// # Errors
+    /// When the destination is not writable.
+    pub async fn is_node_alive(&self, node: NodeId, patience: Duration) -> Result<bool> {
+        self.is_answered(&node_question(node), patience).await
+    }
+
+    async fn is_answered(&self, prefix: &str, patience: Duration) -> Result<bool> {
+        let id = format!("{:032x}", u128::from_be_bytes(new_id()));
+        let question = format!("{prefix}{id}");
+        let answer = format!("{ANSWER}{id}");
         self.put(&self.takeover_path(&question), Bytes::new()).await?;
         let answered = async {
             while !self.takeover_files().await?.contains(&answer) {
@@ -173,8 +294,7 @@ impl Repository {
             // Backups work without the permission to delete.
             drop(self.files.delete(&self.takeover_path(&name)).await);
         }
-        // Earlier versions do not answer.
-        Ok(is_answered || self.ends().await? != before)
+        Ok(is_answered)
     }
 
     async fn ends(&self) -> Result<Vec<Option<Position>>> {
@@ -198,6 +318,10 @@ impl Repository {
     fn takeover_path(&self, name: &str) -> Path {
         Path::from(format!("{CLUSTERS}/{}/takeovers/{name}", self.cluster))
     }
+}
+
+fn node_question(node: NodeId) -> String {
+    format!("{NODE_QUESTION}{}-", node.0)
 }
 
 impl GroupFiles {
@@ -232,11 +356,9 @@ impl GroupFiles {
             runs.chain(segments)
                 .map(move |(at, time)| (takeovers.of_term(at.term), line, at, time))
         });
-        // A recovery may lack a whole group, whose ID is then used again from term 1.
-        let newest = takeovers.highest();
         let end = ends
             .max()
-            .filter(|(history, _, _, time)| *history == newest || time.seconds() > newest.0);
+            .filter(|(_, line, at, time)| takeovers.is_current(**line, *at, *time));
         Ok(end.map(|(_, _, at, _)| at))
     }
 }

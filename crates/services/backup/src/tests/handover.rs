@@ -93,3 +93,60 @@ fn stale_manifest_neither_hides_a_loss_nor_reports_pruned_files() {
         });
     }
 }
+
+/// A copy that includes the memory has its archive open already.
+#[test]
+fn a_copy_does_not_extend_a_timeline_that_the_original_has_extended() {
+    block_on(async {
+        let (repository, _) = repository(None).await;
+        let files = repository.group(GroupId(1));
+        let [original, copy] = <[Replica; 2]>::default();
+        let mut first = LogArchive::open(files.clone(), &original).await.expect("opened");
+        files
+            .save(first.line(), Scope::Group, &original, &Progress::default())
+            .await
+            .expect("saved");
+        let mut second = LogArchive::open(files.clone(), &copy).await.expect("opened");
+        assert_eq!(first.line(), second.line());
+        save(&files, &mut first, &original).await;
+        copy.act(account(2), &Operation::Append("other".to_owned(), 1));
+        second.take(&copy).await.expect("read");
+        assert!(matches!(second.write(&copy).await, Err(crate::Error::Rival)));
+        let run = files
+            .save(first.line(), Scope::Group, &copy, &Progress::default())
+            .await;
+        assert!(matches!(run, Err(crate::Error::Rival)));
+        assert_eq!(files.segments(first.line()).await.expect("listed").len(), 1);
+    });
+}
+
+#[test]
+fn files_from_a_fast_clock_get_their_true_times() {
+    block_on(async {
+        let (repository, _) = repository(None).await;
+        let files = repository.group(GroupId(1));
+        let replica = Replica::default();
+        let mut archive = LogArchive::open(files.clone(), &replica).await.expect("opened");
+        save(&files, &mut archive, &replica).await;
+        let error = Duration::from_hours(9);
+        replica.wait(9 * 3_600_000);
+        let mut times = Vec::new();
+        for _ in 0..2 {
+            save(&files, &mut archive, &replica).await;
+            times.push(replica.now().before(error + Duration::from_secs(1)));
+        }
+        archive
+            .correct_times(replica.now().before(error), error)
+            .await
+            .expect("corrected");
+        for (time, messages) in times.into_iter().zip(2..) {
+            let (state, _) = repository
+                .account_at(account(1), Some(time))
+                .await
+                .expect("saved");
+            let saved = mailstore_engine::read::account(&state.rows).expect("intact rows");
+            assert_eq!(saved.map(|saved| saved.usage.messages), Some(messages));
+        }
+        assert_eq!(faulty_files(&files).await, [""; 0]);
+    });
+}

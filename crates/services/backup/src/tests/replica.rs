@@ -11,6 +11,7 @@ use mailstore::command::{
     AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
 };
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
+use mailstore::log_tail::{Fingerprint, Logged};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, NewMessage};
 use mailstore::name::MailboxName;
@@ -340,6 +341,19 @@ impl Source for Replica {
         let behind = state.log.iter().filter(|committed| committed.at > after);
         // Small batches force the caller to paginate.
         Ok(Some(behind.take(1 + bytes_max / 500_000).cloned().collect()))
+    }
+
+    async fn logged(&self, index: u64) -> Logged {
+        let state = self.0.lock().expect("lock is not poisoned");
+        let found = state
+            .log
+            .iter()
+            .find(|committed| committed.at.index == index && index > state.purged);
+        match found.map(|committed| &committed.entry) {
+            Some(Some(entry)) => Logged::Entry(Fingerprint::of(entry)),
+            Some(None) => Logged::Nothing,
+            None => Logged::Unknown,
+        }
     }
 
     async fn accounts(&self, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError> {

@@ -170,7 +170,7 @@ impl Outbox {
                 mail.lifetime_start
                     .after(options.lifetime)
                     .after(options.pause_max)
-                    <= now
+                    <= self.store.environment().expiry_now()
             };
             let Some(outgoing) = oldest.filter(is_overdue) else {
                 return has_given_up;
@@ -255,7 +255,8 @@ impl Outbox {
     ) {
         let options = &self.options;
         let outgoing = &attempt.outgoing;
-        let is_over = self.store.steady_now() >= outgoing.lifetime_start.after(options.lifetime);
+        let is_over =
+            self.store.environment().expiry_now() >= outgoing.lifetime_start.after(options.lifetime);
         let recipients = outgoing.mail.recipients.iter();
         let statuses = recipients.zip(
             results

@@ -233,7 +233,8 @@ impl Outbox {
         queue: AccountQueue,
         outgoing: &Outgoing,
     ) -> bool {
-        let is_over = outgoing.lifetime_start.after(self.options.lifetime) <= self.store.steady_now();
+        let is_over =
+            outgoing.lifetime_start.after(self.options.lifetime) <= self.store.environment().expiry_now();
         // While the smarthost is unreachable, nobody can be told.
         let is_throttled = is_over
             && outgoing.mail.is_of_team()

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mailstore::GroupId;
+use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::outgoing::OutgoingQueue;
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
@@ -21,6 +22,8 @@ pub(crate) struct Schedule {
 
 #[derive(Default)]
 struct Queues {
+    /// The time of the last search for a due queue.
+    searched: Timestamp,
     known: BTreeMap<AccountQueue, Entry>,
     /// The unclaimed queues of each lane, ordered by due time.
     order: BTreeMap<Lane, BTreeSet<(Timestamp, AccountQueue)>>,
@@ -98,7 +101,8 @@ impl Schedule {
                 Err(due) => due,
             };
             let left = due.map_or(Duration::MAX, |due| {
-                Duration::from_millis(due.0.saturating_sub(now().0))
+                // The clock may be stepped meanwhile.
+                Duration::from_millis(due.0.saturating_sub(now().0)).min(Duration::from_mins(1))
             });
             let _ = tokio::time::timeout(left, changed).await;
         }
@@ -156,11 +160,25 @@ impl Queues {
         self.order.entry(lane).or_default()
     }
 
+    /// Has the senders read every queue again, because the clock has been set back.
+    fn make_all_due(&mut self, now: Timestamp) {
+        let waiting = self
+            .known
+            .iter()
+            .filter(|(_, entry)| entry.holder == Holder::Nobody);
+        for (queue, status) in Vec::from_iter(waiting.map(|(queue, entry)| (*queue, entry.status))) {
+            self.put(queue, QueueStatus { due: now, ..status });
+        }
+    }
+
     /// Claims the earliest queue of a lane.
     ///
     /// # Errors
     /// If none is due: the next due time, if there is one.
     fn take(&mut self, lane: Lane, now: Timestamp) -> Result<AccountQueue, Option<Timestamp>> {
+        if std::mem::replace(&mut self.searched, now) > now.after(CLOCK_ERROR_MAX) {
+            self.make_all_due(now);
+        }
         let Some((due, queue)) = self.lane(lane).first().copied() else {
             return Err(None);
         };

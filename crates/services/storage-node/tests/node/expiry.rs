@@ -33,3 +33,30 @@ async fn trash_is_expunged_after_retention_period() {
     assert_eq!(uids_in(&session, "INBOX").await, [1]);
     assert_eq!(uids_in(&session, "Trash").await, [2]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn nothing_expires_for_an_hour_after_a_boot_with_a_large_gap() {
+    let day = Duration::from_hours(24);
+    for is_corrected in [true, false] {
+        let mut world = World::new(&WorldOptions::single(1));
+        world.machine_mut("node-1").options.node.retention.trash = Some(day);
+        world.boot_all().await.expect("the node boots");
+        world.add_account(DEMO, PASSWORD).await.expect("an account");
+        let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
+        session
+            .append(&name("Trash"), &mail("old", "text"), no_flags())
+            .await
+            .expect("appended");
+        let clock = world.machine_mut("node-1").environment.clone();
+        clock.set_clock_forward(30 * day);
+        clock.reboot_clock();
+        let node = &world.first_running().node;
+        assert_eq!(node.expire_messages().await, 0);
+        if is_corrected {
+            clock.set_clock_right();
+        }
+        clock.synchronise_alone();
+        tokio::time::advance(day / 24).await;
+        assert_eq!(node.expire_messages().await, u64::from(!is_corrected));
+    }
+}

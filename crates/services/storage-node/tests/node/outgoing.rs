@@ -475,3 +475,18 @@ async fn former_leader_reports_sent_mail_to_next_leader() {
     site.world.with_maintenance(handed_over).await;
     assert_eq!(site.smarthost.recipients(), ["eve@example.net"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn mail_that_was_queued_under_a_fast_clock_leaves_after_its_correction() {
+    let mut site = Site::new(1).await;
+    let clock = site.world.machine_mut("node-1").environment.clone();
+    clock.set_clock_forward(Duration::from_hours(9));
+    clock.reboot_clock();
+    site.enqueue_one(short(&["eve"])).await;
+    clock.set_clock_right();
+    clock.synchronise_alone();
+    site.world
+        .with_maintenance(tokio::time::sleep(Duration::from_mins(2)))
+        .await;
+    assert_eq!(site.smarthost.recipients(), ["eve@example.net"]);
+}

@@ -9,6 +9,7 @@ use rpc::SlotControl;
 use topology::{Command, Topology};
 
 use crate::replicas::adopt::no_longer_here;
+use crate::replicas::log_tails::TAKEOVER_ENTRIES;
 use crate::replicas::{Placement, Replicas, StartError, TOPOLOGY};
 
 impl Replicas {
@@ -66,6 +67,7 @@ impl Replicas {
                     .await
                     .map_err(|error| failed(group, &error))?;
             }
+            self.keep_tails(order.takeover, &forced, TAKEOVER_ENTRIES).await?;
             if founder.is_some() {
                 self.bootstrap_again(&order).await?;
             }
@@ -128,7 +130,7 @@ impl Replicas {
             .map_err(|source| StartError::Replica { group, source })
     }
 
-    async fn await_leadership(&self, id: GroupId) -> Result<(), StoreError> {
+    pub(in crate::replicas) async fn await_leadership(&self, id: GroupId) -> Result<(), StoreError> {
         let mut watch = self.any_group(id)?.watch();
         let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
         elected

@@ -106,6 +106,8 @@ fn restore_step() -> RestoreProgress {
         failures: vec!["no room".to_owned()],
         skipped: 6,
         refused: 7,
+        changes: vec!["password".to_owned()],
+        conflicts: vec!["forward".to_owned()],
         notes: vec!["new UIDVALIDITY".to_owned()],
         outlook: Some(mailstore::ports::backup::RestoreOutlook {
             stage: mailstore::ports::backup::RestoreStage::Mail,
@@ -154,6 +156,21 @@ impl Backups for Recorder {
     ) -> Result<BoxStream<Result<VerifyStep, StoreError>>, StoreError> {
         self.record(format!("{from:?} {groups:?}")).await;
         Ok(stream::iter(verified()).boxed())
+    }
+
+    async fn backup_catch_up(
+        &self,
+        is_dry_run: bool,
+    ) -> Result<BoxStream<Result<RestoreProgress, StoreError>>, StoreError> {
+        Ok(stream::iter(is_dry_run.then(restore_step).map(Ok)).boxed())
+    }
+
+    async fn backup_give_up(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    async fn backup_claim(&self) -> Result<(), StoreError> {
+        Err(StoreError::Unavailable(Outage::NoBackups))
     }
 
     async fn restore(
@@ -232,4 +249,18 @@ async fn restore_calls_round_trip() {
     assert_eq!(refused, Some(StoreError::Unavailable(Outage::NoBackups)));
     served.assert_called(&format!("{all:?}")).await;
     served.finish().await;
+}
+
+#[tokio::test]
+async fn catch_up_calls_round_trip() {
+    let served = Fixture::start();
+    for (is_dry_run, expected) in [(true, vec![Ok(restore_step())]), (false, Vec::new())] {
+        let steps = served.client.backup_catch_up(is_dry_run).await.expect("a stream");
+        assert_eq!(steps.collect::<Vec<_>>().await, expected);
+    }
+    assert_eq!(served.client.backup_give_up().await, Ok(()));
+    assert_eq!(
+        served.client.backup_claim().await,
+        Err(StoreError::Unavailable(Outage::NoBackups))
+    );
 }

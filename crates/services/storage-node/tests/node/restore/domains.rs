@@ -26,6 +26,7 @@ pub(super) fn mark_indexed(site: &Site) {
         bucket_claim: Default::default(),
         takeover: Default::default(),
         is_rolled_back: false,
+        backup: Default::default(),
         sites: Default::default(),
         ..topology
     });

@@ -1,0 +1,50 @@
+//! `facteur backup claim`.
+
+use mailstore::ports::offload::OffloadTask;
+use topology::OffloadPhase;
+
+use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::cluster_service::Services;
+use crate::commands::offload;
+use crate::console::Console;
+use crate::error::{CliError, Exit};
+use crate::output::Format;
+use crate::snapshot::known;
+
+const EFFECT: &str = "This cluster's mail becomes the newest state of the backup, and what only another copy of it has saved there expires. That \
+    copy stops using the backup and the bucket. If this cluster was recovered from it, it stops permanently.";
+
+pub(super) async fn run(
+    consent: ConsentArguments,
+    format: Format,
+    services: Services<'_>,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    consent.obtain(console.prompt, EFFECT, Answer::Open("claim"))?;
+    services.backups.backup_claim().await?;
+    let bucket = known(services.cluster).await?.bucket_claim.clone();
+    if bucket.found.is_some() && bucket.phase != OffloadPhase::Recalled {
+        let failures = offload::follow(OffloadTask::TakeOver, services, console)
+            .await?
+            .failures;
+        if !failures.is_empty() {
+            let message = format!(
+                "failed to claim the bucket: {}; repeat the command",
+                failures.join("; ")
+            );
+            return Err(CliError::Explained {
+                message,
+                exit: Exit::TemporaryFailure,
+            });
+        }
+        writeln!(
+            console.errors,
+            "`facteur offload verify` shows whether the copy has deleted old mail from the bucket."
+        )?;
+    }
+    super::print_saved(
+        &super::save(None, services.backups, console).await?,
+        format,
+        console,
+    )
+}

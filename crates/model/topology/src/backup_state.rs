@@ -1,0 +1,159 @@
+//! What the cluster has yet to get from a backup, and whether it may write to its own.
+//!
+//! A recovery or takeover continues each group from a *fork*. The backup may have later changes of the *abandoned history*.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mailstore::time::Timestamp;
+use mailstore::{ClusterId, GroupId, NodeId, Takeover};
+
+/// The cluster's relation to its backup.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct BackupState {
+    /// The groups that each takeover may have left behind their backup. None of the maps is empty.
+    pub forks: BTreeMap<Takeover, Forks>,
+    /// The clusters whose accounts `restore --all` has yet to bring back.
+    pub restores: BTreeSet<ClusterId>,
+    /// When an operator last chose this cluster as the backup's writer; zero if none has since the last takeover.
+    pub claim: Timestamp,
+    /// Whether it leaves the backup and the bucket to a copy of itself.
+    pub has_yielded: bool,
+    /// Whether the last takeover was a recovery without `--force`, which must not supersede a cluster that still runs.
+    pub is_unforced: bool,
+}
+
+/// The forks of one takeover.
+pub type Forks = BTreeMap<GroupId, Fork>;
+
+/// The progress of a group's catch-up, in ascending order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Fork {
+    /// This node has yet to compare the end of its log with the backup.
+    Uncompared(NodeId),
+    /// The backup has later changes.
+    Behind(ForkPoint),
+    /// The group's new accounts have been created, so one that is missing now has been purged.
+    HasAccounts(ForkPoint),
+}
+
+/// Where two histories of a group part.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct ForkPoint {
+    /// The last term before the takeover, which identifies the abandoned history.
+    pub term: u64,
+    /// The last index up to which both are known to agree.
+    pub index: u64,
+}
+
+/// A change of the [`BackupState`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BackupStep {
+    /// Records the groups of a takeover.
+    Abandon(Takeover, Forks),
+    /// Records the progress of groups that are still open.
+    Advance(Takeover, Forks),
+    /// Records that groups lack nothing of the abandoned history.
+    Close(Takeover, BTreeSet<GroupId>),
+    /// Adds to [`BackupState::restores`].
+    BeginRestore(ClusterId),
+    /// Removes from it.
+    FinishRestore(ClusterId),
+    /// Ends all catch-ups and restores, on an operator's order.
+    GiveUp,
+    /// Sets [`BackupState::is_unforced`].
+    MarkUnforced,
+    /// Sets [`BackupState::has_yielded`], unless the cluster has a later claim than this one.
+    Yield(Timestamp),
+    /// Makes this cluster the writer.
+    Claim(Timestamp),
+}
+
+impl Fork {
+    /// Returns where the histories part, once that is known.
+    #[must_use]
+    pub fn point(self) -> Option<ForkPoint> {
+        match self {
+            Self::Uncompared(_) => None,
+            Self::Behind(point) | Self::HasAccounts(point) => Some(point),
+        }
+    }
+}
+
+impl BackupState {
+    /// Returns whether a backup may have accounts that are yet to return. Mail for unknown addresses is then deferred.
+    #[must_use]
+    pub fn may_lack_accounts(&self) -> bool {
+        !self.forks.is_empty() || !self.restores.is_empty()
+    }
+
+    /// Ends the conflicts of the history that a takeover supersedes.
+    pub(crate) fn take_over(&mut self) {
+        self.claim = Timestamp(0);
+        self.has_yielded = false;
+        self.is_unforced = false;
+    }
+
+    pub(crate) fn step(&mut self, step: BackupStep) {
+        match step {
+            BackupStep::Abandon(takeover, forks) => drop(self.forks.insert(takeover, forks)),
+            BackupStep::Advance(takeover, advanced) => {
+                for (group, fork) in self.forks.entry(takeover).or_default() {
+                    *fork = advanced
+                        .get(group)
+                        .map_or(*fork, |advanced| (*fork).max(*advanced));
+                }
+            }
+            BackupStep::Close(takeover, groups) => {
+                let open = self.forks.entry(takeover).or_default();
+                open.retain(|group, _| !groups.contains(group));
+            }
+            BackupStep::BeginRestore(cluster) => self.restores.extend([cluster]),
+            BackupStep::FinishRestore(cluster) => self.restores.retain(|other| *other != cluster),
+            BackupStep::GiveUp => {
+                self.forks.clear();
+                self.restores.clear();
+            }
+            BackupStep::MarkUnforced => self.is_unforced = true,
+            BackupStep::Yield(claim) => self.has_yielded |= claim == self.claim,
+            BackupStep::Claim(claim) if claim > self.claim => {
+                self.take_over();
+                self.claim = claim;
+            }
+            BackupStep::Claim(_) => {}
+        }
+        self.forks.retain(|_, forks| !forks.is_empty());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_step_reopens_nothing() {
+        let forks = |fork| Forks::from([(GroupId(1), fork)]);
+        let compared = BackupStep::Advance(Takeover(7), forks(Fork::Behind(ForkPoint::default())));
+        let created = forks(Fork::HasAccounts(ForkPoint::default()));
+        let mut state = BackupState::default();
+        state.step(BackupStep::Abandon(
+            Takeover(7),
+            forks(Fork::Uncompared(NodeId(1))),
+        ));
+        state.step(BackupStep::Advance(Takeover(7), created.clone()));
+        state.step(compared.clone());
+        assert_eq!(state.forks[&Takeover(7)], created);
+        state.step(BackupStep::Close(Takeover(7), [GroupId(1)].into()));
+        state.step(compared);
+        assert!(!state.may_lack_accounts());
+    }
+
+    #[test]
+    fn a_node_that_has_missed_a_claim_cannot_yield_it() {
+        let mut state = BackupState::default();
+        state.step(BackupStep::Yield(Timestamp(0)));
+        assert!(state.has_yielded);
+        state.step(BackupStep::Claim(Timestamp(5)));
+        state.step(BackupStep::Yield(Timestamp(0)));
+        assert!(!state.has_yielded);
+    }
+}

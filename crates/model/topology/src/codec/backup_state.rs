@@ -1,0 +1,120 @@
+//! The encoding of the cluster's relation to its backup.
+
+use bytes::Bytes;
+use mailstore::time::Timestamp;
+use mailstore::{ClusterId, GroupId, NodeId, Takeover};
+
+use super::proto::backup_step::Step;
+use super::{DecodeError, proto};
+use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks};
+
+const INVALID: DecodeError = DecodeError::Field("backup state");
+
+/// Returns `None` for the default, so that the topology is then encoded as by earlier versions.
+pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
+    (*state != BackupState::default()).then(|| proto::BackupState {
+        forks: state
+            .forks
+            .iter()
+            .map(|(takeover, forks)| write_forks(*takeover, forks))
+            .collect(),
+        restores: state.restores.iter().map(write_cluster).collect(),
+        claim: state.claim.0,
+        has_yielded: state.has_yielded,
+        is_unforced: state.is_unforced,
+    })
+}
+
+pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError> {
+    Ok(BackupState {
+        forks: wire
+            .forks
+            .iter()
+            .map(|forks| (Takeover(forks.takeover), read_forks(forks)))
+            .collect(),
+        restores: wire.restores.iter().map(read_cluster).collect::<Result<_, _>>()?,
+        claim: Timestamp(wire.claim),
+        has_yielded: wire.has_yielded,
+        is_unforced: wire.is_unforced,
+    })
+}
+
+pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
+    let step = match step {
+        BackupStep::Abandon(takeover, forks) => Step::Abandon(write_forks(*takeover, forks)),
+        BackupStep::Advance(takeover, forks) => Step::Advance(write_forks(*takeover, forks)),
+        BackupStep::Close(takeover, groups) => {
+            let forks = groups
+                .iter()
+                .map(|group| (*group, Fork::Behind(ForkPoint::default())));
+            Step::Close(write_forks(*takeover, &forks.collect()))
+        }
+        BackupStep::BeginRestore(cluster) => Step::BeginRestore(write_cluster(cluster)),
+        BackupStep::FinishRestore(cluster) => Step::FinishRestore(write_cluster(cluster)),
+        BackupStep::GiveUp => Step::GiveUp(true),
+        BackupStep::MarkUnforced => Step::MarkUnforced(true),
+        BackupStep::Yield(claim) => Step::YieldClaim(claim.0),
+        BackupStep::Claim(claim) => Step::Claim(claim.0),
+    };
+    proto::BackupStep { step: Some(step) }
+}
+
+pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeError> {
+    Ok(match wire.step.ok_or(INVALID)? {
+        Step::Abandon(forks) => BackupStep::Abandon(Takeover(forks.takeover), read_forks(&forks)),
+        Step::Advance(forks) => BackupStep::Advance(Takeover(forks.takeover), read_forks(&forks)),
+        Step::Close(forks) => {
+            BackupStep::Close(Takeover(forks.takeover), read_forks(&forks).into_keys().collect())
+        }
+        Step::BeginRestore(cluster) => BackupStep::BeginRestore(read_cluster(&cluster)?),
+        Step::FinishRestore(cluster) => BackupStep::FinishRestore(read_cluster(&cluster)?),
+        Step::GiveUp(_) => BackupStep::GiveUp,
+        Step::MarkUnforced(_) => BackupStep::MarkUnforced,
+        Step::YieldClaim(claim) => BackupStep::Yield(Timestamp(claim)),
+        Step::Claim(claim) => BackupStep::Claim(Timestamp(claim)),
+    })
+}
+
+fn write_forks(takeover: Takeover, forks: &Forks) -> proto::Forks {
+    let groups = forks.iter().map(|(group, fork)| {
+        let ForkPoint { term, index } = fork.point().unwrap_or_default();
+        proto::Fork {
+            group: group.0,
+            uncompared_on: match fork {
+                Fork::Uncompared(node) => Some(node.0),
+                Fork::Behind(_) | Fork::HasAccounts(_) => None,
+            },
+            term,
+            index,
+            has_accounts: matches!(fork, Fork::HasAccounts(_)),
+        }
+    });
+    proto::Forks {
+        takeover: takeover.0,
+        groups: groups.collect(),
+    }
+}
+
+fn read_forks(wire: &proto::Forks) -> Forks {
+    let groups = wire.groups.iter().map(|wire| {
+        let point = ForkPoint {
+            term: wire.term,
+            index: wire.index,
+        };
+        let fork = match wire.uncompared_on {
+            Some(node) => Fork::Uncompared(NodeId(node)),
+            None if wire.has_accounts => Fork::HasAccounts(point),
+            None => Fork::Behind(point),
+        };
+        (GroupId(wire.group), fork)
+    });
+    groups.collect()
+}
+
+fn write_cluster(cluster: &ClusterId) -> Bytes {
+    Bytes::copy_from_slice(&cluster.0)
+}
+
+fn read_cluster(bytes: &Bytes) -> Result<ClusterId, DecodeError> {
+    bytes[..].try_into().map(ClusterId).map_err(|_| INVALID)
+}

@@ -1,0 +1,140 @@
+//! Reads a group's last state in the abandoned history, and its state at the fork.
+
+use std::collections::BTreeSet;
+
+use backup::{GroupState, Position};
+use mailstore::slots::SlotState;
+use mailstore::{AccountId, GroupId, StoreError};
+use mailstore_engine::rows::MemoryRows;
+use topology::Fork;
+
+use super::{CatchUp, position};
+use crate::error::store_error;
+use crate::restore::target::Target;
+
+const INEXACT: &str = "the backup lacks the state at the fork, so an earlier one or none is used: there may be more conflicts, and mail or \
+    accounts that were purged here may return";
+
+pub(super) struct SavedGroup {
+    pub(super) id: GroupId,
+    pub(super) last: GroupState,
+    /// The group at the fork, if the backup has that, followed by the groups from which slots have arrived since.
+    pub(super) at_fork: Vec<GroupState>,
+    /// The index of the fork, if the history passes through it. That of another recovery may have begun earlier.
+    pub(super) common_index: Option<u64>,
+    /// Whether an earlier command has created its new accounts.
+    pub(super) has_accounts: bool,
+    /// The accounts that it had at the fork.
+    earlier_accounts: Vec<AccountId>,
+}
+
+impl CatchUp<'_> {
+    /// Reads a group, and reports its damage. Returns `None` if nothing of it can be read.
+    pub(super) async fn load(
+        &self,
+        id: GroupId,
+        report: &mut Target,
+    ) -> Result<Option<SavedGroup>, StoreError> {
+        report.report_progress().await?;
+        let last = self
+            .restorer
+            .repository
+            .group(id)
+            .last_state_of(self.history)
+            .await;
+        let damage = match &last {
+            Ok(last) => Vec::from_iter(last.damage().iter().map(ToString::to_string)),
+            Err(error) if error.is_loss() => vec![error.to_string()],
+            Err(_) => return last.map(|_| None).map_err(store_error),
+        };
+        for damage in damage {
+            self.findings.lock().failed_groups.insert(id);
+            report.fail(damage);
+        }
+        let Ok(last) = last else { return Ok(None) };
+        let fork = position(self.forks[&id]);
+        let own = self.state_at_fork(id).await?;
+        let was_empty = fork.index == backup::EMPTY_GROUP_INDEX;
+        if !was_empty && !own.as_ref().is_some_and(GroupState::reaches_fork) {
+            report.note(&format!("group {}: {INEXACT}", id.0));
+        }
+        let mut origins = BTreeSet::new();
+        for (slot, state) in last.slot_states().map_err(store_error)? {
+            let earlier = own
+                .as_ref()
+                .map(|own| own.slot_state(slot))
+                .transpose()
+                .map_err(store_error)?;
+            if let SlotState::Owned { from: Some(from), .. } = state
+                && earlier.flatten() != Some(state)
+            {
+                origins.extend([from, self.restorer.service.router.group_at(slot)]);
+            }
+        }
+        origins.remove(&id);
+        let earlier_accounts = own.as_ref().map(GroupState::accounts).unwrap_or_default();
+        let mut at_fork = Vec::from_iter(own);
+        for origin in origins {
+            at_fork.extend(self.state_at_fork(origin).await?);
+        }
+        Ok(Some(SavedGroup {
+            id,
+            last,
+            at_fork,
+            common_index: (self.history.0 <= fork.term).then_some(fork.index),
+            has_accounts: matches!(self.forks[&id], Fork::HasAccounts(_)),
+            earlier_accounts,
+        }))
+    }
+
+    async fn state_at_fork(&self, id: GroupId) -> Result<Option<GroupState>, StoreError> {
+        // The backup of a group without a fork ends before it.
+        let fork = self.forks.get(&id).copied().map_or(
+            Position {
+                term: self.history.0,
+                index: u64::MAX,
+            },
+            position,
+        );
+        self.restorer
+            .repository
+            .group(id)
+            .state_at_fork(fork)
+            .await
+            .map_err(store_error)
+    }
+}
+
+impl SavedGroup {
+    /// Returns the accounts that the abandoned history may have created, changed or purged.
+    pub(super) fn changed_accounts(&self) -> BTreeSet<AccountId> {
+        let all = self
+            .last
+            .accounts()
+            .into_iter()
+            .chain(self.earlier_accounts.iter().copied());
+        all.filter(|id| {
+            !self
+                .common_index
+                .is_some_and(|index| self.last.is_unchanged_since(*id, index))
+        })
+        .collect()
+    }
+
+    /// Returns whether the account's slot was in another group at the end of the abandoned history.
+    pub(super) fn has_released(&self, id: AccountId) -> backup::Result<bool> {
+        Ok(matches!(
+            self.last.slot_state(id.slot())?,
+            Some(SlotState::Released { .. } | SlotState::Arriving { .. })
+        ))
+    }
+
+    pub(super) async fn account_at_fork(&self, id: AccountId) -> backup::Result<Option<MemoryRows>> {
+        for state in &self.at_fork {
+            if let Some(rows) = state.account_at_fork(id).await? {
+                return Ok(Some(rows));
+            }
+        }
+        Ok(None)
+    }
+}

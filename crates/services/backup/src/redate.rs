@@ -1,0 +1,66 @@
+//! Gives the files that were written under a wrong clock their true times.
+
+use mailstore::time::Timestamp;
+
+use crate::error::Result;
+use crate::names::{RunName, SegmentName, Timeline};
+use crate::repository::GroupFiles;
+use crate::{log, run};
+
+const REASON: &str = "replaced by a copy with the corrected time";
+
+impl GroupFiles {
+    /// Replaces each file of a timeline whose time `corrected` changes. An interruption leaves both copies, which is harmless.
+    pub(crate) async fn redate(
+        &self,
+        line: Timeline,
+        corrected: impl Fn(Timestamp) -> Timestamp,
+    ) -> Result<()> {
+        for old in self.runs(line).await? {
+            let new = RunName {
+                ended: corrected(old.ended),
+                ..old
+            };
+            if new == old {
+                continue;
+            }
+            let mut run = self.run(line, &old).await?;
+            run.began = corrected(run.began);
+            run.read_all = corrected(run.read_all);
+            self.put_run(line, &new, &run).await?;
+            let listed = self.update_manifest(None, |manifest| {
+                manifest.lines.entry(line).or_default().runs.remove(&old);
+                manifest.add_run(line, new);
+            });
+            listed.await?;
+            self.delete(&run::path(line, &old), REASON).await?;
+        }
+        for old in self.segments(line).await? {
+            if corrected(old.time) == old.time {
+                continue;
+            }
+            let (mut entries, packs) = self.segment_with_packs(line, &old).await?;
+            entries
+                .iter_mut()
+                .for_each(|entry| entry.time = corrected(entry.time));
+            let time = entries
+                .iter()
+                .map(|entry| entry.time)
+                .fold(corrected(old.time), Timestamp::max);
+            let new = SegmentName { time, ..old };
+            self.put_segment(line, &new, &entries, &packs).await?;
+            let listed = self.update_manifest(None, |manifest| {
+                manifest
+                    .lines
+                    .entry(line)
+                    .or_default()
+                    .log_ends
+                    .retain(|end| *end != old);
+                manifest.add_segment(line, new);
+            });
+            listed.await?;
+            self.delete(&log::path(line, &old), REASON).await?;
+        }
+        Ok(())
+    }
+}

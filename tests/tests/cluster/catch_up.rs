@@ -1,0 +1,374 @@
+//! A server that was reverted to a snapshot gets back what its backup knows.
+
+mod model;
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use cluster_tests::mta_listeners::MtaListeners;
+use cluster_tests::watch::metric;
+use cluster_tests::{Imap, Scratch, Server, ServerOptions, damage, lmtp, mail, wait};
+use serde_json::Value;
+
+use super::older_copies::{await_problem, restore, take_snapshot};
+use super::takeover::{ROLLED_BACK, assert_refused, back_up, id_of, saving_to};
+
+pub(super) const ALICE: &str = "alice@example.org";
+const NEW: &str = "new@example.org";
+
+/// Returns the reply code of a delivery.
+pub(super) fn deliver(server: &Server, to: &str, subject: &str) -> u16 {
+    let replies = lmtp::deliver(
+        server.access().lmtp,
+        &[to.to_owned()],
+        &mail::message(subject, "text"),
+    );
+    replies.expect("a dialogue")[0][..3].parse().expect("a code")
+}
+
+pub(super) fn subjects(server: &Server, user: &str, mailbox: &str) -> Vec<String> {
+    let stored = Imap::login_as(server.access(), user).dump(mailbox);
+    let mut subjects = Vec::from_iter(
+        stored
+            .iter()
+            .filter_map(|message| mail::header(&message.body, "Subject")),
+    );
+    subjects.sort();
+    subjects
+}
+
+pub(super) fn run(server: &Server, command: &str) -> String {
+    server.admin_ok(&Vec::from_iter(command.split(' ')))
+}
+
+pub(super) fn add(server: &Server, address: &str) {
+    server.add_account(address, &server.access().password, &[]);
+}
+
+/// Runs the catch-up, which must exit with this code, and returns its output.
+fn catch_up(server: &Server, code: i32) -> String {
+    let ended = server.administer(&["backup", "catch-up", "--yes"], "");
+    assert_eq!(ended.status.code(), Some(code), "{ended}");
+    ended.to_string()
+}
+
+fn account(server: &Server, address: &str) -> Value {
+    serde_json::from_str(&run(server, &format!("account show {address} -o json"))).expect("JSON")
+}
+
+fn with_input(server: &Server, command: &str, input: &str) {
+    let ended = server.administer(&Vec::from_iter(command.split(' ')), input);
+    assert!(ended.status.success(), "{ended}");
+}
+
+fn has_password(server: &Server, user: &str, password: &str) -> bool {
+    let mut access = server.access().clone();
+    password.clone_into(&mut access.password);
+    Imap::try_login(&access, user).is_ok()
+}
+
+fn start(scratch: &Scratch) -> Server {
+    let server = Server::start_with(saving_to(ServerOptions::default(), scratch));
+    back_up(&server);
+    server
+}
+
+/// Saves the last changes, and continues from the snapshot. Returns the output of `recover`.
+fn revert(server: &mut Server, snapshot: &Scratch) -> String {
+    server.stop();
+    restore(server, snapshot);
+    let output = run(server, "recover --yes --force");
+    server.restart();
+    output
+}
+
+fn look_up(listeners: MtaListeners, request: &str) -> String {
+    let mut stream = TcpStream::connect(listeners.lookup).expect("connected");
+    stream
+        .write_all(format!("{}:{request},", request.len()).as_bytes())
+        .expect("sent");
+    let mut response = [0; 256];
+    let length = stream.read(&mut response).expect("a response");
+    String::from_utf8_lossy(&response[..length]).into_owned()
+}
+
+#[test]
+fn the_printed_remedy_defers_mail_and_brings_back_accounts_and_access() {
+    let scratch = Scratch::new();
+    let listeners = MtaListeners::choose();
+    let mut server = Server::start_with(listeners.enable(saving_to(ServerOptions::default(), &scratch)));
+    back_up(&server);
+    add(&server, "thief@example.org");
+    run(&server, &format!("alias add {ALICE} *@example.org"));
+    assert_eq!(deliver(&server, ALICE, "1 before"), 250);
+    let snapshot = take_snapshot(&mut server);
+    run(&server, "domain add example.net --max-accounts 5");
+    for address in [NEW, "new@example.net", "alice-b@example.org"] {
+        add(&server, address);
+    }
+    let id = account(&server, NEW)["id"].take();
+    run(&server, "account suspend thief@example.org");
+    assert_eq!([ALICE, NEW].map(|to| deliver(&server, to, "2 lost")), [250; 2]);
+    server.stop();
+    restore(&mut server, &snapshot);
+    assert_refused(std::slice::from_mut(&mut server), ROLLED_BACK);
+    assert!(
+        server.output().contains("`facteur backup catch-up`"),
+        "{}",
+        server.output()
+    );
+    assert_refused(
+        std::slice::from_mut(&mut server),
+        "copied newer data over this directory",
+    );
+
+    assert!(run(&server, "recover --yes").contains("The backup has later changes"));
+    server.restart();
+    assert_eq!(
+        [NEW, "new@example.net", "alice-b@example.org"].map(|to| deliver(&server, to, "deferred") / 100),
+        [4; 3]
+    );
+    assert_eq!(deliver(&server, "alice+tag@example.org", "3 meanwhile"), 250);
+    for request in ["domains example.net", "recipients new@example.net"] {
+        assert!(look_up(listeners, request).contains(":TEMP"), "{request}");
+    }
+    await_problem(&server, "facteur backup catch-up");
+    assert_eq!(metric(&server, "facteur_backup_catch_up_pending"), Some(1.0));
+    assert!(
+        server
+            .administer(&["group", "add"], "")
+            .errors
+            .contains("catch up")
+    );
+    let plan = run(&server, "backup catch-up --dry-run");
+    assert!(
+        plan.contains("new@example.org: new account") && plan.contains("stored 2 "),
+        "{plan}"
+    );
+    assert_eq!(account(&server, "thief@example.org")["state"], "active");
+
+    run(&server, "backup catch-up");
+    assert_eq!(account(&server, NEW)["id"], id);
+    assert_eq!(account(&server, "thief@example.org")["state"], "suspended");
+    assert_eq!(
+        subjects(&server, ALICE, "INBOX"),
+        ["1 before", "2 lost", "3 meanwhile"]
+    );
+    assert_eq!(subjects(&server, NEW, "INBOX"), ["2 lost"]);
+    assert_eq!(
+        ["new@example.net", "nobody@example.net"].map(|to| deliver(&server, to, "later")),
+        [250, 550]
+    );
+    assert!(catch_up(&server, 0).contains("Nothing is left"));
+    back_up(&server);
+    run(&server, "backup verify");
+    server.assert_check_passes("backups");
+}
+
+#[test]
+fn settings_return_as_the_abandoned_history_left_them() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    let run_all = |server: &Server, commands: &str| {
+        let commands = commands.replace('%', "@example.org");
+        Vec::from_iter(commands.split("; ").map(|command| run(server, command)))
+    };
+    for name in ["old", "leaver", "back"] {
+        add(&server, &format!("{name}@example.org"));
+    }
+    with_input(&server, &format!("sieve put {ALICE} stolen -"), "discard;");
+    Imap::login(server.access()).ok("CREATE Work/Sub");
+    run_all(
+        &server,
+        "sieve activate alice% stolen; forward set alice% old%; alias add alice% sales%; acl set alice% Work old% lr; \
+        account app-password add alice% phone; account remove back% --yes; team add team% old%",
+    );
+    let snapshot = take_snapshot(&mut server);
+    with_input(&server, &format!("sieve put {ALICE} own -"), "keep;");
+    run_all(
+        &server,
+        "acl delete alice% Work old%; account rename old% renamed%",
+    );
+    add(&server, "old@example.org");
+    Imap::login(server.access()).ok("RENAME Work Job");
+    with_input(
+        &server,
+        &format!("account passwd {ALICE} --password-stdin"),
+        "another password",
+    );
+    run_all(
+        &server,
+        "sieve activate alice% own; sieve delete alice% stolen; forward remove alice%; alias remove sales%; alias add old% sales%; \
+        acl set alice% Job/Sub old% lrs; account app-password remove alice% phone; account restore back%; \
+        account remove leaver% --yes; quota set alice% --storage 1MiB; team include team% old%; team add crew% alice%; \
+        domain set example.org --max-accounts 99; group add; group move-slots 3 --account alice% --yes",
+    );
+    back_up(&server);
+    let queries = "sieve list alice%; forward show alice%; alias list; acl list alice%; account app-password list alice%; quota show alice%; \
+        team show team%; team show crew%; domain list";
+    let accounts = |server: &Server| {
+        ["old", "renamed", "leaver", "back"].map(|name| {
+            let shown = account(server, &format!("{name}@example.org"));
+            [shown["id"].clone(), shown["state"].clone()]
+        })
+    };
+    let expected = (run_all(&server, queries), accounts(&server));
+    revert(&mut server, &snapshot);
+    run(&server, "backup catch-up --dry-run");
+    catch_up(&server, 0);
+    assert_eq!((run_all(&server, queries), accounts(&server)), expected);
+    assert!(has_password(&server, ALICE, "another password"));
+}
+
+#[test]
+fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    let [purged, removed, both] = ["purged@example.org", "removed@example.org", "both@example.org"];
+    add(&server, removed);
+    add(&server, purged);
+    add(&server, both);
+    let snapshot = take_snapshot(&mut server);
+    add(&server, NEW);
+    assert_eq!(
+        [ALICE, ALICE, NEW, purged, removed].map(|to| deliver(&server, to, "lost")),
+        [250; 5]
+    );
+    let passwd = format!("account passwd {both} --password-stdin");
+    with_input(&server, &passwd, "abandoned password");
+    revert(&mut server, &snapshot);
+    with_input(&server, &passwd, "present password");
+    add(&server, NEW);
+    run(&server, &format!("account remove {purged} --keep 0s --yes"));
+    run(&server, &format!("account remove {removed} --yes"));
+    run(&server, &format!("quota set {ALICE} --messages 1"));
+
+    let output = catch_up(&server, 70);
+    for line in [
+        "both@example.org: conflict: password",
+        "removed@example.org: failed: removed here",
+        "purged@example.org: conflict: purged here",
+        "new@example.org: failed: another account",
+    ] {
+        assert!(output.contains(line), "{output}");
+    }
+    assert!(has_password(&server, both, "present password"));
+    assert_eq!(subjects(&server, ALICE, "INBOX"), ["lost"; 2]);
+    let mut client = Imap::login(server.access());
+    for command in ["SELECT INBOX", "STORE 1 +FLAGS (\\Deleted)", "EXPUNGE"] {
+        client.ok(command);
+    }
+    server.kill();
+    server.restart();
+    assert_eq!(deliver(&server, purged, "deferred") / 100, 4);
+    run(&server, &format!("account rename {NEW} other@example.org"));
+    run(&server, &format!("account restore {removed}"));
+    catch_up(&server, 65);
+    assert_eq!(
+        [ALICE, NEW, removed].map(|user| subjects(&server, user, "INBOX")),
+        [["lost"]; 3]
+    );
+    assert_eq!(deliver(&server, purged, "refused"), 550);
+}
+
+#[test]
+fn mail_that_was_accepted_while_the_backup_was_absent_is_kept() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    assert_eq!(deliver(&server, ALICE, "before"), 250);
+    let snapshot = take_snapshot(&mut server);
+    assert_eq!(deliver(&server, ALICE, "lost"), 250);
+    server.stop();
+    restore(&mut server, &snapshot);
+    let rename = |from, to| std::fs::rename(scratch.join(from), scratch.join(to)).expect("moved");
+    rename("backups", "aside");
+    server.restart();
+    // The log overtakes the backup, with other entries at the same positions.
+    assert_eq!([ALICE; 4].map(|to| deliver(&server, to, "meanwhile")), [250; 4]);
+    rename("aside", "backups");
+    await_problem(
+        &server,
+        "If it was reverted to a snapshot, stop it and run `facteur recover`",
+    );
+    server.stop();
+    rename("backups", "aside");
+    assert!(run(&server, "recover --yes --force").contains("may have later changes"));
+    server.restart();
+    assert_eq!(deliver(&server, NEW, "deferred") / 100, 4);
+    rename("aside", "backups");
+    catch_up(&server, 0);
+    assert_eq!(
+        subjects(&server, ALICE, "INBOX"),
+        [&["before", "lost"][..], &["meanwhile"; 4]].concat()
+    );
+}
+
+#[test]
+fn a_recovery_that_loses_nothing_needs_no_operator() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    for is_reachable in [true, false] {
+        assert_eq!(deliver(&server, ALICE, "kept"), 250);
+        back_up(&server);
+        server.stop();
+        let place = scratch.join(if is_reachable { "backups" } else { "aside" });
+        std::fs::rename(scratch.join("backups"), &place).expect("moved");
+        assert_eq!(
+            run(&server, "recover --yes --force").contains("catch-up"),
+            !is_reachable
+        );
+        server.restart();
+        std::fs::rename(place, scratch.join("backups")).expect("moved");
+        wait::until("a refusal", || {
+            (deliver(&server, NEW, "unknown") == 550).then_some(())
+        });
+    }
+}
+
+#[test]
+fn the_abandoned_history_is_kept_until_it_is_given_up() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    let snapshot = take_snapshot(&mut server);
+    add(&server, NEW);
+    back_up(&server);
+    back_up(&server);
+    let runs = || {
+        Vec::from_iter(
+            damage::files(&scratch.join("backups"))
+                .into_iter()
+                .filter(|file| format!("{file:?}").contains("/runs/")),
+        )
+    };
+    server.stop();
+    let before = runs();
+    revert(&mut server, &snapshot);
+    back_up(&server);
+    back_up(&server);
+    assert!(before.iter().all(|run| runs().contains(run)));
+    run(&server, "backup catch-up --give-up --yes");
+    assert_eq!(deliver(&server, NEW, "refused"), 550);
+    back_up(&server);
+    wait::until("the pruning", || {
+        before.iter().any(|run| !runs().contains(run)).then_some(())
+    });
+}
+
+#[test]
+fn mail_is_deferred_until_a_restore_has_all_accounts() {
+    let scratch = Scratch::new();
+    let mut lost = start(&scratch);
+    let id = id_of(&lost);
+    lost.stop();
+    let group = scratch.join(&format!("backups/clusters/{id}/groups/2"));
+    std::fs::rename(&group, scratch.join("aside")).expect("moved");
+    let server = Server::start_process(saving_to(ServerOptions::default(), &scratch));
+    let restore = format!("restore --all --from {id}");
+    let incomplete = server.administer(&Vec::from_iter(restore.split(' ')), "");
+    assert!(incomplete.errors.contains("stays deferred"), "{incomplete}");
+    assert_eq!(deliver(&server, NEW, "deferred") / 100, 4);
+    await_problem(&server, &restore);
+    std::fs::rename(scratch.join("aside"), group).expect("moved");
+    run(&server, &restore);
+    assert_eq!([ALICE, NEW].map(|to| deliver(&server, to, "later")), [250, 550]);
+}

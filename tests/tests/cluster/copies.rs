@@ -1,0 +1,71 @@
+//! A copy of a server harms neither the original nor its backup.
+
+use cluster_tests::{Scratch, Server, ServerOptions};
+
+use super::catch_up::{ALICE, deliver, run, subjects};
+use super::disaster::small;
+use super::older_copies::{await_problem, take_snapshot};
+use super::takeover::{back_up, id_of, restored, saving_to};
+
+const CLAIM: &str = "facteur backup claim";
+
+fn saved(server: &Server, scratch: &Scratch) -> Vec<String> {
+    run(server, "backup verify");
+    subjects(&restored(&id_of(server), scratch).0, ALICE, "INBOX")
+}
+
+#[test]
+fn a_clone_serves_without_writing_until_it_is_chosen() {
+    let scratch = Scratch::new();
+    let options = || saving_to(ServerOptions::default(), &scratch);
+    let mut original = Server::start_with(options());
+    back_up(&original);
+    let snapshot = take_snapshot(&mut original);
+    let mut clone = Server::start_process(options().data(&snapshot.join("data")));
+    assert_eq!(
+        [&clone; 3].map(|server| deliver(server, ALICE, "clone")),
+        [250; 3]
+    );
+    assert_eq!(deliver(&original, ALICE, "original"), 250);
+    await_problem(&clone, CLAIM);
+    original.stop();
+    clone.restart();
+    assert!(clone.administer(&["backup"], "").errors.contains(CLAIM));
+    original.restart();
+    assert_eq!(saved(&original, &scratch), ["original"]);
+
+    run(&clone, "backup claim --yes");
+    assert_eq!(deliver(&original, ALICE, "original"), 250);
+    await_problem(&original, CLAIM);
+    original.restart();
+    assert_eq!(saved(&clone, &scratch), ["clone"; 3]);
+
+    run(&original, "backup claim --yes");
+    await_problem(&clone, CLAIM);
+    original.restart();
+    assert_eq!(saved(&original, &scratch), ["original"; 2]);
+}
+
+#[test]
+fn a_copy_that_was_recovered_in_isolation_publishes_nothing() {
+    let scratch = Scratch::new();
+    let mut original = Server::start_with(saving_to(ServerOptions::default(), &scratch));
+    back_up(&original);
+    let snapshot = take_snapshot(&mut original);
+    let mut drill = Server::start_process(small(ServerOptions::default()).data(&snapshot.join("data")));
+    drill.stop();
+    run(&drill, "recover --yes");
+    drill.reconfigure(|options| saving_to(options, &scratch));
+    drill.restart();
+    await_problem(&drill, CLAIM);
+    assert_eq!(
+        [
+            deliver(&drill, ALICE, "drill"),
+            deliver(&original, ALICE, "original")
+        ],
+        [250; 2]
+    );
+    original.stop();
+    original.restart();
+    assert_eq!(saved(&original, &scratch), ["original"]);
+}
