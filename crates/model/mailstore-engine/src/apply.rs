@@ -54,7 +54,7 @@ mod workspace;
 
 use crate::rows::{MemoryRows, ReadRows, Rows, RowsError};
 use mailstore::account::NewAccount;
-use mailstore::command::{AccountCommand, Command, Entry, MessageCommand, Subject};
+use mailstore::command::{AccountCommand, Command, Entry, MailboxCommand, MessageCommand, Subject};
 use mailstore::domain::DomainError;
 use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::event::Event;
@@ -263,7 +263,7 @@ fn run_with_policy(
     }
     // An annotation of the account raises no modification sequence by itself, so two such entries would both pass.
     if policy.is_some_and(|policy| policy.guard != Guard::default())
-        && matches!(command, Command::Mailbox(mailstore::command::MailboxCommand::Annotate(annotate)) if annotate.mailbox.is_none())
+        && matches!(command, Command::Mailbox(MailboxCommand::Annotate(annotate)) if annotate.mailbox.is_none())
     {
         work.next_modseq()?;
     }
@@ -274,7 +274,15 @@ fn run_with_policy(
     work.journal = Journal::begin(work, command, policy);
     let before = Outline::of(work);
     let assigned = work.counters.special_uses;
-    let reply = run(work, command)?;
+    let reply = match command {
+        Command::Mailbox(MailboxCommand::Rename { from, to })
+            if policy.is_some_and(|policy| guard::identifies(&policy.guard, from)) && !from.is_inbox() =>
+        {
+            work.check_not_removed()?;
+            mailbox::rename_with_subscriptions(work, from, to)?
+        }
+        command => run(work, command)?,
+    };
     if let Some(policy) = policy {
         special_names::rebind(work, &policy.special_names, assigned)?;
     }

@@ -69,7 +69,7 @@ impl Guard {
 /// A fact about an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Condition {
-    /// This name is that of this mailbox.
+    /// This name is that of this mailbox. A rename that identifies its mailbox in this way takes the subscriptions along.
     Named(MailboxName, MailboxId),
     /// No mailbox is below this name, except virtual ones.
     Childless(MailboxName),

@@ -3,6 +3,7 @@
 use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth};
 use mailstore::error::Rejection;
 use mailstore::mailbox::Mailbox;
+use mailstore::name::MailboxName;
 use mailstore::policy::{Condition, Guard};
 use mailstore::query::MailboxRef;
 
@@ -23,6 +24,14 @@ pub(super) fn check(work: &Workspace<'_>, guard: &Guard) -> Result<(), Abort> {
         }
     }
     Ok(())
+}
+
+/// Returns whether a guard says which mailbox a name means.
+pub(super) fn identifies(guard: &Guard, name: &MailboxName) -> bool {
+    guard
+        .conditions
+        .iter()
+        .any(|condition| matches!(condition, Condition::Named(named, _) if named == name))
 }
 
 fn holds(work: &Workspace<'_>, condition: &Condition) -> Result<bool, Abort> {

@@ -363,3 +363,22 @@ pub(super) fn subscribe(
     work.set_name(name.clone(), NameRow { subscribed, ..row });
     Ok(true)
 }
+
+/// Renames a mailbox as JMAP does, where a subscription belongs to a mailbox and not to its name (RFC 8621 §2).
+pub(super) fn rename_with_subscriptions(
+    work: &mut Workspace<'_>,
+    from: &MailboxName,
+    to: &MailboxName,
+) -> Result<Reply, Abort> {
+    let mut moved = Vec::new();
+    for (old, _) in mailboxes_below(work, from)? {
+        let was_subscribed = subscribe(work, &old, false)?;
+        moved.extend(old.rebased(from, to).map(|new| (new, was_subscribed)));
+    }
+    moved.push((to.clone(), subscribe(work, from, false)?));
+    let reply = rename(work, from, to)?;
+    for (name, is_subscribed) in moved {
+        subscribe(work, &name, is_subscribed)?;
+    }
+    Ok(reply)
+}

@@ -94,7 +94,7 @@ impl Identities {
         if let Some(login) = &login
             && let Some(inherited) = of_former_login(&stored, profile, login).cloned()
         {
-            stored.entry(own_id(login)).or_insert(inherited);
+            stored.insert(own_id(login), inherited);
         }
         stored.retain(|id, _| ids::parse_hex::<8>("I", id).is_some());
         let addresses = &profile.addresses;
@@ -165,6 +165,9 @@ fn of_former_login<'a>(
 ) -> Option<&'a Identity> {
     if let Some(marker) = stored.get(LOGIN_KEY) {
         return stored.get(&own_id(&marker.email));
+    }
+    if let Some(own) = stored.get(&own_id(login)) {
+        return Some(own);
     }
     // Version 0.2.0 wrote no marker. Of the addresses that the account has lost, a rename most likely changed the most similar one.
     let is_current = |email: &str| profile.addresses.iter().any(|address| address.as_str() == email);

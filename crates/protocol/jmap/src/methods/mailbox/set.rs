@@ -267,7 +267,7 @@ impl Editor<'_, '_> {
         Ok(differences(&actual, &requested))
     }
 
-    /// Checks a patch, and gives the mailbox its name. Subscriptions are those of names, so they have to follow.
+    /// Checks a patch, and gives the mailbox its name. Subscriptions are those of names, so below feature level 13 they have to follow.
     async fn rename(&mut self, id: &str, patch: &Object) -> Result<(MailboxId, Wanted, Value), Failure> {
         let (tree, modseq) = self.read().await?;
         let current = tree.find(id).ok_or_else(SetError::not_found)?;
@@ -278,6 +278,9 @@ impl Editor<'_, '_> {
             let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
             self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id))
                 .await?;
+            if self.call.user.has_atomic_edits() {
+                return Ok((current.id, wanted, requested));
+            }
             let moved = tree
                 .0
                 .values()

@@ -89,7 +89,7 @@ async fn concurrent_patches_of_a_mailbox_keep_each_others_properties() {
         let is_subscribed = round % 2 == 0;
         let ordering = site.user.ok(
             "Mailbox/set",
-            json!({ "update": { &id: { "sortOrder": round } } }),
+            json!({ "update": { &id: { "sortOrder": round, "name": format!("Junk-{round}") } } }),
         );
         let subscribing = async {
             sleep(Duration::from_millis(5 * round)).await;

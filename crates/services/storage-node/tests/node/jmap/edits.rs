@@ -385,6 +385,21 @@ async fn a_renamed_account_keeps_its_name_and_signature() {
             json!([to, "Demo", "Regards"])
         );
     }
+    let mut user = super::User::named(&site.world, "third@example.org", PASSWORD);
+    let id = text(&user.ok("Identity/get", json!({})).await["list"][0]["id"]);
+    user.ok("Identity/set", json!({ "update": { id: { "name": "Newer" } } }))
+        .await;
+    let router = site.world.router();
+    router
+        .account_rename(&by_address("third@example.org"), address(DEMO), false)
+        .await
+        .expect("renamed back");
+    assert_eq!(
+        super::User::start(&site.world)
+            .ok("Identity/get", json!({}))
+            .await["list"][0]["name"],
+        "Newer"
+    );
 }
 
 #[tokio::test(start_paused = true)]
