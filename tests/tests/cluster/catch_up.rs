@@ -1,5 +1,6 @@
 //! A server that was reverted to a snapshot gets back what its backup knows.
 
+mod mailboxes;
 mod model;
 
 use std::io::{Read, Write};
@@ -323,6 +324,44 @@ fn a_recovery_that_loses_nothing_needs_no_operator() {
             (deliver(&server, NEW, "unknown") == 550).then_some(())
         });
     }
+}
+
+#[test]
+fn a_recovery_that_saw_an_empty_destination_compares_again() {
+    let scratch = Scratch::new();
+    let unmounted = Scratch::new();
+    let mut server = start(&scratch);
+    let snapshot = take_snapshot(&mut server);
+    add(&server, NEW);
+    assert_eq!(deliver(&server, NEW, "lost"), 250);
+    server.stop();
+    restore(&mut server, &snapshot);
+    server.reconfigure(|options| saving_to(options, &unmounted));
+    server.restart();
+    server.stop();
+    run(&server, "recover --yes --force");
+    server.reconfigure(|options| saving_to(options, &scratch));
+    server.restart();
+    await_problem(&server, "the backup has changes that this cluster lacks");
+    catch_up(&server, 0);
+    assert_eq!(subjects(&server, NEW, "INBOX"), ["lost"]);
+}
+
+#[test]
+fn a_second_recovery_from_the_snapshot_gets_both_histories_back() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    let snapshot = take_snapshot(&mut server);
+    let other = server.access().other_user.clone();
+    run(&server, &format!("account suspend {other}"));
+    for subject in ["first", "second"] {
+        assert_eq!(deliver(&server, ALICE, subject), 250);
+        revert(&mut server, &snapshot);
+        back_up(&server);
+        catch_up(&server, 0);
+        assert_eq!(account(&server, &other)["state"], "suspended");
+    }
+    assert_eq!(subjects(&server, ALICE, "INBOX"), ["first", "second"]);
 }
 
 #[test]

@@ -110,6 +110,13 @@ fn nodes_that_each_lack_a_group_are_restored_and_salvaged() {
         run(node, &printed("salvage"));
     }
     drop(scratch.file("list", format!("{ALICE}\n{}\n", server.access().other_user)));
-    run(&server, &printed("import"));
+    run(
+        &server,
+        &format!(
+            "{} --state {}",
+            printed("import"),
+            scratch.join("state").display()
+        ),
+    );
     assert_has_all(&server, &accepted);
 }

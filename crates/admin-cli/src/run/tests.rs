@@ -294,7 +294,8 @@ async fn domain_commands_name_the_missing_step_of_an_upgrade() {
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
 /// whose arguments name the target proceeds, unless it is irreversible.
-const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 13] = [
+const CONFIRMING_COMMANDS: [(&str, &str, Option<&str>); 14] = [
+    ("backup catch-up --give-up", "yes", Some("64")),
     ("account remove demo@example.org", "demo@example.org", None),
     ("account purge gone@example.org", "gone@example.org", Some("64")),
     ("team remove info@example.org", "info@example.org", None),
@@ -338,8 +339,8 @@ async fn destructive_commands_confirm_consistently() {
     let program = Program::command();
     let commands = program.get_subcommands().flat_map(clap::Command::get_subcommands);
     let asks = |command: &&clap::Command| command.get_arguments().any(|argument| argument.get_id() == "yes");
-    // `offload resume --force` needs a bucket, and four commands need a second site. The system tests have both.
-    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 5);
+    // `offload resume --force` needs a bucket, `backup claim` a backup, and four commands a second site. The system tests have these.
+    assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 6);
     for (command, word, unasked) in CONFIRMING_COMMANDS {
         assert_eq!(exit_code(command, &[word]).await, None, "{command}");
         assert_eq!(

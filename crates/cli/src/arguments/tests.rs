@@ -35,7 +35,7 @@ domain: add list show usage set suspend resume remove*
 mailbox: list create delete* transfer
 acl: list set delete
 undelete: list restore purge*
-backup: list show verify
+backup: list show verify catch-up* claim*
 restore
 offload: status run verify recall resume*
 quota: show set

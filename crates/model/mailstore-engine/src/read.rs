@@ -61,7 +61,8 @@ pub use outgoing::{
 pub use refresh_plan::{RefreshPlan, SourceChanges};
 pub use requests::recorded;
 pub use rights::{
-    access, all_grants, has_rights_in_any_mailbox, next_sharing_notice, rights, rights_above, sharers,
+    access, all_grants, grants_on, has_rights_in_any_mailbox, next_sharing_notice, rights, rights_above,
+    sharers,
 };
 pub use script::{active_script, is_tracked, script, scripts, tracking_records};
 pub use slots::{arrival, check_slot, exists, slot_state, slot_states};

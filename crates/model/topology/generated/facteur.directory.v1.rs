@@ -485,6 +485,8 @@ pub struct BackupState {
     pub has_yielded: bool,
     #[prost(bool, tag = "5")]
     pub is_unforced: bool,
+    #[prost(uint64, tag = "6")]
+    pub settled: u64,
 }
 /// The groups whose abandoned history may have changes that a takeover has lost.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -510,7 +512,7 @@ pub struct Fork {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupStep {
-    #[prost(oneof = "backup_step::Step", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "backup_step::Step", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub step: ::core::option::Option<backup_step::Step>,
 }
 /// Nested message and enum types in `BackupStep`.
@@ -536,6 +538,8 @@ pub mod backup_step {
         YieldClaim(u64),
         #[prost(uint64, tag = "9")]
         Claim(u64),
+        #[prost(uint64, tag = "10")]
+        Finish(u64),
     }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

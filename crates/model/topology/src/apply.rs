@@ -102,7 +102,13 @@ impl Topology {
             Command::FinishSlotMove(moving) => self.finish_move(moving)?,
             Command::AbandonSlotMove(moving) => self.abandon_move(moving)?,
             Command::CloseSlotMove(moving) => self.close_move(moving)?,
-            Command::RaiseFeatureLevel(level) => self.raise(level)?,
+            Command::RaiseFeatureLevel(level) => {
+                // The operator has dealt with earlier takeovers by other means.
+                if self.feature_level < FeatureLevel::REMEDIES && level >= FeatureLevel::REMEDIES {
+                    self.backup.settled = self.takeover;
+                }
+                self.raise(level)?;
+            }
             Command::ForceSingleNode(last) => self.force_single_node(last)?,
             Command::SetLacksScram(lacks_scram) => self.lacks_scram = lacks_scram,
             Command::MarkDomainsIndexed => self.has_domain_index = true,
@@ -116,7 +122,7 @@ impl Topology {
             Command::ChangeSites(change) => self.change_sites(change)?,
             Command::ChangeStandbys(group, change) => self.change_standbys(group, change)?,
             Command::Reconcile(group, step) => self.reconcile(group, step),
-            Command::Backup(step) => self.backup.step(step),
+            Command::Backup(step) => self.backup.step(step, self.takeover),
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,

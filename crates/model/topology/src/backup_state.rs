@@ -12,6 +12,8 @@ use mailstore::{ClusterId, GroupId, NodeId, Takeover};
 pub struct BackupState {
     /// The groups that each takeover may have left behind their backup. None of the maps is empty.
     pub forks: BTreeMap<Takeover, Forks>,
+    /// The last takeover whose abandoned history an operator has caught up with or given up. A later one's groups can be opened again.
+    pub settled: Takeover,
     /// The clusters whose accounts `restore --all` has yet to bring back.
     pub restores: BTreeSet<ClusterId>,
     /// When an operator last chose this cluster as the backup's writer; zero if none has since the last takeover.
@@ -48,12 +50,14 @@ pub struct ForkPoint {
 /// A change of the [`BackupState`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BackupStep {
-    /// Records the groups of a takeover.
+    /// Opens groups of a takeover that is not settled.
     Abandon(Takeover, Forks),
     /// Records the progress of groups that are still open.
     Advance(Takeover, Forks),
     /// Records that groups lack nothing of the abandoned history.
     Close(Takeover, BTreeSet<GroupId>),
+    /// Ends the catch-up of a takeover.
+    Finish(Takeover),
     /// Adds to [`BackupState::restores`].
     BeginRestore(ClusterId),
     /// Removes from it.
@@ -93,9 +97,17 @@ impl BackupState {
         self.is_unforced = false;
     }
 
-    pub(crate) fn step(&mut self, step: BackupStep) {
+    /// Applies a step in a cluster with this takeover number.
+    pub(crate) fn step(&mut self, step: BackupStep, current: Takeover) {
         match step {
-            BackupStep::Abandon(takeover, forks) => drop(self.forks.insert(takeover, forks)),
+            BackupStep::Abandon(takeover, mut forks) if takeover > self.settled => {
+                forks.extend(self.forks.remove(&takeover).unwrap_or_default());
+                self.forks.insert(takeover, forks);
+            }
+            BackupStep::Finish(takeover) => {
+                self.forks.remove(&takeover);
+                self.settled = self.settled.max(takeover);
+            }
             BackupStep::Advance(takeover, advanced) => {
                 for (group, fork) in self.forks.entry(takeover).or_default() {
                     *fork = advanced
@@ -112,14 +124,16 @@ impl BackupState {
             BackupStep::GiveUp => {
                 self.forks.clear();
                 self.restores.clear();
+                self.settled = current;
             }
             BackupStep::MarkUnforced => self.is_unforced = true,
             BackupStep::Yield(claim) => self.has_yielded |= claim == self.claim,
             BackupStep::Claim(claim) if claim > self.claim => {
                 self.take_over();
                 self.claim = claim;
+                self.settled = current;
             }
-            BackupStep::Claim(_) => {}
+            BackupStep::Abandon(..) | BackupStep::Claim(_) => {}
         }
         self.forks.retain(|_, forks| !forks.is_empty());
     }
@@ -135,25 +149,28 @@ mod tests {
         let compared = BackupStep::Advance(Takeover(7), forks(Fork::Behind(ForkPoint::default())));
         let created = forks(Fork::HasAccounts(ForkPoint::default()));
         let mut state = BackupState::default();
-        state.step(BackupStep::Abandon(
+        state.step(
+            BackupStep::Abandon(Takeover(7), forks(Fork::Uncompared(NodeId(1)))),
             Takeover(7),
-            forks(Fork::Uncompared(NodeId(1))),
-        ));
-        state.step(BackupStep::Advance(Takeover(7), created.clone()));
-        state.step(compared.clone());
+        );
+        state.step(BackupStep::Advance(Takeover(7), created.clone()), Takeover(7));
+        state.step(compared.clone(), Takeover(7));
         assert_eq!(state.forks[&Takeover(7)], created);
-        state.step(BackupStep::Close(Takeover(7), [GroupId(1)].into()));
-        state.step(compared);
+        state.step(BackupStep::Close(Takeover(7), [GroupId(1)].into()), Takeover(7));
+        state.step(compared, Takeover(7));
+        assert!(!state.may_lack_accounts());
+        state.step(BackupStep::GiveUp, Takeover(7));
+        state.step(BackupStep::Abandon(Takeover(7), created), Takeover(7));
         assert!(!state.may_lack_accounts());
     }
 
     #[test]
     fn a_node_that_has_missed_a_claim_cannot_yield_it() {
         let mut state = BackupState::default();
-        state.step(BackupStep::Yield(Timestamp(0)));
+        state.step(BackupStep::Yield(Timestamp(0)), Takeover(7));
         assert!(state.has_yielded);
-        state.step(BackupStep::Claim(Timestamp(5)));
-        state.step(BackupStep::Yield(Timestamp(0)));
+        state.step(BackupStep::Claim(Timestamp(5)), Takeover(7));
+        state.step(BackupStep::Yield(Timestamp(0)), Takeover(7));
         assert!(!state.has_yielded);
     }
 }

@@ -96,7 +96,9 @@ impl Topology {
                 .voters
                 .iter()
                 .map(|(group, (_, node))| (*group, Fork::Uncompared(*node)));
-            after.backup.step(BackupStep::Abandon(number, forks.collect()));
+            after
+                .backup
+                .step(BackupStep::Abandon(number, forks.collect()), number);
         }
         for name in &plan.revoked_tokens {
             // It may have descended from an earlier one.

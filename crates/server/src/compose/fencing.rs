@@ -20,6 +20,8 @@ const BACKUP_WAIT_MAX: Duration = Duration::from_secs(5);
 const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_secs(5);
 const LINGER_TIME: Duration = Duration::from_secs(1);
 
+const MAY_BE_COPY: &str = "if this is a copy of a cluster that still runs, do none of that: copy it again, and give it no backup or bucket of the \
+    original. If instead a copy has written to this cluster's backup, stop the copy, recover this cluster, and add `--give-up` to the catch-up";
 const RECORDED_EARLIER: &str = "an earlier start has recorded this in the file `placement/fence`. If you have since copied newer data over this \
     directory, it mixes the files of both: copy that data into a new directory instead";
 
@@ -105,7 +107,9 @@ fn failure(contradiction: Contradiction, known: Option<&Topology>) -> Failure {
     let failure = Failure::new(Exit::Config, format!("cluster: {contradiction}"));
     match (contradiction, known) {
         (Contradiction::TakingOver, _) => Failure::restart(contradiction.to_string()),
-        (Contradiction::RolledBack, Some(known)) => failure.advise(rollback_remedy(known)),
+        (Contradiction::RolledBack, Some(known)) => {
+            failure.advise(rollback_remedy(known)).advise(MAY_BE_COPY)
+        }
         _ => failure,
     }
 }

@@ -79,6 +79,10 @@ impl Witnessed {
         let ask = async |repository: backup::Repository, patience: Duration| {
             self.takeover = self.takeover.max(repository.takeovers().await?.highest());
             self.last_group = repository.groups().await?.pop();
+            if self.last_group.is_none() {
+                self.unasked
+                    .push("the backup: the destination has none of this cluster; is it mounted?".to_owned());
+            }
             if let Some(announce_wait) = announce_wait {
                 announce_wait(patience);
                 if repository.is_in_use(patience).await? {

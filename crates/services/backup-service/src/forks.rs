@@ -2,16 +2,17 @@
 //!
 //! [`BackupState`]: topology::BackupState
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use backup::Position;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::log_tail::LogTail;
-use mailstore::{GroupId, NodeId, StoreError, Takeover};
+use mailstore::{ErrorKind, GroupId, NodeId, StoreError, Takeover};
 use replicas::Replicas;
 use router::TopologyAccess;
+use tokio::time::Instant;
 use topology::{BackupStep, Command, FeatureLevel, Fork, ForkPoint, Forks, NodeState, Topology};
 
 use crate::error::store_error;
@@ -20,6 +21,10 @@ use crate::scheduler::CONCURRENT_GROUPS_MAX;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// How long a step waits for group 0, which may be electing a leader or have just been bootstrapped.
+const RECORD_TIME_MAX: Duration = Duration::from_secs(20);
+/// For how long after a takeover each destination that a node opens is compared again.
+const RECHECK_TIME: Duration = Duration::from_hours(30 * 24);
 
 impl NodeBackups {
     /// Lets the backups change the topology. Only the first call has an effect.
@@ -27,9 +32,19 @@ impl NodeBackups {
         self.access.get_or_init(|| access.clone());
     }
 
+    /// Returns whether the cluster has yet to catch up with an abandoned history.
+    #[must_use]
+    pub fn is_catching_up(&self) -> bool {
+        self.store
+            .replication()
+            .known_topology()
+            .is_some_and(|known| !known.backup.forks.is_empty())
+    }
+
     /// Returns whether the cluster can record its relation to the backup.
     pub(crate) fn can_record(&self) -> bool {
-        self.access.get().is_some() && self.store.feature_level() >= FeatureLevel::REMEDIES
+        self.access.get().is_some()
+            && self.store.replication().known_feature_level() >= Some(FeatureLevel::REMEDIES)
     }
 
     pub(crate) fn check_can_record(&self) -> Result<&TopologyAccess, StoreError> {
@@ -40,19 +55,26 @@ impl NodeBackups {
     }
 
     pub(crate) async fn record(&self, step: BackupStep) -> Result<(), StoreError> {
-        let applied = self
-            .check_can_record()?
-            .submit_and_learn(&Command::Backup(step))
-            .await?;
-        applied.map_err(|rejection| StoreError::Internal(rejection.to_string()))
+        let access = self.check_can_record()?;
+        let command = Command::Backup(step);
+        let deadline = Instant::now() + RECORD_TIME_MAX;
+        loop {
+            match access.submit_and_learn(&command).await {
+                Err(error) if error.kind() == ErrorKind::Transient && Instant::now() < deadline => {
+                    tokio::time::sleep(POLL_INTERVAL).await
+                }
+                applied => return applied?.map_err(|rejection| StoreError::Internal(rejection.to_string())),
+            }
+        }
     }
 
     /// Records what this node finds out about the backup. Never returns.
     pub fn keep_state<'a>(&'a self, replicas: &'a Replicas) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            let mut compared_marker = None;
             loop {
                 if self.can_record()
-                    && let Err(error) = self.update_state(replicas).await
+                    && let Err(error) = self.update_state(replicas, &mut compared_marker).await
                 {
                     tracing::info!(%error, "failed to compare the cluster with its backup; will retry");
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -62,12 +84,50 @@ impl NodeBackups {
         })
     }
 
-    async fn update_state(&self, replicas: &Replicas) -> Result<(), StoreError> {
+    async fn update_state(
+        &self,
+        replicas: &Replicas,
+        compared_marker: &mut Option<String>,
+    ) -> Result<(), StoreError> {
         if let Some(step) = self.agent().ok().and_then(|agent| agent.unrecorded_yield()) {
             self.record(step).await?;
         }
         for step in self.compare_forks(replicas).await? {
             self.record(step).await?;
+        }
+        let marker = self
+            .agent()
+            .ok()
+            .and_then(|agent| Some(agent.attached.lock().as_ref()?.node_marker()?.to_owned()));
+        if marker.is_some()
+            && marker != *compared_marker
+            && replicas.takeover().0 > self.store.steady_now().before(RECHECK_TIME).seconds()
+        {
+            self.compare_again().await?;
+            *compared_marker = marker;
+        }
+        Ok(())
+    }
+
+    /// Opens the groups that are behind the backup after all. The first comparison may have seen an empty or older destination.
+    pub(crate) async fn compare_again(&self) -> Result<(), StoreError> {
+        let agent = self.agent()?;
+        let state = agent.state(Clone::clone);
+        let mut reopened = BTreeMap::<Takeover, Forks>::new();
+        for ((takeover, group), tail) in log_tails(&agent.replicas).await? {
+            let is_open = state
+                .forks
+                .get(&takeover)
+                .is_some_and(|forks| forks.contains_key(&group));
+            if takeover > state.settled
+                && !is_open
+                && let Some(behind) = self.compare(takeover, group, Some(&tail)).await?
+            {
+                reopened.entry(takeover).or_default().extend([behind]);
+            }
+        }
+        for (takeover, forks) in reopened {
+            self.record(BackupStep::Abandon(takeover, forks)).await?;
         }
         Ok(())
     }
@@ -87,10 +147,7 @@ impl NodeBackups {
                 if groups.is_empty() {
                     continue;
                 }
-                let tails = &replicas
-                    .log_tails()
-                    .await
-                    .map_err(|error| StoreError::Internal(error.to_string()))?;
+                let tails = &log_tails(replicas).await?;
                 let compared = stream::iter(groups.clone())
                     .map(|group| self.compare(takeover, group, tails.get(&(takeover, group))));
                 let compared: Vec<_> = compared
@@ -131,6 +188,13 @@ impl NodeBackups {
         );
         Ok(Some((group, Fork::Behind(ForkPoint { term, index }))))
     }
+}
+
+async fn log_tails(replicas: &Replicas) -> Result<BTreeMap<(Takeover, GroupId), LogTail>, StoreError> {
+    replicas
+        .log_tails()
+        .await
+        .map_err(|error| StoreError::Internal(error.to_string()))
 }
 
 /// Returns the groups that a node has to compare: its own, and those of nodes that are gone.

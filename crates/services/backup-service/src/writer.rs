@@ -17,15 +17,21 @@ impl NodeBackups {
     /// Returns whether a copy of this cluster uses the backup, or that is still being found out.
     #[must_use]
     pub fn may_be_copy(&self) -> bool {
-        self.agent().is_ok_and(|agent| {
-            let is_unattached = agent.attached.lock().is_none();
-            let is_finding_out = match *agent.destination_state.lock() {
-                DestinationState::Asking => true,
-                DestinationState::Unchecked => agent.has_consulted.load(Ordering::Relaxed),
-                DestinationState::Working | DestinationState::Failed(_) | DestinationState::Split(_) => false,
-            };
-            agent.has_yielded() || (is_unattached && is_finding_out)
-        })
+        self.store
+            .replication()
+            .known_topology()
+            .is_some_and(|known| known.backup.has_yielded)
+            || self.agent().is_ok_and(|agent| {
+                let is_unattached = agent.attached.lock().is_none();
+                let is_finding_out = match *agent.destination_state.lock() {
+                    DestinationState::Asking => true,
+                    DestinationState::Unchecked => agent.has_consulted.load(Ordering::Relaxed),
+                    DestinationState::Working | DestinationState::Failed(_) | DestinationState::Split(_) => {
+                        false
+                    }
+                };
+                agent.has_yielded() || (is_unattached && is_finding_out)
+            })
     }
 
     /// Returns whether this node writes to the backup, which therefore knows of its last takeover.

@@ -75,6 +75,10 @@ impl Node {
         if self.store.feature_level() < FeatureLevel::SCRIPTS {
             return 0;
         }
+        // The abandoned history may have taken a message out of Trash.
+        if self.backups.is_catching_up() {
+            return 0;
+        }
         let cutoffs = self
             .options
             .retention

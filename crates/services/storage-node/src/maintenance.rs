@@ -54,12 +54,7 @@ impl Node {
         groups: &[GroupId],
     ) -> Result<u64, StoreError> {
         // The abandoned history may have brought an account back.
-        if self
-            .store
-            .replication()
-            .known_topology()
-            .is_some_and(|known| !known.backup.forks.is_empty())
-        {
+        if self.backups.is_catching_up() {
             return Ok(0);
         }
         let now = self.store.environment().expiry_now();

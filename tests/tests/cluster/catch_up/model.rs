@@ -94,7 +94,11 @@ fn mail_merges_as_in_the_model() {
     act(&server, 0);
     revert(&mut server, &snapshot);
     act(&server, 1);
-    catch_up(&server, 0);
+    let output = catch_up(&server, 65);
+    assert!(
+        output.contains("conflict: 2 messages: filed in Abandoned"),
+        "{output}"
+    );
 
     let mut missing = BTreeSet::new();
     for pair in pairs() {

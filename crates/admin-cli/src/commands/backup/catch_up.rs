@@ -54,7 +54,7 @@ pub(super) async fn run(
     if arguments.give_up {
         arguments
             .consent
-            .obtain(console.prompt, EFFECT_OF_GIVING_UP, Answer::Open("give up"))?;
+            .obtain(console.prompt, EFFECT_OF_GIVING_UP, Answer::Open("yes"))?;
         service.backup_give_up().await?;
         return confirm(format, console, "Mail for unknown addresses is refused again.");
     }
@@ -120,6 +120,15 @@ async fn pass(
     while let Some(step) = steps.next().await {
         match step {
             Ok(step) if step.is_done => summary.add(&step, format, console)?,
+            Ok(RestoreProgress {
+                address: Some(address),
+                notes,
+                ..
+            }) => {
+                for reason in notes {
+                    writeln!(console.errors, "{address}: {reason}")?;
+                }
+            }
             Ok(_) => {}
             Err(error) => {
                 outcome = Err(interrupted(error.into()));

@@ -21,9 +21,12 @@ pub(super) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     consent.obtain(console.prompt, EFFECT, Answer::Open("claim"))?;
+    // A copy that has got a backup of its own may still have the original's bucket.
+    let groups = services.backups.backup_list(None, None).await?.groups;
+    let is_shared = groups.iter().any(|group| group.bytes > 0);
     services.backups.backup_claim().await?;
     let bucket = known(services.cluster).await?.bucket_claim.clone();
-    if bucket.found.is_some() && bucket.phase != OffloadPhase::Recalled {
+    if is_shared && bucket.found.is_some() && bucket.phase != OffloadPhase::Recalled {
         let failures = offload::follow(OffloadTask::TakeOver, services, console)
             .await?
             .failures;

@@ -9,8 +9,9 @@ use crate::fix::Fix;
 use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 
-const CLAIM_ADVICE: &str = "If this cluster is the copy, stop it, or remove its `[backup]`. If it was reverted to a snapshot, stop it and run \
-    `facteur recover`, which gets the later mail back. Otherwise make it the writer.";
+const CLAIM_ADVICE: &str = "If this cluster is the copy, stop it, or leave it as it is: the command would take the backup and the bucket from the \
+    original, and stop that if this one was recovered from it. If it was reverted to a snapshot, stop it and run `facteur recover`, which gets \
+    the later mail back. Only if it is the original, make it the writer.";
 const DEFERRED: &str = "mail to unknown addresses is deferred";
 const GIVE_UP: &str = "`facteur backup catch-up --give-up` does without what is missing.";
 

@@ -150,7 +150,8 @@ impl Replicas {
     ) -> Result<(), StartError> {
         let mut saved = self.read_tails().await?;
         if let Some(known) = self.inner.known.get() {
-            let is_needed = |number| number == takeover || known.backup.forks.contains_key(&number);
+            let is_needed =
+                |number| number > known.backup.settled || known.backup.forks.contains_key(&number);
             saved.tails.retain(|tail| is_needed(Takeover(tail.takeover)));
         }
         for &group in groups {

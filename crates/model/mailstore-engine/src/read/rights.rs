@@ -9,7 +9,7 @@ use crate::layout::row::Profile;
 use crate::rows::ReadRows;
 use mailstore::account::AccountState;
 use mailstore::error::{DecodeError, Rejection};
-use mailstore::ids::AccountId;
+use mailstore::ids::{AccountId, MailboxId};
 use mailstore::name::MailboxName;
 use mailstore::query::MailboxRef;
 use mailstore::rights::{AccountAccess, Grant, MailboxAccess, Rights, SharingNotice, rights_of};
@@ -211,6 +211,14 @@ pub fn all_grants(rows: &dyn ReadRows) -> Result<Vec<(MailboxName, Grant)>, Read
         all.extend(grants.into_iter().map(|grant| (name.clone(), grant)));
     }
     Ok(all)
+}
+
+/// Returns the ACL of one mailbox.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn grants_on(rows: &dyn ReadRows, mailbox: MailboxId) -> Result<Vec<Grant>, ReadError> {
+    grants(rows, &key::grants(mailbox))
 }
 
 /// Returns the accounts that share mailboxes with this one.

@@ -20,6 +20,7 @@ pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
             .collect(),
         restores: state.restores.iter().map(write_cluster).collect(),
         claim: state.claim.0,
+        settled: state.settled.0,
         has_yielded: state.has_yielded,
         is_unforced: state.is_unforced,
     })
@@ -34,6 +35,7 @@ pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError
             .collect(),
         restores: wire.restores.iter().map(read_cluster).collect::<Result<_, _>>()?,
         claim: Timestamp(wire.claim),
+        settled: Takeover(wire.settled),
         has_yielded: wire.has_yielded,
         is_unforced: wire.is_unforced,
     })
@@ -51,6 +53,7 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
         }
         BackupStep::BeginRestore(cluster) => Step::BeginRestore(write_cluster(cluster)),
         BackupStep::FinishRestore(cluster) => Step::FinishRestore(write_cluster(cluster)),
+        BackupStep::Finish(takeover) => Step::Finish(takeover.0),
         BackupStep::GiveUp => Step::GiveUp(true),
         BackupStep::MarkUnforced => Step::MarkUnforced(true),
         BackupStep::Yield(claim) => Step::YieldClaim(claim.0),
@@ -68,6 +71,7 @@ pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeErr
         }
         Step::BeginRestore(cluster) => BackupStep::BeginRestore(read_cluster(&cluster)?),
         Step::FinishRestore(cluster) => BackupStep::FinishRestore(read_cluster(&cluster)?),
+        Step::Finish(takeover) => BackupStep::Finish(Takeover(takeover)),
         Step::GiveUp(_) => BackupStep::GiveUp,
         Step::MarkUnforced(_) => BackupStep::MarkUnforced,
         Step::YieldClaim(claim) => BackupStep::Yield(Timestamp(claim)),

@@ -125,6 +125,7 @@ pub(crate) fn run(
 impl Restorer {
     async fn compared_forks(&self) -> Result<BTreeMap<Takeover, Forks>, StoreError> {
         let agent = self.service.backups.agent()?;
+        self.service.backups.compare_again().await?;
         let is_compared = |forks: &Forks| forks.values().all(|fork| fork.point().is_some());
         let mut known = agent.replicas.topology_cache().follow();
         let compared = known.wait_for(|known| {
@@ -192,10 +193,7 @@ impl Restorer {
             report.fail(STILL_DEFERRING.to_owned());
             return Ok(());
         }
-        self.service
-            .backups
-            .record(BackupStep::Close(takeover, forks.into_keys().collect()))
-            .await?;
+        self.service.backups.record(BackupStep::Finish(takeover)).await?;
         tracing::warn!(
             takeover = takeover.0,
             "caught up with the backup of the abandoned history"

@@ -63,7 +63,7 @@ pub struct Takeovers {
     numbers: BTreeMap<Takeover, bool>,
     /// The highest claim.
     claimant: Writer,
-    pub(crate) caught_up: BTreeSet<Takeover>,
+    caught_up: BTreeSet<Takeover>,
 }
 
 /// When each later history of a group began to write. What an earlier one wrote afterwards is *superseded*.
@@ -90,6 +90,12 @@ impl Takeovers {
     #[must_use]
     pub fn highest(&self) -> Takeover {
         self.of_term(u64::MAX)
+    }
+
+    /// Returns whether a later history has caught up with the one that a term belongs to.
+    #[must_use]
+    pub fn is_caught_up(&self, term: u64) -> bool {
+        self.caught_up.contains(&self.of_term(term))
     }
 
     /// Returns whether the destination knows of a takeover.

@@ -1,5 +1,6 @@
 //! Takes one account through a stage.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use account_store::tables;
@@ -79,7 +80,7 @@ impl CatchUp<'_> {
             return Ok(());
         }
         let at_fork = group.account_at_fork(id).await.map_err(store_error)?;
-        let ancestor = at_fork.as_ref().filter(|_| group.common_index.is_some());
+        let ancestor = at_fork.as_ref().filter(|_| group.includes_fork);
         let Some(state) = &group.last.account(id).await.map_err(store_error)? else {
             return match ancestor {
                 Some(ancestor) if stage == Stage::Access && group.last.damage().is_empty() => {
@@ -176,14 +177,14 @@ impl CatchUp<'_> {
         if self.is_marked(target)? || !self.merge_removal(target, sides, stage).await? {
             return Ok(());
         }
-        match stage {
+        let created = match stage {
             Stage::Addresses | Stage::Accounts => return self.merge_address(target, sides, stage).await,
             Stage::Mail => return Box::pin(self.finish(target, sides)).await,
             Stage::Settings => self.merge_mailboxes(target, sides).await?,
-            Stage::Access => {}
-        }
+            Stage::Access => BTreeSet::new(),
+        };
         self.merge_settings(target, sides, stage).await?;
-        self.merge_rights(target, sides, stage).await
+        self.merge_rights(target, sides, stage, &created).await
     }
 
     async fn finish(&self, target: &mut Target, sides: Sides<'_>) -> Result<(), StoreError> {

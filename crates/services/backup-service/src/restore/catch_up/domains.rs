@@ -27,10 +27,8 @@ impl SavedDomains {
             self.at_fork
                 .extend(domains.map(|domain| (domain.name.clone(), domain)));
         }
-        let is_fork_known = group
-            .common_index
-            .is_some_and(|index| index == backup::EMPTY_GROUP_INDEX || !group.at_fork.is_empty())
-            && group.last.damage().is_empty();
+        let has_fork = !group.at_fork.is_empty() || group.common_index == Some(backup::EMPTY_GROUP_INDEX);
+        let is_fork_known = group.includes_fork && has_fork && group.last.damage().is_empty();
         for domain in group.last.domains().map_err(store_error)? {
             // A domain whose slot has moved can be in two groups.
             if self

@@ -107,7 +107,13 @@ impl CatchUp<'_> {
         let at_fork = sides.ancestor_account()?.map(|account| account.address);
         let old = tables::account(&target.rows)?.address;
         let new = &sides.saved.account.address;
-        if !merge::is_due(target, "address", at_fork.as_ref(), new, &old) {
+        if !merge::is_due(
+            target,
+            &format!("address ({old} here; mail for {new} needs `facteur account rename` or an alias)"),
+            at_fork.as_ref(),
+            new,
+            &old,
+        ) {
             return Ok(());
         }
         let router = &self.restorer.service.router;
@@ -116,9 +122,9 @@ impl CatchUp<'_> {
             .await
         {
             Err(StoreError::Rejected(Rejection::AddressTaken)) if stage == Stage::Addresses => {}
-            Err(StoreError::Rejected(Rejection::AddressTaken)) => {
-                target.fail(format!("rename from {old}: {ADDRESS_TAKEN}"))
-            }
+            Err(StoreError::Rejected(Rejection::AddressTaken)) => target.fail(format!(
+                "rename from {old}: {ADDRESS_TAKEN}; if two have swapped addresses, give both their new ones"
+            )),
             outcome => target.record(&format!("rename from {old}"), outcome)?,
         }
         self.findings.lock().freed.insert(old);

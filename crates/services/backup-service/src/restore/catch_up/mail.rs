@@ -3,11 +3,13 @@
 //! A message from before the fork is followed by its EMAILID, which survives moves and new UIDs. A newer one is recognised by its content,
 //! because an interrupted command, a salvage or an MTA may have stored it again.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
+use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, MessageRecord, MessageState};
+use mailstore::plural::counted;
 use mailstore::query::MailboxRef;
 use mailstore::{MailboxId, StoreError, UidSet};
 use mailstore_engine::read;
@@ -16,6 +18,7 @@ use parking_lot::Mutex;
 
 use super::CatchUp;
 use super::account::Sides;
+use super::mailboxes::free_name;
 use crate::restore::WantedMailbox;
 use crate::restore::counterparts::Counterparts;
 use crate::restore::messages::Messages;
@@ -43,6 +46,10 @@ struct Plan {
     arrivals: BTreeMap<MailboxId, Messages>,
     /// The present messages that were not there at the fork, and so may be one of the arrivals.
     newer: Messages,
+    /// The present messages whose save date the abandoned history has under another EMAILID, as after a catch-up of its own.
+    unmatched: Messages,
+    /// How many messages that have been deleted here were filed in each saved mailbox.
+    filed_and_deleted: BTreeMap<MailboxId, u64>,
     /// Present messages by their mailbox, and the saved mailbox to which they go.
     moves: BTreeMap<(MailboxId, MailboxId), UidSet>,
     /// The changes of flags in each present mailbox.
@@ -54,6 +61,7 @@ impl CatchUp<'_> {
     pub(super) async fn merge_mail(&self, target: &mut Target, sides: Sides<'_>) -> Result<bool, StoreError> {
         let mut plan = Plan::of(sides, target)?;
         let has_own_mail = !plan.newer.is_empty();
+        plan.newer.append(&mut plan.unmatched);
         plan.newer.extend(deleted_since(sides.at_fork, &target.rows)?);
         let present = Mutex::new(Present::new(
             target.id,
@@ -84,12 +92,24 @@ impl CatchUp<'_> {
                     .await?;
             }
         }
-        for (mailbox, is_subscribed) in own_mailboxes(&sides.saved.state.rows)? {
+        for (mut mailbox, is_subscribed) in own_mailboxes(&sides.saved.state.rows)? {
+            if let Some(count) = plan.filed_and_deleted.get(&mailbox.id)
+                && !mailbox.special_use.contains(SpecialUse::TRASH)
+            {
+                target.conflict(format!(
+                    "{}: filed in {} in the backup, but deleted here; see `facteur undelete`",
+                    counted(*count, "message"),
+                    mailbox.name
+                ));
+            }
             let Some(mut messages) = plan.arrivals.remove(&mailbox.id) else {
                 continue;
             };
             messages.sort_by_key(|(record, _)| record.uid);
             let into = target.counterparts.get(&mailbox.id).map(|here| here.id);
+            if into.is_none() {
+                mailbox.name = free_name(&target.rows, mailbox.name)?;
+            }
             let wanted = WantedMailbox {
                 mailbox,
                 is_subscribed,
@@ -134,19 +154,28 @@ impl Plan {
     fn of(sides: Sides<'_>, target: &Target) -> Result<Self, StoreError> {
         let mut plan = Self::default();
         let mut abandoned = emails(&sides.saved.state.rows)?;
+        let save_dates = BTreeSet::from_iter(abandoned.values().flatten().map(|saved| saved.record.saved));
         let mut present = emails(&target.rows)?;
         for (id, at_fork) in sides.at_fork.map(emails).transpose()?.unwrap_or_default() {
             let mut theirs = abandoned.remove(&id).unwrap_or_default();
             // If it has been deleted here, neither do its new copies return.
             let Some(mut ours) = present.remove(&id) else {
+                let before = BTreeSet::from_iter(at_fork.iter().map(|before| before.mailbox));
+                for filed in theirs.iter().filter(|saved| !before.contains(&saved.mailbox)) {
+                    *plan.filed_and_deleted.entry(filed.mailbox).or_default() += 1;
+                }
                 continue;
             };
             let pairs = successors(&at_fork, &mut theirs)
                 .into_iter()
                 .zip(successors(&at_fork, &mut ours));
             for (before, pair) in at_fork.iter().zip(pairs) {
-                if let (Some(saved), Some(here)) = pair {
-                    plan.follow(before, &saved, &here, &target.counterparts);
+                match pair {
+                    (Some(saved), Some(here)) => plan.follow(before, &saved, &here, &target.counterparts),
+                    (None, Some(here)) if save_dates.contains(&before.record.saved) => {
+                        plan.unmatched.push((here.record, here.state))
+                    }
+                    (_, _) => {}
                 }
             }
             abandoned.insert(id, theirs);

@@ -1,10 +1,13 @@
 //! Catches up with the creation and rename of mailboxes. One that the abandoned history has deleted stays.
 
-use mailstore::StoreError;
+use std::collections::BTreeSet;
+
 use mailstore::annotation::Annotate;
 use mailstore::command::{Command, MailboxCommand};
 use mailstore::mailbox::Mailbox;
+use mailstore::name::MailboxName;
 use mailstore::query::MailboxRef;
+use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
@@ -15,37 +18,60 @@ use crate::restore::messages::like;
 use crate::restore::target::Target;
 use crate::show::own_mailboxes;
 
+/// Ends the name of a new mailbox whose namesake here is another one.
+const SEPARATE_SUFFIX: &str = " (restored)";
+
 impl CatchUp<'_> {
+    /// Returns the mailboxes that it has created.
     pub(super) async fn merge_mailboxes(
         &self,
         target: &mut Target,
         sides: Sides<'_>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<BTreeSet<MailboxName>, StoreError> {
         let mut saved = own_mailboxes(&sides.saved.state.rows)?;
         // A parent takes its children along.
         saved.sort_by_key(|(mailbox, _)| mailbox.name.as_str().len());
+        let mut changed = Vec::new();
         for (mailbox, _) in &saved {
-            if let Some(at_fork) = same_mailbox(sides.ancestor, mailbox)? {
-                self.merge_mailbox(target, sides, &at_fork, mailbox).await?;
-            }
+            let at_fork = same_mailbox(sides.ancestor, mailbox)?;
+            let at_fork =
+                at_fork.filter(|old| old.name != mailbox.name || old.special_use != mailbox.special_use);
+            changed.extend(at_fork.map(|at_fork| (at_fork, mailbox)));
         }
-        let mut has_created = false;
-        for (mailbox, is_subscribed) in saved {
+        while !changed.is_empty() {
+            // A rename waits for the one that frees its name.
+            let is_ready = |name: &MailboxName| {
+                !changed
+                    .iter()
+                    .any(|(old, _)| *name == old.name || name.is_below(&old.name))
+            };
+            let next = changed.iter().position(|(_, new)| is_ready(&new.name));
+            let (at_fork, mailbox) = changed.remove(next.unwrap_or_default());
+            self.merge_mailbox(target, sides, &at_fork, mailbox).await?;
+        }
+        let mut created = Vec::new();
+        for (mut mailbox, is_subscribed) in saved {
             if !target.counterparts.contains_key(&mailbox.id)
                 && same_mailbox(sides.at_fork, &mailbox)?.is_none()
             {
-                let created = self
+                mailbox.name = free_name(&target.rows, mailbox.name)?;
+                let outcome = self
                     .restorer
                     .import_mailbox(&target.selector(), like(&mailbox, is_subscribed))
                     .await;
-                target.record(&format!("new mailbox {}", mailbox.name), created.map(drop))?;
-                has_created = true;
+                target.record(&format!("new mailbox {}", mailbox.name), outcome.map(drop))?;
+                created.push(mailbox);
             }
         }
-        if has_created {
+        if !created.is_empty() {
             self.read_present(target, sides).await?;
         }
-        Ok(())
+        for mailbox in &created {
+            // It may have inherited rights, and so not count as a counterpart yet.
+            let here = named(&target.rows, &mailbox.name)?;
+            target.counterparts.extend(here.map(|here| (mailbox.id, here)));
+        }
+        Ok(created.into_iter().map(|mailbox| mailbox.name).collect())
     }
 
     async fn merge_mailbox(
@@ -100,12 +126,48 @@ pub(super) fn counterparts(sides: Sides<'_>, present: &MemoryRows) -> Result<Cou
         for (mailbox, _) in own_mailboxes(rows)? {
             let mut here = same_mailbox(Some(present), &mailbox)?;
             if here.is_none() && same_mailbox(sides.at_fork, &mailbox)?.is_none() {
-                here = read::mailbox(present, &MailboxRef::Name(mailbox.name))?;
+                here = namesake(rows, &mailbox, present)?;
             }
             pairs.extend(here.map(|here| (mailbox.id, here)));
         }
     }
     Ok(pairs)
+}
+
+/// Returns the present mailbox that gets the mail of a new saved one. Nobody may read it there who could not read it before.
+fn namesake(rows: &MemoryRows, saved: &Mailbox, present: &MemoryRows) -> Result<Option<Mailbox>, StoreError> {
+    if let Ok(separate) = separate_name(&saved.name)
+        && named(rows, &separate)?.is_none()
+        && let Some(here) = named(present, &separate)?
+    {
+        return Ok(Some(here));
+    }
+    let Some(here) = named(present, &saved.name)? else {
+        return Ok(None);
+    };
+    let granted = read::grants_on(rows, saved.id)?;
+    let is_private = read::grants_on(present, here.id)?.iter().all(|grant| {
+        granted
+            .iter()
+            .any(|saved| saved.to.is_same(&grant.to) && saved.rights.contains(grant.rights))
+    });
+    Ok((is_private && !here.is_virtual).then_some(here))
+}
+
+/// Returns the name for a saved mailbox that has no counterpart.
+pub(super) fn free_name(present: &MemoryRows, name: MailboxName) -> Result<MailboxName, StoreError> {
+    match named(present, &name)? {
+        Some(_) => Ok(separate_name(&name)?),
+        None => Ok(name),
+    }
+}
+
+fn separate_name(name: &MailboxName) -> Result<MailboxName, Rejection> {
+    Ok(MailboxName::parse(&format!("{name}{SEPARATE_SUFFIX}"))?)
+}
+
+fn named(rows: &MemoryRows, name: &MailboxName) -> Result<Option<Mailbox>, StoreError> {
+    Ok(read::mailbox(rows, &MailboxRef::Name(name.clone()))?)
 }
 
 /// Finds a mailbox in another state. Both histories may have given one ID to different mailboxes.

@@ -1,6 +1,6 @@
 //! Catches up with the rights on an account's mailboxes. Mailboxes and grantees are matched by ID, since either may have been renamed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mailstore::address::Address;
 use mailstore::command::{Command, MailboxCommand};
@@ -12,19 +12,21 @@ use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
 use super::account::Sides;
-use super::{CatchUp, Stage, merge};
+use super::{CatchUp, Stage};
 use crate::restore::target::Target;
+use crate::show::own_mailboxes;
 
 /// Grants by the present name of their mailbox, and by the grantee's ID or else its wildcard.
 type Grants = BTreeMap<(MailboxName, Option<AccountId>, Option<Address>), Grant>;
 
 impl CatchUp<'_> {
-    /// Applies changed rights in [`Stage::Access`], and new ones later, when their mailboxes and grantees exist.
+    /// Applies changed rights in [`Stage::Access`], and new ones later, when their grantees exist and their mailboxes are `created`.
     pub(super) async fn merge_rights(
         &self,
         target: &mut Target,
         sides: Sides<'_>,
         stage: Stage,
+        created: &BTreeSet<MailboxName>,
     ) -> Result<(), StoreError> {
         let abandoned = saved_grants(&sides.saved.state.rows, target)?;
         let at_fork = sides
@@ -32,51 +34,79 @@ impl CatchUp<'_> {
             .map(|rows| saved_grants(rows, target))
             .transpose()?;
         let present = by_key(read::all_grants(&target.rows)?);
-        let all = BTreeMap::from_iter(abandoned.iter().chain(&present));
-        for (key, Grant { to, .. }) in all {
+        // Whether each saved mailbox is the present one, or only has its name.
+        let mut is_same = BTreeMap::new();
+        for (saved, _) in own_mailboxes(&sides.saved.state.rows)? {
+            let here = target.counterparts.get(&saved.id);
+            is_same.extend(here.map(|here| {
+                (
+                    here.name.clone(),
+                    here.id == saved.id && here.created == saved.created,
+                )
+            }));
+        }
+        for (key @ (mailbox, ..), Grant { to, .. }) in BTreeMap::from_iter(abandoned.iter().chain(&present)) {
             let rights_in = |grants: &Grants| {
                 grants
                     .get(key)
                     .map_or([Rights::NONE; 2], |grant| [grant.rights, grant.denied])
             };
             let new @ [rights, denied] = rights_in(&abandoned);
-            let is_urgent = present.contains_key(key) || denied != Rights::NONE;
-            let what = format!(
-                "access rights of {} on {}",
-                to.address().as_ref().map_or("anyone", Address::as_str),
-                key.0
-            );
-            if (stage == Stage::Access && !is_urgent)
-                || !merge::is_due(
-                    target,
-                    &what,
-                    at_fork.as_ref().map(rights_in).as_ref(),
-                    &new,
-                    &rights_in(&present),
-                )
+            let old @ [old_rights, old_denied] = rights_in(&present);
+            let is_namesake = is_same.get(mailbox) == Some(&false);
+            if new == old
+                || (stage == Stage::Access
+                    && (is_namesake || (!present.contains_key(key) && denied == Rights::NONE)))
             {
                 continue;
             }
-            if !present.contains_key(key) && !self.exists(to).await? {
-                if stage != Stage::Access {
-                    target.conflict(format!("{what}: the grantee has no account here"));
+            let what = format!(
+                "access rights of {} on {mailbox}",
+                to.address().as_ref().map_or("anyone", Address::as_str)
+            );
+            let wanted = match at_fork.as_ref().map(rights_in) {
+                _ if created.contains(mailbox) => new,
+                Some(at_fork) if !is_namesake && at_fork == old => new,
+                Some(at_fork) if !is_namesake && at_fork == new => continue,
+                _ if !is_same.contains_key(mailbox) => continue,
+                // The mailbox is about to hold the mail of both histories.
+                _ => {
+                    target.conflict(format!("{what}: \"{old_rights}\" here and \"{rights}\" in the backup; only what both allow stays"));
+                    [
+                        old_rights.without(Rights::ALL.without(rights)),
+                        old_denied.with(denied),
+                    ]
                 }
-                continue;
+            };
+            if wanted != old && (present.contains_key(key) || self.exists(to).await?) {
+                self.set_rights(target, &what, (mailbox, to), wanted).await?;
+            } else if wanted != old && stage != Stage::Access {
+                target.conflict(format!("{what}: the grantee has no account here"));
             }
-            for (denied, added) in [(true, denied), (false, rights)] {
-                let change = GrantChange {
-                    mailbox: key.0.clone(),
-                    to: to.clone(),
-                    denied,
-                    removed: Rights::ALL,
-                    added,
-                };
-                let outcome = self
-                    .restorer
-                    .change(target, Command::Mailbox(MailboxCommand::Grant(change)))
-                    .await;
-                target.record(&what, outcome)?;
-            }
+        }
+        Ok(())
+    }
+
+    async fn set_rights(
+        &self,
+        target: &mut Target,
+        what: &str,
+        (mailbox, to): (&MailboxName, &Grantee),
+        [rights, denied]: [Rights; 2],
+    ) -> Result<(), StoreError> {
+        for (denied, added) in [(true, denied), (false, rights)] {
+            let change = GrantChange {
+                mailbox: mailbox.clone(),
+                to: to.clone(),
+                denied,
+                removed: Rights::ALL,
+                added,
+            };
+            let outcome = self
+                .restorer
+                .change(target, Command::Mailbox(MailboxCommand::Grant(change)))
+                .await;
+            target.record(what, outcome)?;
         }
         Ok(())
     }

@@ -22,6 +22,8 @@ pub(super) struct SavedGroup {
     pub(super) at_fork: Vec<GroupState>,
     /// The index of the fork, if the history passes through it. That of another recovery may have begun earlier.
     pub(super) common_index: Option<u64>,
+    /// Whether the history has all changes up to the fork: it passes through it, or has caught up with the one that does.
+    pub(super) includes_fork: bool,
     /// Whether an earlier command has created its new accounts.
     pub(super) has_accounts: bool,
     /// The accounts that it had at the fork.
@@ -77,11 +79,21 @@ impl CatchUp<'_> {
         for origin in origins {
             at_fork.extend(self.state_at_fork(origin).await?);
         }
+        let common_index = (self.history.0 <= fork.term).then_some(fork.index);
+        let includes_fork = common_index.is_some()
+            || self
+                .restorer
+                .repository
+                .takeovers()
+                .await
+                .map_err(store_error)?
+                .is_caught_up(fork.term);
         Ok(Some(SavedGroup {
             id,
             last,
             at_fork,
-            common_index: (self.history.0 <= fork.term).then_some(fork.index),
+            common_index,
+            includes_fork,
             has_accounts: matches!(self.forks[&id], Fork::HasAccounts(_)),
             earlier_accounts,
         }))

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use account_store::tables;
+use mailstore::account::AccountState;
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
@@ -78,6 +79,15 @@ impl CatchUp<'_> {
                 )
             {
                 let outcome = self.replace(target, old, new).await;
+                if let Some(Part::Alias(alias)) = new
+                    && outcome.is_err()
+                    && let Some(holder) = self.restorer.service.account_with(alias).await?
+                    && holder.state != AccountState::Active
+                {
+                    // Nobody would read its mail there.
+                    target.fail(format!("{name}: a suspended or removed account has this address here; rename or purge it, and repeat the command"));
+                    continue;
+                }
                 let what = if new.is_some() {
                     name.clone()
                 } else {
