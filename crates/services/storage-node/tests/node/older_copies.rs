@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use consensus::NodeId;
+use consensus::{LogPosition, NodeId};
+use mailstore::GroupId;
 use replicas::{Replication, StartError};
 use sim_disk::SimDisk;
-use simulation::BootError;
+use simulation::{BootError, World, WorldOptions};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use topology::{ChangeReason, Command, NodeState};
@@ -147,4 +148,31 @@ async fn replica_with_another_history_is_kept_although_it_was_rebuilt_elsewhere(
     })
     .await;
     assert_first_diverges(&mut fixture).await;
+}
+
+/// A follower cannot prove that its group lacks an entry.
+#[tokio::test(start_paused = true)]
+async fn doubt_about_one_group_holds_back_the_others_once_for_ten_seconds() {
+    let mut world = World::new(&WorldOptions {
+        machines: 3,
+        groups: 2,
+        ..WorldOptions::single(1)
+    });
+    world.boot_all().await.expect("the nodes boot");
+    let [led, followed] = [1, 2].map(GroupId);
+    let replicas = until("a leader of only one group", async || {
+        let mut all = world
+            .names()
+            .iter()
+            .filter_map(|name| Some(&world.running(name)?.replicas));
+        all.find(|replicas| replicas.leads(led) && !replicas.leads(followed))
+    })
+    .await;
+    replicas.expect_history(followed, LogPosition { term: 9, index: 999 });
+    for seconds in [10, 0] {
+        let began = tokio::time::Instant::now();
+        assert_eq!(replicas.read_barrier(led).await, Ok(()));
+        assert_eq!(began.elapsed().as_secs(), seconds);
+    }
+    assert_eq!(replicas.contradiction(), None);
 }

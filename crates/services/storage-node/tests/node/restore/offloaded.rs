@@ -9,8 +9,9 @@ use mailstore::ports::{AccountSelector, ExportQuery, NodeAdmin};
 use mailstore::time::Timestamp;
 use mailstore::{BlobId, StoreError};
 use packs::ObjectName;
-use replicas::Content;
+use replicas::{Content, Replication};
 use simulation::{BucketState, SimBucket};
+use topology::{BackupStep, Command};
 
 use super::{Site, account_to, all_accounts};
 use crate::offload::offload_all;
@@ -120,4 +121,77 @@ async fn a_purged_account_that_had_packs_is_restored_with_its_mail() {
     // Its ID is in use until its objects are deleted.
     assert_eq!(old.stored_by(request).await, 1);
     assert!(old.holder(DEMO).await.is_some_and(|holder| holder != id));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_has_yielded_leaves_the_bucket_alone() {
+    let bucket = SimBucket::new(1);
+    let site = Site::start_with(
+        1,
+        Arc::new(tempfile::tempdir().expect("a directory")),
+        Some(&bucket),
+    )
+    .await;
+    let running = site.world.first_running();
+    let step = async |step| {
+        running
+            .replicas
+            .propose_topology(&Command::Backup(step))
+            .await
+            .expect("committed")
+    };
+    step(BackupStep::Yield(Timestamp(0))).await;
+    site.add(DEMO, &["INBOX"]).await;
+    let token = bucket.object(ObjectName::Claim);
+    tokio::time::sleep(Duration::from_mins(61)).await;
+    assert!(
+        running
+            .node
+            .offloader()
+            .expect("enabled")
+            .run(OffloadTask::Run)
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        (bucket.writes().len(), bucket.object(ObjectName::Claim)),
+        (0, token.clone())
+    );
+    step(BackupStep::Claim(Timestamp(1))).await;
+    tokio::time::sleep(Duration::from_mins(1)).await;
+    offload_all(&site.world).await;
+    assert_eq!(bucket.writes().len(), 1);
+    assert_ne!(bucket.object(ObjectName::Claim), token);
+}
+
+#[tokio::test(start_paused = true)]
+async fn offloading_resumes_soon_after_the_backup_that_it_has_waited_for() {
+    let bucket = SimBucket::new(1);
+    let site = Site::boot(
+        1,
+        Arc::new(tempfile::tempdir().expect("a directory")),
+        Some(&bucket),
+        true,
+    )
+    .await;
+    site.add(DEMO, &["INBOX"]).await;
+    tokio::time::sleep(Duration::from_mins(6)).await;
+    let problem = || {
+        site.world
+            .first_running()
+            .node
+            .offloader()
+            .expect("enabled")
+            .stats()
+            .problem
+            .map(|problem| problem.to_string())
+    };
+    assert!(
+        problem().is_some_and(|problem| problem.contains("the first backup is unfinished")),
+        "{:?}",
+        problem()
+    );
+    site.back_up().await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(problem(), None);
 }
