@@ -1,9 +1,11 @@
 //! Small checksummed files that are replaced atomically.
 
+use std::sync::Arc;
+
 use disk::{Disk, DiskPath};
 use prost::Message;
 
-use super::StartError;
+use super::{Replicas, StartError};
 
 const PLACEMENT_DIR: &str = "placement";
 const HASH_BYTES: usize = 32;
@@ -75,5 +77,14 @@ impl ChecksummedFile {
         file.sync_data()?;
         disk.rename(&staged, &directory.join(self.name)?)?;
         Ok(disk.sync_dir(&directory)?)
+    }
+}
+
+impl Replicas {
+    /// Runs [`ChecksummedFile::write`] on a thread that may block.
+    pub(super) async fn write_file(&self, file: ChecksummedFile, content: Vec<u8>) -> Result<(), StartError> {
+        let disk = Arc::clone(&self.inner.disk);
+        let written = self.inner.blocking.run(move || file.write(&*disk, &content));
+        written.await.map_err(StartError::PersistInterrupted)?
     }
 }

@@ -5,7 +5,6 @@
 //! first. The node records a contradiction, and only a recovery clears it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -301,12 +300,7 @@ impl Replicas {
             is_rolled_back: contradiction == Some(Contradiction::RolledBack),
             is_recovering: contradiction == Some(Contradiction::Recovering),
         };
-        let disk = Arc::clone(&self.inner.disk);
-        let written = self
-            .inner
-            .blocking
-            .run(move || FILE.write(&*disk, &saved.encode_to_vec()));
-        written.await.map_err(StartError::PersistInterrupted)?
+        self.write_file(FILE, saved.encode_to_vec()).await
     }
 }
 

@@ -221,11 +221,6 @@ impl Replicas {
     }
 
     async fn write_tails(&self, saved: Saved) -> Result<(), StartError> {
-        let disk = Arc::clone(&self.inner.disk);
-        let written = self
-            .inner
-            .blocking
-            .run(move || FILE.write(&*disk, &saved.encode_to_vec()));
-        written.await.map_err(StartError::PersistInterrupted)?
+        self.write_file(FILE, saved.encode_to_vec()).await
     }
 }

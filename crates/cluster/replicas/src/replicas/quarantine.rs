@@ -1,7 +1,6 @@
 //! Replicas that have diverged from their leaders. They never run again, and their data stays for `facteur salvage`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use consensus::{Failure, ReplicaId};
 use disk::Disk;
@@ -78,11 +77,7 @@ impl Replicas {
 
     async fn save_quarantine(&self) -> Result<(), StartError> {
         self.inner.generations.announce_diverged(self.diverged_groups());
-        let (disk, encoded) = (
-            Arc::clone(&self.inner.disk),
-            self.inner.quarantine.0.lock().encode_to_vec(),
-        );
-        let written = self.inner.blocking.run(move || FILE.write(&*disk, &encoded));
-        written.await.map_err(StartError::PersistInterrupted)?
+        let encoded = self.inner.quarantine.0.lock().encode_to_vec();
+        self.write_file(FILE, encoded).await
     }
 }

@@ -173,12 +173,8 @@ impl Replicas {
             topology: codec::encode_topology(topology),
             is_committed: *is_committed,
         });
-        let (disk, encoded) = (
-            Arc::clone(&self.inner.disk),
-            saved.unwrap_or_default().encode_to_vec(),
-        );
-        let written = self.inner.blocking.run(move || FILE.write(&*disk, &encoded));
-        written.await.map_err(StartError::PersistInterrupted)??;
+        self.write_file(FILE, saved.unwrap_or_default().encode_to_vec())
+            .await?;
         *self.inner.takeover.state.lock() = state;
         Ok(())
     }

@@ -200,13 +200,8 @@ impl Replicas {
     /// # Errors
     /// Disk errors.
     pub async fn persist_topology(&self, topology: &Topology) -> Result<(), StartError> {
-        let (disk, encoded) = (Arc::clone(&self.inner.disk), codec::encode_topology(topology));
-        let written = self
-            .inner
-            .blocking
-            .run(move || FILE.write(&*disk, &encoded))
-            .await;
-        written.map_err(StartError::PersistInterrupted)??;
+        self.write_file(FILE, codec::encode_topology(topology).into())
+            .await?;
         self.inner.formats.raise(topology.feature_level);
         Ok(())
     }
