@@ -34,7 +34,8 @@ impl Restorer {
             .map(|rows| read::outgoing_after(rows, None, usize::MAX))
             .transpose()?;
         let mut after = known.and_then(|known| Some(known.last()?.number));
-        let (mut restored, mut omitted) = (0, 0);
+        let mut restored = 0;
+        let mut omitted = 0;
         loop {
             let page = read::outgoing_after(&saved.state.rows, after, PAGE_ENTRIES)?;
             let Some(last) = page.last() else { break };
