@@ -35,8 +35,7 @@ impl NodeBackups {
     }
 
     /// Returns whether this node writes to the backup, which therefore knows of its last takeover.
-    #[must_use]
-    pub fn is_writer(&self) -> bool {
+    pub(crate) fn is_writer(&self) -> bool {
         self.agent().is_ok_and(|agent| agent.attached.lock().is_some())
     }
 

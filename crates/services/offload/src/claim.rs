@@ -79,7 +79,7 @@ impl Offloader {
         let claim = self.current_claim().await?;
         let found = match found {
             Found::Token(token) if claim.knows(token) => Some(token),
-            Found::Token(token) if self.is_of_abandoned_history(token) => None,
+            Found::Token(token) if self.is_of_lost_site(token) => None,
             Found::Token(_) => {
                 self.put(ObjectName::Conflict, Bytes::from_static(CONFLICT_TEXT.as_bytes()))
                     .await?;
@@ -103,12 +103,11 @@ impl Offloader {
         self.issue_token(found).await
     }
 
-    /// Returns whether a token is from the time whose changes a takeover or a published recovery has lost.
-    fn is_of_abandoned_history(&self, token: ClaimToken) -> bool {
+    /// Returns whether a token is from the time whose changes a takeover has lost.
+    fn is_of_lost_site(&self, token: ClaimToken) -> bool {
         self.store.replication().known_topology().is_some_and(|known| {
             let since = known.sites.salvage_since;
-            (since.is_some_and(|since| since <= token.time()) || self.backup.is_writer())
-                && token.time().seconds() <= known.takeover.0
+            since.is_some_and(|since| since <= token.time()) && token.time().seconds() <= known.takeover.0
         })
     }
 

@@ -27,9 +27,6 @@ pub trait SavedBodies: Send + Sync + 'static {
     /// Returns whether another cluster with this one's ID uses the backup, or may. The bucket is then that cluster's too.
     fn may_be_copy(&self) -> bool;
 
-    /// Returns whether this node writes to the backup, where its last takeover has then stopped all earlier histories.
-    fn is_writer(&self) -> bool;
-
     /// Saves all that a group which this node leads has applied. Fails with a clause that says why it has no working backup.
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>>;
 

@@ -257,10 +257,6 @@ impl SavedBodies for Saved {
         self.0.may_be_copy()
     }
 
-    fn is_writer(&self) -> bool {
-        self.0.is_writer()
-    }
-
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(self.0.catch_up(group))
     }
