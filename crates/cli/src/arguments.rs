@@ -338,6 +338,9 @@ pub struct RecoverArguments {
     /// Recover even if the cluster still runs or was recovered elsewhere, which stops its nodes permanently
     #[arg(long)]
     pub force: bool,
+    /// Keep the cluster as it is, and let this node start although a copy of the cluster has written to its backup
+    #[arg(long, conflicts_with_all = ["force", "confirm"])]
+    pub claim_backup: bool,
     #[command(flatten)]
     pub consent: ConsentArguments,
 }

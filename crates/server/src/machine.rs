@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, UNIX_EPOCH};
 
-use mailstore::time::Timestamp;
+use mailstore::time::{ClockStep, Timestamp};
 use rand::RngCore;
 use rpc::Clocks;
 use storage_node::SteadyClock;
@@ -76,8 +76,8 @@ impl replicas::Environment for Machine {
         STEADY.doubt()
     }
 
-    fn clock_setback(&self) -> Duration {
-        STEADY.setback()
+    fn clock_step(&self) -> Option<ClockStep> {
+        STEADY.last_step()
     }
 
     fn uptime(&self) -> Duration {

@@ -8,7 +8,7 @@ use std::net::TcpStream;
 
 use cluster_tests::mta_listeners::MtaListeners;
 use cluster_tests::watch::metric;
-use cluster_tests::{Imap, Scratch, Server, ServerOptions, damage, lmtp, mail, wait};
+use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, damage, lmtp, mail, wait};
 use serde_json::Value;
 
 use super::older_copies::{await_problem, restore, take_snapshot};
@@ -302,6 +302,75 @@ fn mail_that_was_accepted_while_the_backup_was_absent_is_kept() {
         subjects(&server, ALICE, "INBOX"),
         [&["before", "lost"][..], &["meanwhile"; 4]].concat()
     );
+}
+
+#[test]
+fn a_rollback_is_noticed_after_the_log_was_purged() {
+    let scratch = Scratch::new();
+    let mut server = start(&scratch);
+    assert_eq!(deliver(&server, ALICE, "before"), 250);
+    let snapshot = take_snapshot(&mut server);
+    assert_eq!(deliver(&server, ALICE, "lost"), 250);
+    server.stop();
+    restore(&mut server, &snapshot);
+    let rename = |from, to| std::fs::rename(scratch.join(from), scratch.join(to)).expect("moved");
+    rename("backups", "aside");
+    server.restart();
+    assert_eq!(deliver(&server, ALICE, "meanwhile"), 250);
+    wait::until("the heads", || {
+        server.data().join("placement/log-heads").exists().then_some(())
+    });
+    server.reconfigure(|options| options.set("storage", "snapshot_log_bytes", "\"64KiB\""));
+    server.restart();
+    let mut session = Imap::login(server.access());
+    session.ok("SELECT INBOX");
+    for sign in ["+", "-"].repeat(2_200) {
+        session.ok(format!("STORE 1 {sign}FLAGS.SILENT (\\Seen)"));
+    }
+    drop(session);
+    rename("aside", "backups");
+    await_problem(&server, "run `facteur recover`");
+    server.stop();
+    assert!(run(&server, "recover --yes --force").contains("has later changes"));
+    server.restart();
+    catch_up(&server, 0);
+    assert_eq!(subjects(&server, ALICE, "INBOX"), ["before", "lost", "meanwhile"]);
+}
+
+#[test]
+fn a_dry_run_that_finds_late_files_defers_nothing() {
+    let scratch = Scratch::new();
+    let later = Scratch::new();
+    let copy = |from: &Scratch, to: &Scratch| {
+        drop(
+            Program::new("cp")
+                .arguments(["-rnT"])
+                .arguments([from.join("backups"), to.join("backups")])
+                .succeed(),
+        )
+    };
+    let mut server = start(&scratch);
+    let snapshot = take_snapshot(&mut server);
+    server.stop();
+    copy(&scratch, &later);
+    server.reconfigure(|options| saving_to(options, &later));
+    server.restart();
+    add(&server, NEW);
+    back_up(&server);
+    server.reconfigure(|options| saving_to(options, &scratch));
+    revert(&mut server, &snapshot);
+    back_up(&server);
+    wait::until("the first comparison", || {
+        server
+            .output()
+            .contains("compared the last recovery")
+            .then_some(())
+    });
+    copy(&later, &scratch);
+    assert!(run(&server, "backup catch-up --dry-run").contains(NEW));
+    assert_eq!(deliver(&server, NEW, "unknown"), 550);
+    catch_up(&server, 0);
+    assert_eq!(deliver(&server, NEW, "known"), 250);
 }
 
 #[test]

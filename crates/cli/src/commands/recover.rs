@@ -17,6 +17,9 @@ use settings::Settings;
 use crate::arguments::{RecoverArguments, SettingsArguments};
 use crate::commands;
 
+const CLAIM_EFFECT: &str = "This cluster's mail becomes the newest state of the backup, and the later changes there expire.\nProceed only if a \
+    copy has made them. If this node was reverted to a snapshot, they are real mail, and its UIDs would be assigned twice.";
+
 /// Asks for confirmation and recovers. It is safe to rerun after an interruption.
 ///
 /// # Errors
@@ -27,6 +30,9 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let settings = last_node::alone(configured.clone());
     let runtime = server::runtime(&settings)?;
     let data = DataDir::existing(&settings)?;
+    if recover.claim_backup {
+        return claim_backup(&ProcessContext::of(settings, data, build)?, recover);
+    }
     // A recovery expects that the end of the log is lost.
     completeness::check(data.path(), &[MissingPart::Watermark])?;
     let context = ProcessContext::of(settings, data, build)?;
@@ -58,6 +64,33 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
         context.name.as_str(),
         counted(renewed, "account")
     ))
+}
+
+/// Overrules the finding that the cluster was rolled back, which a copy causes by writing to the backup while the cluster is stopped.
+fn claim_backup(context: &ProcessContext, recover: &RecoverArguments) -> Result<(), Failure> {
+    let disk = context.data.disk();
+    let recorded = replicas::recorded_contradiction(&*disk).or_exit(Exit::Data, "recover")?;
+    if let Some(other) = recorded.filter(|recorded| *recorded != Contradiction::RolledBack) {
+        return Err(Failure::new(
+            Exit::Config,
+            format!("cannot claim the backup: {other}"),
+        ));
+    }
+    let agreed = recover
+        .consent
+        .obtain(&mut TerminalPrompt, CLAIM_EFFECT, Answer::Open("claim"));
+    agreed.or_exit(Exit::Usage, "recover")?;
+    if !replicas::overrule_rollback(&*disk).or_exit(Exit::Io, "recover")? {
+        let failure = Failure::new(
+            Exit::Config,
+            "cannot claim the backup: this node knows of no cluster at feature level 13",
+        );
+        return Err(failure.advise("give the cluster an empty backup destination, and run `facteur recover`"));
+    }
+    output::print(
+        "This node will claim the backup. Repeat the command on the other storage nodes, and then start them all. If the copy has also used \
+         the bucket of offloaded mail, run `facteur backup claim` afterwards.\n",
+    )
 }
 
 /// Returns the line that leads into the catch-up, if one may be needed.

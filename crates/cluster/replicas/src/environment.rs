@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use mailstore::time::Timestamp;
+use mailstore::time::{ClockStep, Timestamp};
 
 /// Time and randomness.
 pub trait Environment: Send + Sync + 'static {
@@ -25,9 +25,9 @@ pub trait Environment: Send + Sync + 'static {
         self.clock_doubt().map_or(now, |reached| reached.min(now))
     }
 
-    /// Returns how far the last correction in this process has set the steady time back.
-    fn clock_setback(&self) -> Duration {
-        Duration::ZERO
+    /// Returns the last correction in this process of a steady time that entries may bear.
+    fn clock_step(&self) -> Option<ClockStep> {
+        None
     }
 
     /// Returns the time since an arbitrary origin, including system suspend.

@@ -29,7 +29,7 @@ pub use replicas::{
     Contradiction, FixedLayout, GroupReplicas, GrpcLinks, LeaderStats, NodeAddress, PeerLink, PeerLinks,
     Peers, Placement, PlacementEpoch, RaftService, Readiness, ReplicaPlacement, Replicas, ReplicasContext,
     Reporter, StartError, StoredContentHandler, TOPOLOGY, check_membership, is_announcement_of,
-    persisted_placement, persisted_topology, recorded_contradiction,
+    overrule_rollback, persisted_placement, persisted_topology, recorded_contradiction,
 };
 pub use replication::{AccountPredicate, Leadership, Replication, RowQuery};
 pub use slots::{RecordedMove, SlotLedger, SlotMover, SlotStage, is_not_here, refusal};

@@ -65,7 +65,7 @@ use quarantine::Quarantine;
 pub use content_handler::StoredContentHandler;
 pub use content_placement::ReplicaPlacement;
 pub use errors::StartError;
-pub use fence::{Contradiction, recorded_contradiction};
+pub use fence::{Contradiction, overrule_rollback, recorded_contradiction};
 pub(crate) use inspection::{GroupLeader, Members, voters_of};
 pub use membership::{check_membership, persisted_topology};
 pub use peers::{GrpcLinks, PeerLink, PeerLinks, Peers, RaftService};
@@ -153,6 +153,7 @@ struct Persisted {
     generations: generations::Saved,
     recovery_points: standby::RecoveryPoints,
     takeover: takeover::Order,
+    fence: fence::Fence,
 }
 
 impl Persisted {
@@ -166,6 +167,7 @@ impl Persisted {
             quarantine: Quarantine::read(disk)?,
             generations: generations::Saved::read(disk)?,
             recovery_points: standby::RecoveryPoints::read(disk),
+            fence: fence::Fence::read(disk),
             takeover,
         })
     }
@@ -235,7 +237,7 @@ impl Replicas {
                 assigned: Mutex::default(),
                 departures: Notify::new(),
                 quarantine: saved.quarantine,
-                fence: fence::Fence::default(),
+                fence: saved.fence,
                 generations: Arc::new(generations),
                 reporting: Mutex::default(),
                 recent_reports: Mutex::default(),

@@ -3552,7 +3552,7 @@ pub struct Expire {
 /// An undelete command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeletedChange {
-    #[prost(oneof = "deleted_change::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "deleted_change::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<deleted_change::Kind>,
 }
 /// Nested message and enum types in `DeletedChange`.
@@ -3568,7 +3568,19 @@ pub mod deleted_change {
         /// Permanently removes all deleted mail.
         #[prost(message, tag = "4")]
         Purge(super::Unit),
+        #[prost(message, tag = "5")]
+        Redate(super::RedateDeleted),
     }
+}
+/// Replaces the dates that a wrong clock has given to deleted mail, Trash and Junk. Times are in milliseconds since 1970.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RedateDeleted {
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
+    #[prost(uint64, tag = "3")]
+    pub to: u64,
 }
 /// A deletion whose mail is retained for undelete.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

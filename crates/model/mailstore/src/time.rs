@@ -26,6 +26,31 @@ impl Timestamp {
     }
 }
 
+/// The correction of a wrong clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ClockStep {
+    /// No wrong reading is earlier than this.
+    pub since: Timestamp,
+    /// The last wrong reading.
+    pub from: Timestamp,
+    /// The true time of that reading.
+    pub to: Timestamp,
+}
+
+impl ClockStep {
+    /// Returns by how much the clock was wrong.
+    #[must_use]
+    pub fn size(self) -> Duration {
+        Duration::from_millis(self.from.0.abs_diff(self.to.0))
+    }
+
+    /// Returns whether the clock was slow.
+    #[must_use]
+    pub fn is_forward(self) -> bool {
+        self.from < self.to
+    }
+}
+
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -6,6 +6,7 @@
 //! [`UndeleteCommand::Keep`] retain anything: a message that is moved, replaced or auto-expunged from Trash is not
 //! deleted in this sense.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::command::{Command, MailboxCommand, MessageCommand};
@@ -66,6 +67,13 @@ pub enum UndeleteCommand {
     },
     /// Permanently removes all deleted mail.
     Purge,
+    /// Replaces the dates by which deleted mail, Trash and Junk expire.
+    Redate {
+        /// The dates that a wrong clock has given.
+        wrong: RangeInclusive<Timestamp>,
+        /// The true time of its correction.
+        to: Timestamp,
+    },
 }
 
 impl Command {

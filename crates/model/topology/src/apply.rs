@@ -122,7 +122,12 @@ impl Topology {
             Command::ChangeSites(change) => self.change_sites(change)?,
             Command::ChangeStandbys(group, change) => self.change_standbys(group, change)?,
             Command::Reconcile(group, step) => self.reconcile(group, step),
-            Command::Backup(step) => self.backup.step(step, self.takeover),
+            Command::Backup(step) => {
+                let claim = self.backup.claim;
+                self.backup.step(step, self.takeover);
+                // A claim declares that the backup's later changes are those of a copy.
+                self.is_rolled_back &= self.backup.claim == claim;
+            }
             Command::MarkDomainsLinked => self.has_domain_links = true,
             Command::IssueApiToken(issuer, token) => self.issue_api_token(issuer, token)?,
             Command::AddApiToken(token) => self.add_api_token(token)?,

@@ -21,7 +21,8 @@ const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_secs(5);
 const LINGER_TIME: Duration = Duration::from_secs(1);
 
 const MAY_BE_COPY: &str = "if this is a copy of a cluster that still runs, do none of that: copy it again, and give it no backup or bucket of the \
-    original. If instead a copy has written to this cluster's backup, stop the copy, recover this cluster, and add `--give-up` to the catch-up";
+    original. If instead a copy has written to this cluster's backup, stop the copy, run `facteur recover --claim-backup` on each \
+    stopped storage node of this cluster, and start them";
 const RECORDED_EARLIER: &str = "an earlier start has recorded this in the file `placement/fence`. If you have since copied newer data over this \
     directory, it mixes the files of both: copy that data into a new directory instead";
 
@@ -56,8 +57,7 @@ pub(super) async fn consult(
     if let Some(testimony) = context.address_book.cluster().later_takeover() {
         fence(replicas, testimony);
     }
-    match replicas.contradiction().is_some() || access.known().get().is_some_and(|known| known.is_rolled_back)
-    {
+    match replicas.contradiction().is_some() || replicas.is_rolled_back() {
         true => Err(failure(
             replicas.await_contradiction().await,
             access.known().get().as_deref(),

@@ -72,6 +72,7 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Message(command) => needed_for_messages(command),
         Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
+        Command::Undelete(UndeleteCommand::Redate { .. }) => FeatureLevel::REMEDIES,
         Command::Transfer(command) => needed_for_transfers(command),
         Command::Address(command) => match command {
             AddressCommand::TakeOver { .. } => FeatureLevel::BORDERS,

@@ -77,6 +77,8 @@ pub(crate) struct BackupAgent {
     pub(crate) attaching: tokio::sync::Mutex<()>,
     /// Whether the replicas know what the destination has.
     pub(crate) has_consulted: AtomicBool,
+    /// Where each log ended when this process began.
+    pub(crate) start_indexes: BTreeMap<GroupId, u64>,
     /// The rank with which this node has found a copy of its cluster at the destination.
     pub(crate) yielded: Mutex<Option<Writer>>,
     pub(crate) destination_state: Mutex<DestinationState>,
@@ -153,6 +155,7 @@ impl GroupBackup {
 impl BackupAgent {
     pub(crate) fn new(store: AccountStore, options: BackupOptions, replicas: Replicas) -> Self {
         Self {
+            start_indexes: replicas.log_ends(),
             replicas: Box::new(Arc::new(replicas)),
             attached: Mutex::default(),
             attaching: tokio::sync::Mutex::default(),

@@ -89,6 +89,9 @@ impl NodeBackups {
         replicas: &Replicas,
         compared_marker: &mut Option<String>,
     ) -> Result<(), StoreError> {
+        if replicas.is_rollback_overruled() {
+            self.claim().await?;
+        }
         if let Some(step) = self.agent().ok().and_then(|agent| agent.unrecorded_yield()) {
             self.record(step).await?;
         }
@@ -104,13 +107,22 @@ impl NodeBackups {
             && replicas.takeover().0 > self.store.steady_now().before(RECHECK_TIME).seconds()
         {
             self.compare_again().await?;
+            tracing::info!("compared the last recovery or takeover with the backup destination");
             *compared_marker = marker;
         }
         Ok(())
     }
 
-    /// Opens the groups that are behind the backup after all. The first comparison may have seen an empty or older destination.
+    /// Opens the groups that are behind the backup after all.
     pub(crate) async fn compare_again(&self) -> Result<(), StoreError> {
+        for (takeover, forks) in self.overlooked_forks().await? {
+            self.record(BackupStep::Abandon(takeover, forks)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the closed groups that are behind the backup. The first comparison may have seen an empty or older destination.
+    pub(crate) async fn overlooked_forks(&self) -> Result<BTreeMap<Takeover, Forks>, StoreError> {
         let agent = self.agent()?;
         let state = agent.state(Clone::clone);
         let mut reopened = BTreeMap::<Takeover, Forks>::new();
@@ -126,10 +138,7 @@ impl NodeBackups {
                 reopened.entry(takeover).or_default().extend([behind]);
             }
         }
-        for (takeover, forks) in reopened {
-            self.record(BackupStep::Abandon(takeover, forks)).await?;
-        }
-        Ok(())
+        Ok(reopened)
     }
 
     /// Compares this node's share of the forks with the backup, and returns the steps that record the result.

@@ -115,6 +115,9 @@ impl BackupAgent {
         if self.has_yielded() {
             return Err(backup::Error::Rival);
         }
+        if self.replicas.is_rollback_overruled() {
+            return Err(StoreError::unavailable("the cluster has yet to claim it").into());
+        }
         self.check_is_original(&repository, writer).await?;
         destination
             .attach(self.cluster()?, self.replicas.placement().this, writer)

@@ -61,6 +61,7 @@ impl BackupAgent {
             tokio::join!(
                 self.save_entries(),
                 self.save_accounts(),
+                self.keep_log_heads(),
                 self.monitor_destination()
             )
         };
@@ -153,8 +154,12 @@ impl BackupAgent {
         };
         archive.take(&source).await?;
         // A file that keeps its wrong time must not hold up new mail.
-        let corrected =
-            archive.correct_times(self.store.steady_now(), self.store.environment().clock_setback());
+        let start_index = self.start_indexes.get(&id).copied().unwrap_or_default();
+        let corrected = archive.correct_times(
+            self.store.steady_now(),
+            self.store.environment().clock_step(),
+            start_index,
+        );
         if let Err(error) = corrected.await {
             tracing::warn!(group = id.0, %error, "failed to correct the times in the backup; the group's next leader tries again");
         }

@@ -1,11 +1,13 @@
 //! Asks the backup destination whether this node has the cluster's current history.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use backup::{Position, Repository, Writer};
 use consensus::LogPosition;
 use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::StoreError;
 
 use crate::agent::BackupAgent;
 
@@ -14,6 +16,7 @@ const CONCURRENT_READS: usize = 16;
 /// How long the node's first write waits for the comparison with its replicas. Some may have no quorum, or be far behind.
 const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const HEAD_INTERVAL: Duration = Duration::from_secs(1);
 
 impl BackupAgent {
     /// Tells the replicas what the destination has, once. A process that has had the current history cannot lose it, so whatever
@@ -34,9 +37,18 @@ impl BackupAgent {
         let takeovers = &repository.takeovers().await?;
         takeovers.check_current(writer)?;
         // The backup has the history of the copy until this cluster's claim has arrived there.
-        if self.has_yielded() || takeovers.claim() < writer.claim {
+        if self.has_yielded()
+            || self.replicas.is_rollback_overruled()
+            || self.writer() != writer
+            || takeovers.claim() < writer.claim
+        {
             return Ok(());
         }
+        let heads = &self
+            .replicas
+            .log_heads()
+            .await
+            .map_err(|error| StoreError::Internal(error.to_string()))?;
         let groups = Vec::from_iter(self.replicas.placement().here().map(|(group, _)| group));
         let groups = stream::iter(groups.into_iter().filter(|group| *group != replicas::TOPOLOGY)).map(Ok);
         groups
@@ -44,9 +56,29 @@ impl BackupAgent {
                 if let Some(Position { term, index }) = repository.group(group).end(takeovers).await? {
                     self.replicas.expect_history(group, LogPosition { term, index });
                 }
-                Ok(())
+                match heads.get(&group) {
+                    Some(head) => repository.group(group).check_log_head(head, takeovers).await,
+                    None => Ok(()),
+                }
             })
             .await
+    }
+
+    /// Keeps the entries around this start until the node writes to the backup. They may be purged before it can be asked.
+    pub(crate) async fn keep_log_heads(&self) {
+        loop {
+            tokio::time::sleep(HEAD_INTERVAL).await;
+            let is_writer = self.attached.lock().is_some();
+            let starts = match is_writer {
+                true => &BTreeMap::new(),
+                false => &self.start_indexes,
+            };
+            match self.replicas.keep_log_heads(starts).await {
+                Ok(()) if is_writer => return,
+                Ok(()) => {}
+                Err(error) => tracing::debug!(%error, "failed to save the heads of the logs; retrying"),
+            }
+        }
     }
 
     /// Fails if the destination contradicts this node, which then must not write there.

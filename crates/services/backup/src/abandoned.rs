@@ -175,7 +175,11 @@ impl GroupFiles {
         }
     }
 
-    async fn readable_segment(&self, line: Timeline, name: &SegmentName) -> Result<Option<Vec<SavedEntry>>> {
+    pub(crate) async fn readable_segment(
+        &self,
+        line: Timeline,
+        name: &SegmentName,
+    ) -> Result<Option<Vec<SavedEntry>>> {
         match self.segment(line, name).await {
             Err(error) if error.is_loss() => Ok(None),
             entries => entries.map(Some),

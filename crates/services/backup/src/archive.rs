@@ -10,7 +10,7 @@ use std::time::Duration;
 use mailstore::command::{Command, Subject};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::slots::{SlotState, SlotStep};
-use mailstore::time::Timestamp;
+use mailstore::time::{ClockStep, Timestamp};
 use mailstore::{AccountId, BlobId};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
@@ -62,6 +62,8 @@ pub struct LogArchive {
     saved: HashSet<HashPrefix>,
     /// Number of bodies that could not be read since [`Self::take_lacking_bodies`].
     lacking_bodies: u64,
+    /// The last step of a slow clock that the times have followed.
+    followed_step: Option<ClockStep>,
 }
 
 impl LogArchive {
@@ -140,6 +142,7 @@ impl LogArchive {
             bytes: 0,
             saved: HashSet::new(),
             lacking_bodies: 0,
+            followed_step: None,
         }
     }
 
@@ -337,40 +340,58 @@ impl LogArchive {
         Ok(bytes)
     }
 
-    /// Moves the times that lie in the future back by `setback`, the amount by which the clock has been corrected. Otherwise a restore to an
-    /// earlier time would stop at them, and no run would be due. Without a known amount, the latest time becomes `now`.
+    /// Corrects the times of a wrong clock, so that a restore to some time gets the state of that time. Those in the future move back by
+    /// `step`, and at least to `now`. Those of a slow clock follow `start_index`, where the log ended at the boot.
     ///
     /// # Errors
     /// Destination errors. New files have the right time nevertheless.
-    pub async fn correct_times(&mut self, now: Timestamp, setback: Duration) -> Result<()> {
+    pub async fn correct_times(
+        &mut self,
+        now: Timestamp,
+        step: Option<ClockStep>,
+        start_index: u64,
+    ) -> Result<()> {
+        if let Some(step) = step.filter(|step| step.is_forward() && Some(*step) != self.followed_step) {
+            self.followed_step = Some(step);
+            let is_slow = |index, time| index > start_index && time <= step.from.after(CLOCK_ERROR_MAX);
+            let corrected = |index, time: Timestamp| {
+                if is_slow(index, time) {
+                    time.after(step.size()).min(step.to)
+                } else {
+                    time
+                }
+            };
+            return self.redate(corrected).await;
+        }
         let latest = self.last_run.map_or(self.time, |run| run.ended.max(self.time));
-        if latest <= now.after(CLOCK_ERROR_MAX) {
+        let horizon = now.after(CLOCK_ERROR_MAX);
+        if latest <= horizon {
             return Ok(());
         }
-        let error = setback.max(Duration::from_millis(latest.0 - now.0));
+        let setback = step.filter(|step| !step.is_forward()).map(ClockStep::size);
+        let error = setback
+            .unwrap_or_default()
+            .max(Duration::from_millis(latest.0 - now.0));
+        self.redate(|_, time| if time > horizon { time.before(error) } else { time })
+            .await
+    }
+
+    async fn redate(&mut self, corrected: impl Fn(u64, Timestamp) -> Timestamp) -> Result<()> {
         tracing::warn!(
             group = self.files.group().0,
-            ?error,
             "correcting the times that a wrong clock has left in the backup"
         );
-        let corrected = |time: Timestamp| {
-            if time > now.after(CLOCK_ERROR_MAX) {
-                time.before(error)
-            } else {
-                time
-            }
-        };
         self.buffer
             .iter_mut()
-            .for_each(|entry| entry.time = corrected(entry.time));
+            .for_each(|entry| entry.time = corrected(entry.index, entry.time));
         self.time = self
             .buffer
             .iter()
             .map(|entry| entry.time)
-            .fold(corrected(self.time), Timestamp::max);
-        self.buffered_since = self.buffered_since.map(corrected);
+            .fold(corrected(self.taken.index, self.time), Timestamp::max);
+        self.buffered_since = self.buffered_since.map(|time| corrected(self.taken.index, time));
         self.last_run = self.last_run.map(|run| RunName {
-            ended: corrected(run.ended),
+            ended: corrected(run.from.index, run.ended),
             ..run
         });
         self.files.redate(self.line, corrected).await

@@ -21,13 +21,13 @@ use topology::FeatureLevel;
 use crate::node::Node;
 
 /// Delay from startup to the first scan.
-const FIRST_SCAN_DELAY: Duration = Duration::from_secs(15 * 60);
+pub(crate) const FIRST_SCAN_DELAY: Duration = Duration::from_secs(15 * 60);
 /// Interval between the starts of two scans.
 const SCAN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Number of accounts scanned between pauses.
-const PAGE_ACCOUNTS: usize = 256;
+pub(crate) const PAGE_ACCOUNTS: usize = 256;
 /// Pause between pages. A million accounts take a few minutes.
-const PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Retention periods for Trash and Junk; `None` keeps messages indefinitely.
 #[derive(Clone, Copy, Debug, Default)]

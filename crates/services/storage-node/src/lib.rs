@@ -30,6 +30,7 @@ mod membership;
 mod node;
 mod options;
 mod reconciliation;
+mod redate;
 mod salvage;
 mod script_admin;
 mod scripts;

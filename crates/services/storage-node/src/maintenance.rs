@@ -160,6 +160,7 @@ impl Node {
             self.backups.run(&stop),
             self.report_unfinished_restores(&stop),
             Box::pin(self.expire_daily(&stop)),
+            Box::pin(stop.run_until_cancelled(self.keep_dates_right())),
             delivery.quota_warner.run(&stop),
             delivery.script_failures.run(&stop),
             delivery.spam_training.run(&stop),

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use consensus::Uptime;
-use mailstore::time::Timestamp;
+use mailstore::time::{ClockStep, Timestamp};
 use parking_lot::Mutex;
 use rpc::{ClockStanding, Clocks};
 
@@ -42,8 +42,7 @@ struct State {
     /// Whether one of the last readings was doubted.
     has_doubted_peer: bool,
     probation: Option<Probation>,
-    /// The size of the last step backwards.
-    setback: Duration,
+    last_step: Option<ClockStep>,
 }
 
 #[derive(Clone, Copy)]
@@ -65,7 +64,7 @@ impl SteadyClock {
             common: None,
             has_doubted_peer: false,
             probation: None,
-            setback: Duration::ZERO,
+            last_step: None,
         };
         Self {
             uptime,
@@ -98,9 +97,19 @@ impl SteadyClock {
                 to = target.seconds(),
                 "the local clock is wrong; stepping to the cluster's time"
             );
-            if target < shown {
-                state.setback = distance(shown, target);
-            } else if distance(shown, target) > GAP_MAX {
+            let since = state.probation(now).map(|probation| probation.reached);
+            let step = ClockStep {
+                since: since.unwrap_or(shown),
+                from: shown,
+                to: target,
+            };
+            if !step.is_forward() {
+                state.last_step = Some(step);
+            } else if step.size() > GAP_MAX {
+                // Unless the cluster has shared this slow time, the entries that bear it are older ones, and right.
+                if since.is_some() && state.common.is_some() {
+                    state.last_step = Some(step);
+                }
                 let reached = state.reached(now).map_or(shown, |reached| reached.min(shown));
                 state.probation = Some(Probation {
                     began: now,
@@ -168,9 +177,9 @@ impl SteadyClock {
         state.reached((self.uptime)())
     }
 
-    /// See [`replicas::Environment::clock_setback`].
-    pub fn setback(&self) -> Duration {
-        self.state.lock().setback
+    /// See [`replicas::Environment::clock_step`].
+    pub fn last_step(&self) -> Option<ClockStep> {
+        self.state.lock().last_step
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use mailstore::time::Timestamp;
+use mailstore::time::{ClockStep, Timestamp};
 use parking_lot::Mutex;
 use replicas::{BlockingWork, Environment};
 use rpc::Clocks;
@@ -112,8 +112,8 @@ impl Environment for SimEnvironment {
         self.steady.lock().doubt()
     }
 
-    fn clock_setback(&self) -> Duration {
-        self.steady.lock().setback()
+    fn clock_step(&self) -> Option<ClockStep> {
+        self.steady.lock().last_step()
     }
 
     fn now(&self) -> Timestamp {

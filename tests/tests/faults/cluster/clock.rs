@@ -147,6 +147,55 @@ fn a_wrong_clock_at_one_boot_leaves_writes_and_the_backup_right() {
 }
 
 #[test]
+fn what_happens_under_a_wrong_clock_gets_its_true_time() {
+    for wrong in ["+15d", "-9h"] {
+        let scratch = Scratch::new();
+        let clock = scratch.file("clock", "+0");
+        let options = with_clock(ServerOptions::default(), &clock).set("storage", "groups", "1");
+        let mut server = Server::start_with(options.set(
+            "backup",
+            "destination",
+            &format!("{:?}", scratch.join("backups")),
+        ));
+        let append = |server: &Server, mailbox| {
+            Imap::login(server.access()).append_all(mailbox, &[mail::message(mailbox, "at what time?")]);
+            server.admin_ok(&["backup"]);
+        };
+        append(&server, "INBOX");
+        server.stop();
+        std::fs::write(&clock, wrong).expect("another time");
+        server.restart();
+        append(&server, "Trash");
+        // The machine was off for ten days.
+        std::fs::write(&clock, "+10d").expect("another time");
+        wait::until("the correction", || {
+            server.output().contains("correcting the dates").then_some(())
+        });
+        append(&server, "Trash");
+        let mut session = Imap::login(server.access());
+        session.ok("SELECT Trash");
+        let dates = session.ok("FETCH 1:2 SAVEDATE").lines();
+        let days = Vec::from_iter(
+            dates
+                .iter()
+                .filter_map(|line| line.split_once('"')?.1[..2].trim().parse::<u32>().ok()),
+        );
+        // Midnight may lie between the two.
+        assert!(days[0] == days[1] || dates[0].contains(" 23:5"), "{dates:?}");
+        for (at, found) in [("0s", "found 3 "), ("5d", "found 1 ")] {
+            let restore = ["restore", &server.access().user, "--at", at, "--dry-run"];
+            wait::until(found, || {
+                server
+                    .administer(&restore, "")
+                    .text()
+                    .contains(found)
+                    .then_some(())
+            });
+        }
+    }
+}
+
+#[test]
 fn a_node_that_boots_with_a_fast_clock_follows_its_only_peer() {
     let scratch = Scratch::new();
     let clock = scratch.file("clock", "+0");

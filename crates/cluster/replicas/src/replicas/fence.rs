@@ -2,7 +2,7 @@
 //!
 //! A *witness* contradicts the node in one of two ways: it knows a higher takeover number, or it has committed history that a quorum
 //! lacks. The latter is certain once a confirmed leader lacks a position that the backup had before, so such a leader checks that
-//! first. The node records a contradiction, and only a recovery clears it.
+//! first. The node records a contradiction, and only an operator clears it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +15,7 @@ use mailstore::{GroupId, StoreError, Takeover};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::Instant;
+use topology::{FeatureLevel, Topology};
 
 use super::checksummed_file::ChecksummedFile;
 use super::{Replicas, StartError};
@@ -53,8 +54,8 @@ pub enum Contradiction {
     TakingOver,
 }
 
-#[derive(Default)]
 pub(super) struct Fence {
+    overruled: Option<Rank>,
     state: Mutex<State>,
     /// Set while `state` is not empty, so that requests need no lock.
     is_raised: AtomicBool,
@@ -79,9 +80,40 @@ struct Saved {
     is_rolled_back: bool,
     #[prost(bool, tag = "3")]
     is_recovering: bool,
+    /// The rank at which an operator has declared that the cluster was not rolled back. The claim that follows ends that.
+    #[prost(message, optional, tag = "4")]
+    overruled: Option<Rank>,
+}
+
+/// A cluster's takeover number, and its last claim to the backup.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+struct Rank {
+    #[prost(uint64, tag = "1")]
+    takeover: u64,
+    #[prost(uint64, tag = "2")]
+    claim: u64,
+}
+
+impl Rank {
+    fn of(topology: &Topology) -> Self {
+        Self {
+            takeover: topology.takeover.0,
+            claim: topology.backup.claim.0,
+        }
+    }
 }
 
 impl Fence {
+    /// Blocks. [`recorded_contradiction`] reports a damaged file, which must not prevent a recovery.
+    pub(super) fn read(disk: &dyn Disk) -> Self {
+        let saved: Option<Saved> = FILE.read_message(disk).unwrap_or_default();
+        Self {
+            overruled: saved.and_then(|saved| saved.overruled),
+            state: Mutex::default(),
+            is_raised: AtomicBool::new(false),
+        }
+    }
+
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state.lock();
         change(&mut state);
@@ -105,7 +137,43 @@ pub fn recorded_contradiction(disk: &dyn Disk) -> Result<Option<Contradiction>, 
         .or(saved.is_recovering.then_some(Contradiction::Recovering)))
 }
 
+/// Lets a stopped node start although its backup is ahead, and has it claim the backup. Replaces the recorded contradiction. Returns
+/// `false` if its cluster cannot record a claim. Blocks.
+///
+/// # Errors
+/// Disk errors.
+pub fn overrule_rollback(disk: &dyn Disk) -> Result<bool, StartError> {
+    let Some(known) =
+        super::persisted_topology(disk)?.filter(|known| known.feature_level >= FeatureLevel::REMEDIES)
+    else {
+        return Ok(false);
+    };
+    let saved = Saved {
+        overruled: Some(Rank::of(&known)),
+        ..Saved::default()
+    };
+    FILE.write(disk, &saved.encode_to_vec()).map(|()| true)
+}
+
 impl Replicas {
+    /// Returns whether this node has yet to claim the backup after [`overrule_rollback`].
+    #[must_use]
+    pub fn is_rollback_overruled(&self) -> bool {
+        self.inner
+            .known
+            .get()
+            .is_some_and(|known| self.inner.fence.overruled == Some(Rank::of(&known)))
+    }
+
+    /// Returns whether some node has found a rollback, which no operator has overruled here.
+    #[must_use]
+    pub fn is_rolled_back(&self) -> bool {
+        self.inner
+            .known
+            .get()
+            .is_some_and(|known| known.is_rolled_back && self.inner.fence.overruled != Some(Rank::of(&known)))
+    }
+
     /// Returns this node's takeover number.
     #[must_use]
     pub fn takeover(&self) -> Takeover {
@@ -242,7 +310,7 @@ impl Replicas {
     pub fn await_contradiction(&self) -> BoxFuture<'_, Contradiction> {
         Box::pin(async move {
             let contradiction = loop {
-                if self.inner.known.get().is_some_and(|known| known.is_rolled_back) {
+                if self.is_rolled_back() {
                     // This node may have its current data.
                     self.fence_provisionally(Contradiction::RolledBack);
                 }
@@ -299,6 +367,7 @@ impl Replicas {
             },
             is_rolled_back: contradiction == Some(Contradiction::RolledBack),
             is_recovering: contradiction == Some(Contradiction::Recovering),
+            overruled: None,
         };
         self.write_file(FILE, saved.encode_to_vec()).await
     }

@@ -1,9 +1,12 @@
 //! Keeps the ends of the logs from which a recovery or takeover continues, so that the fork can be found in the backup. The logs themselves
 //! may be purged before the backup is reachable.
+//!
+//! For the same reason, a node that starts without its backup keeps a *head* of each log: the entries around that start, where a rollback forks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use consensus::{Group, LogPosition, MailMachine};
 use futures::future::BoxFuture;
 use mailstore::log_tail::{Fingerprint, LogTail, Logged};
 use mailstore::{GroupId, Takeover};
@@ -14,6 +17,9 @@ use super::checksummed_file::ChecksummedFile;
 use super::{Replicas, StartError, TOPOLOGY};
 
 const FILE: ChecksummedFile = ChecksummedFile::new("log-tails", b"fltail-1");
+const HEADS_FILE: ChecksummedFile = ChecksummedFile::new("log-heads", b"flhead-1");
+/// Entries that a head has on either side of the start.
+const HEAD_ENTRIES: u64 = 64;
 /// Entries that a recovery keeps of each log. A rolled-back node may have served for a while.
 const RECOVERY_ENTRIES: u64 = 4_096;
 /// Entries that a takeover keeps. Only a standby's uncommitted ones can differ from the backup.
@@ -45,26 +51,85 @@ struct SavedTail {
     entries: BTreeMap<u64, u64>,
 }
 
+impl From<SavedTail> for LogTail {
+    fn from(saved: SavedTail) -> Self {
+        let entries = saved
+            .entries
+            .into_iter()
+            .map(|(index, hash)| (index, Fingerprint(hash)));
+        Self {
+            after: saved.after,
+            end: saved.end,
+            term: saved.term,
+            entries: entries.collect(),
+        }
+    }
+}
+
 impl Replicas {
     /// Returns the tails that this node has kept.
     ///
     /// # Errors
     /// Disk errors.
     pub async fn log_tails(&self) -> Result<BTreeMap<(Takeover, GroupId), LogTail>, StartError> {
-        let tails = self.read_tails().await?.tails.into_iter().map(|saved| {
-            let entries = saved
-                .entries
-                .into_iter()
-                .map(|(index, hash)| (index, Fingerprint(hash)));
-            let tail = LogTail {
-                after: saved.after,
-                end: saved.end,
-                term: saved.term,
-                entries: entries.collect(),
-            };
-            ((Takeover(saved.takeover), GroupId(saved.group)), tail)
-        });
-        Ok(tails.collect())
+        let tails = self.read_tails().await?.tails.into_iter();
+        Ok(tails
+            .map(|saved| ((Takeover(saved.takeover), GroupId(saved.group)), saved.into()))
+            .collect())
+    }
+
+    /// Returns the last index of each local mail group's log.
+    #[must_use]
+    pub fn log_ends(&self) -> BTreeMap<GroupId, u64> {
+        let placement = self.placement();
+        let here = placement.here().filter(|(group, _)| *group != TOPOLOGY);
+        here.map(|(group, replica)| (group, self.inner.groups.logged_position(replica).index))
+            .collect()
+    }
+
+    /// Returns the heads of the current history.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn log_heads(&self) -> Result<BTreeMap<GroupId, LogTail>, StartError> {
+        let heads = self.read_saved(HEADS_FILE).await?.tails.into_iter();
+        let current = heads.filter(|head| head.takeover == self.takeover().0);
+        Ok(current.map(|head| (GroupId(head.group), head.into())).collect())
+    }
+
+    /// Keeps the heads of the logs that ended at `starts` when this process began, and forgets all others. An earlier start's head stays.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn keep_log_heads(&self, starts: &BTreeMap<GroupId, u64>) -> Result<(), StartError> {
+        let before = self.read_saved(HEADS_FILE).await?;
+        let takeover = self.takeover().0;
+        let mut saved = Saved::default();
+        for (&id, start) in starts {
+            let kept = before
+                .tails
+                .iter()
+                .find(|head| head.group == id.0 && head.takeover == takeover);
+            let after = kept.map_or(start.saturating_sub(HEAD_ENTRIES), |head| head.after);
+            let last = after + 2 * HEAD_ENTRIES;
+            let mut head = kept.cloned();
+            if let Ok(group) = self.group(id)
+                && kept.map_or(after, |head| head.end) < group.applied().unwrap_or_default().index.min(last)
+                && let Ok(read) = read_entries(&group, after, |at| at.index <= last).await
+                && kept.is_none_or(|head| head.after == read.after)
+            {
+                head = Some(SavedTail {
+                    takeover,
+                    group: id.0,
+                    ..read
+                });
+            }
+            saved.tails.extend(head);
+        }
+        match saved == before {
+            true => Ok(()),
+            false => self.write_file(HEADS_FILE, saved.encode_to_vec()).await,
+        }
     }
 
     /// Returns what the local replica of a group has committed at an index.
@@ -154,6 +219,10 @@ impl Replicas {
                 |number| number > known.backup.settled || known.backup.forks.contains_key(&number);
             saved.tails.retain(|tail| is_needed(Takeover(tail.takeover)));
         }
+        let heads = match self.is_taking_over() {
+            true => Vec::new(),
+            false => self.read_saved(HEADS_FILE).await?.tails,
+        };
         for &group in groups {
             if !saved
                 .tails
@@ -161,9 +230,17 @@ impl Replicas {
                 .any(|tail| tail.takeover == takeover.0 && tail.group == group.0)
             {
                 let tail = self.read_tail(takeover, group, count).await;
-                saved
-                    .tails
-                    .push(tail.map_err(|source| StartError::Replica { group, source })?);
+                let tail = tail.map_err(|source| StartError::Replica { group, source })?;
+                // A rolled-back node may have served for longer than its tail reaches.
+                let head = heads.iter().find(|head| {
+                    head.group == group.0
+                        && head.after < tail.after
+                        && !Takeover::lies_between(head.term, tail.term)
+                });
+                saved.tails.push(head.map_or(tail, |head| SavedTail {
+                    takeover: takeover.0,
+                    ..head.clone()
+                }));
             }
         }
         self.write_tails(saved).await
@@ -176,27 +253,12 @@ impl Replicas {
         self.await_leadership(id).await.map_err(failed)?;
         let group = self.group(id).map_err(failed)?;
         group.read_barrier().await?;
-        let start = group
-            .position_from(group.applied().unwrap_or_default().index.saturating_sub(count))
-            .await?;
-        let mut end = start;
-        let mut entries = BTreeMap::new();
-        while let Some(mut read) = group.applied_after(end, READ_BYTES).await? {
-            read.retain(|(at, _)| at.term < takeover.0);
-            let Some((last, _)) = read.last() else { break };
-            end = *last;
-            entries.extend(
-                read.into_iter()
-                    .filter_map(|(at, entry)| Some((at.index, Fingerprint::of(&entry?).0))),
-            );
-        }
+        let after = group.applied().unwrap_or_default().index.saturating_sub(count);
+        let tail = read_entries(&group, after, |at| at.term < takeover.0).await?;
         Ok(SavedTail {
             takeover: takeover.0,
             group: id.0,
-            after: start.index,
-            end: end.index,
-            term: end.term,
-            entries,
+            ..tail
         })
     }
 
@@ -209,8 +271,12 @@ impl Replicas {
     }
 
     async fn read_tails(&self) -> Result<Saved, StartError> {
+        self.read_saved(FILE).await
+    }
+
+    async fn read_saved(&self, file: ChecksummedFile) -> Result<Saved, StartError> {
         let disk = Arc::clone(&self.inner.disk);
-        let read = self.inner.blocking.run(move || FILE.read_message(&*disk));
+        let read = self.inner.blocking.run(move || file.read_message(&*disk));
         match read.await.map_err(StartError::PersistInterrupted)? {
             Err(error) if error.is_damage() => {
                 tracing::warn!(%error, "failed to read where the last recovery forked; a catch-up will report more conflicts");
@@ -223,4 +289,31 @@ impl Replicas {
     async fn write_tails(&self, saved: Saved) -> Result<(), StartError> {
         self.write_file(FILE, saved.encode_to_vec()).await
     }
+}
+
+/// Fingerprints the applied entries after an index, for as long as they are wanted.
+async fn read_entries(
+    group: &Group<MailMachine>,
+    after: u64,
+    is_wanted: impl Fn(LogPosition) -> bool,
+) -> consensus::Result<SavedTail> {
+    let start = group.position_from(after).await?;
+    let mut end = start;
+    let mut entries = BTreeMap::new();
+    while let Some(mut read) = group.applied_after(end, READ_BYTES).await? {
+        read.retain(|(at, _)| is_wanted(*at));
+        let Some((last, _)) = read.last() else { break };
+        end = *last;
+        entries.extend(
+            read.into_iter()
+                .filter_map(|(at, entry)| Some((at.index, Fingerprint::of(&entry?).0))),
+        );
+    }
+    Ok(SavedTail {
+        after: start.index,
+        end: end.index,
+        term: end.term,
+        entries,
+        ..SavedTail::default()
+    })
 }

@@ -1,8 +1,11 @@
 //! Messages that are due for auto-expunge.
 
+use std::ops::RangeInclusive;
+
 use super::ReadError;
 use super::account::counters;
 use super::changes::scan;
+use super::undelete::deleted_mailbox_rows;
 use crate::layout::fixed::FixedBlock;
 use crate::layout::key;
 use crate::layout::row::MailboxRow;
@@ -47,6 +50,51 @@ pub fn expired_mailboxes(
         }
     }
     Ok(expired)
+}
+
+/// Returns whether [`UndeleteCommand::Redate`](mailstore::undelete::UndeleteCommand::Redate) would change anything.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn has_misdated_mail(rows: &dyn ReadRows, wrong: &RangeInclusive<Timestamp>) -> Result<bool, ReadError> {
+    Ok(!misdated_blocks(rows, wrong)?.is_empty()
+        || deleted_mailbox_rows(rows)?
+            .iter()
+            .any(|row| wrong.contains(&row.deleted)))
+}
+
+/// Returns the blocks of deleted mail, Trash and Junk that have a message with one of these save dates.
+pub(crate) fn misdated_blocks(
+    rows: &dyn ReadRows,
+    wrong: &RangeInclusive<Timestamp>,
+) -> Result<Vec<(MailboxId, u32)>, ReadError> {
+    let mut expiring = vec![MailboxId::DELETED];
+    scan(rows, &key::mailboxes(), &mut |_, value| {
+        let mailbox = MailboxRow::decode(value)?.mailbox;
+        if mailbox.special_use.contains(SpecialUse::TRASH) || mailbox.special_use.contains(SpecialUse::JUNK) {
+            expiring.push(mailbox.id);
+        }
+        Ok(true)
+    })?;
+    let mut found = Vec::new();
+    for mailbox in expiring {
+        scan(
+            rows,
+            &key::fixed_blocks(mailbox, 0, u32::MAX),
+            &mut |key, value| {
+                let block = key::block_in(key)?;
+                if FixedBlock::decode(block, value)?
+                    .records
+                    .iter()
+                    .any(|record| wrong.contains(&record.saved))
+                {
+                    found.push((mailbox, block));
+                }
+                Ok(true)
+            },
+        )?;
+    }
+    Ok(found)
 }
 
 /// Returns at most `count_max` leading messages of a mailbox that were saved before `time`. Save dates normally ascend

@@ -37,6 +37,11 @@ impl From<&UndeleteCommand> for proto::DeletedChange {
                 shown_in: mailbox.as_ref().map(text),
             }),
             UndeleteCommand::Purge => Kind::Purge(proto::Unit {}),
+            UndeleteCommand::Redate { wrong, to } => Kind::Redate(proto::RedateDeleted {
+                first: wrong.start().0,
+                last: wrong.end().0,
+                to: to.0,
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -65,6 +70,10 @@ impl TryFrom<proto::DeletedChange> for UndeleteCommand {
                 mailbox: expire.shown_in.as_deref().map(name).transpose()?,
             },
             Kind::Purge(_) => Self::Purge,
+            Kind::Redate(redate) => Self::Redate {
+                wrong: Timestamp(redate.first)..=Timestamp(redate.last),
+                to: Timestamp(redate.to),
+            },
         })
     }
 }

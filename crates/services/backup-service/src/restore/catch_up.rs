@@ -125,7 +125,11 @@ pub(crate) fn run(
 impl Restorer {
     async fn compared_forks(&self) -> Result<BTreeMap<Takeover, Forks>, StoreError> {
         let agent = self.service.backups.agent()?;
-        self.service.backups.compare_again().await?;
+        let mut all = BTreeMap::new();
+        match self.request.is_dry_run {
+            true => all = self.service.backups.overlooked_forks().await?,
+            false => self.service.backups.compare_again().await?,
+        }
         let is_compared = |forks: &Forks| forks.values().all(|fork| fork.point().is_some());
         let mut known = agent.replicas.topology_cache().follow();
         let compared = known.wait_for(|known| {
@@ -138,7 +142,10 @@ impl Restorer {
                 "a storage node has yet to compare its log with the backup; see `facteur doctor`",
             ));
         }
-        Ok(agent.state(|state| state.forks.clone()))
+        for (takeover, forks) in agent.state(|state| state.forks.clone()) {
+            all.entry(takeover).or_default().extend(forks);
+        }
+        Ok(all)
     }
 
     async fn catch_up(

@@ -136,7 +136,15 @@ fn files_from_a_fast_clock_get_their_true_times() {
             times.push(replica.now().before(error + Duration::from_secs(1)));
         }
         archive
-            .correct_times(replica.now().before(error), error)
+            .correct_times(
+                replica.now().before(error),
+                Some(mailstore::time::ClockStep {
+                    since: replica.now().before(error),
+                    from: replica.now().before(error).after(error),
+                    to: replica.now().before(error),
+                }),
+                0,
+            )
             .await
             .expect("corrected");
         for (time, messages) in times.into_iter().zip(2..) {

@@ -28,6 +28,10 @@ pub fn undelete_command() -> impl Strategy<Value = UndeleteCommand> {
             mailbox,
         }),
         Just(UndeleteCommand::Purge),
+        (time(), time(), time()).prop_map(|(first, last, to)| UndeleteCommand::Redate {
+            wrong: first..=last,
+            to
+        }),
     ]
 }
 
