@@ -77,6 +77,7 @@ impl<'a> Subject<'a> {
                 SessionCommand::Kick { account, .. } => Self::of(account),
             },
             AdminCommand::Queue(family) => match &family.command {
+                QueueCommand::Import { .. } => Self::default(),
                 QueueCommand::Show { account, number } => Self::of(account).with_item(number.0),
                 QueueCommand::List { queued, .. }
                 | QueueCommand::Retry(queued)

@@ -107,7 +107,7 @@ async fn dispatch(
         AdminCommand::Offload(family) => offload::run(&family.command, format, services, console).await?,
         AdminCommand::Quota(family) => quota::run(&family.command, format, service, console).await?,
         AdminCommand::Session(family) => session::run(&family.command, format, services, console).await?,
-        AdminCommand::Queue(family) => queue::run(&family.command, format, service, console).await?,
+        AdminCommand::Queue(family) => queue::run(&family.command, format, services, console).await?,
         AdminCommand::Sieve(command) => sieve::run(command, format, service, console).await?,
         AdminCommand::Token(family) => token::run(&family.command, format, services, console).await?,
         AdminCommand::Cluster(family) => cluster::run(&family.command, format, cluster, console).await?,

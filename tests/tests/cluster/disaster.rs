@@ -326,6 +326,11 @@ fn salvage_writes_queued_mail_and_does_not_call_itself_complete() {
         "{salvaged}"
     );
     let mut files = std::fs::read_dir(scratch.join("mail/.queued")).expect("the directory");
-    let file = files.next().expect("a file").expect("readable").path();
+    let file = files
+        .next()
+        .expect("a file")
+        .expect("readable")
+        .path()
+        .with_extension("eml");
     assert!(std::fs::read(file).expect("read").ends_with(&message));
 }

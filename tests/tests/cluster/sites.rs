@@ -1,6 +1,7 @@
 //! A second site, from the operator's commands to the clients' sessions.
 
 mod lost_standby;
+mod runbook;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -155,7 +156,8 @@ fn move_proxy(cluster: &mut Cluster) -> String {
     seeds
 }
 
-fn take_over(cluster: &mut Cluster) {
+/// Returns the plan.
+fn take_over(cluster: &mut Cluster) -> String {
     cluster.nodes[3..]
         .iter_mut()
         .for_each(Server::restart_without_waiting);
@@ -180,6 +182,7 @@ fn take_over(cluster: &mut Cluster) {
                 .contains("Site second serves all accounts")
         );
     }
+    plan
 }
 
 /// Brings back the last mail of the old site, which must not serve again.
@@ -287,7 +290,7 @@ fn a_takeover_and_a_failback_account_for_every_message() {
 
 #[test]
 fn a_takeover_catches_up_with_a_backup_that_is_ahead_of_the_standbys() {
-    use super::catch_up::{ALICE, deliver, run, subjects};
+    use super::catch_up::{ALICE, deliver, subjects};
     use super::takeover::{back_up, saving_to};
 
     let scratch = Scratch::new();
@@ -307,13 +310,10 @@ fn a_takeover_catches_up_with_a_backup_that_is_ahead_of_the_standbys() {
     back_up(&cluster.nodes[0]);
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     cluster.proxies[0].kill();
-    take_over(&mut cluster);
+    assert!(take_over(&mut cluster).contains("The backup is ahead of the standbys"));
     move_proxy(&mut cluster);
-    await_problem(&cluster.nodes[3], "facteur backup catch-up");
     let proxy = cluster.front();
     wait::until("a login", || Imap::try_login(proxy.access(), ALICE).ok());
-    assert_eq!(deliver(proxy, new, "deferred") / 100, 4);
-    run(&cluster.nodes[3], "backup catch-up");
     assert_eq!(
         [ALICE, new].map(|user| subjects(proxy, user, "INBOX")),
         [["lost"]; 2]

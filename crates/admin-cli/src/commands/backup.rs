@@ -1,6 +1,6 @@
 //! `facteur backup`.
 
-mod catch_up;
+pub(super) mod catch_up;
 mod claim;
 pub(super) mod error;
 pub(crate) mod health;

@@ -1,5 +1,9 @@
 //! `facteur queue`.
 
+mod salvaged;
+
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use futures::StreamExt;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
@@ -11,6 +15,7 @@ use serde_json::json;
 use super::named;
 use crate::arguments::addresses::{AccountArgument, parse_account};
 use crate::arguments::consent::{Answer, ConsentArguments};
+use crate::cluster_service::Services;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::list::list;
@@ -36,6 +41,12 @@ pub enum QueueCommand {
         /// Message number within the account's queue
         #[arg(value_parser = parse_number)]
         number: OutgoingNumber,
+    },
+    /// After a takeover, queue the outgoing mail that `salvage` has written and this cluster never had; can be repeated
+    Import {
+        /// Destinations of `facteur salvage`
+        #[arg(value_name = "DIR", required = true)]
+        directories: Vec<PathBuf>,
     },
     /// Retry deferred messages now
     Retry(QueuedArguments),
@@ -119,10 +130,14 @@ impl Change {
 pub(crate) async fn run(
     command: &QueueCommand,
     format: Format,
-    service: &dyn Administration,
+    services: Services<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    let service = services.administration;
     match command {
+        QueueCommand::Import { directories } => {
+            salvaged::import(directories, format, services.backups, console).await
+        }
         QueueCommand::List { queued, limit } => {
             let found = find(queued, service).await?;
             let found = found.take(limit.unwrap_or(usize::MAX)).boxed();

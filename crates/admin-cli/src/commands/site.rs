@@ -4,8 +4,7 @@ mod status;
 mod takeover;
 
 use clap::{Args, Subcommand};
-use cluster_state::Standby;
-use mailstore::GroupId;
+use diagnosis::Check;
 use topology::{Command, FeatureLevel, SiteChange};
 
 use super::layout::WaitArguments;
@@ -14,7 +13,7 @@ use super::quorum::{self, ForceArguments};
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::cluster_service::{ClusterService, Services};
 use crate::console::Console;
-use crate::error::CliError;
+use crate::error::{CliError, Exit};
 use crate::output::progress::{Part, Progress};
 use crate::output::{Format, confirm};
 use crate::snapshot::ClusterSnapshot;
@@ -24,8 +23,11 @@ use crate::snapshot::ClusterSnapshot;
 pub enum SiteCommand {
     /// Show the sites and what a loss of the primary site would lose; exit with 75 if the second site is not filled, is behind, or is being switched over
     Status,
-    /// Give every group a standby on the nodes with this `cluster.site`, and wait until they are filled
+    /// Give every group standbys on the nodes with this `cluster.site`, and wait until they are filled
     Add {
+        /// Standbys of each mail group, also for a site that is already added (default: as many as voters if they fit, otherwise 1)
+        #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+        standbys: Option<u32>,
         #[command(flatten)]
         site: SiteArgument,
         #[command(flatten)]
@@ -83,8 +85,12 @@ pub(crate) async fn run(
             return takeover::run(arguments, &snapshot, format, services, console).await;
         }
         SiteCommand::Finish { site, .. } => (SiteChange::Finish(site.name.clone()), false),
-        SiteCommand::Add { site, wait } => (SiteChange::Add(site.name.clone()), !wait.no_wait),
+        SiteCommand::Add { site, standbys, wait } => (
+            addition(&site.name, *standbys, &snapshot, console)?,
+            !wait.no_wait,
+        ),
         SiteCommand::Switchover { site, wait, .. } => {
+            check_bucket(&site.name, &snapshot, service).await?;
             (SiteChange::SwitchOver(site.name.clone()), !wait.no_wait)
         }
         SiteCommand::Remove { site, .. } => (SiteChange::Remove(site.name.clone()), false),
@@ -101,9 +107,15 @@ pub(crate) async fn run(
     if wait {
         await_completion(&change, applied.epoch, service, console).await?;
     }
-    let sentence = match (&change, wait) {
-        (SiteChange::Add(site), true) => format!("Site {site} is filled, and receives all changes."),
-        (SiteChange::Add(site), false) => {
+    confirm(format, console, &outcome(&change, wait))
+}
+
+fn outcome(change: &SiteChange, has_waited: bool) -> String {
+    match (change, has_waited) {
+        (SiteChange::Add(site) | SiteChange::AddWith(site, _), true) => {
+            format!("Site {site} is filled, and receives all changes.")
+        }
+        (SiteChange::Add(site) | SiteChange::AddWith(site, _), false) => {
             format!("Filling site {site}; `facteur site status` shows how far it is.")
         }
         (SiteChange::SwitchOver(site), true) => {
@@ -118,8 +130,83 @@ pub(crate) async fn run(
         (SiteChange::Remove(site), _) => {
             format!("Site {site} no longer receives mail. Decommission its nodes, or add it again.")
         }
+    }
+}
+
+/// Returns the change that adds a site. A new one gets as many standbys as voters, if they fit.
+fn addition(
+    site: &str,
+    standbys: Option<u32>,
+    snapshot: &ClusterSnapshot,
+    console: &mut Console<'_>,
+) -> Result<SiteChange, CliError> {
+    let topology = &snapshot.topology;
+    let plain = SiteChange::Add(site.to_owned());
+    let counted = SiteChange::AddWith(site.to_owned(), standbys.unwrap_or(topology.voters));
+    let fits = |change: &SiteChange| snapshot.check_command(&Command::ChangeSites(change.clone()), None);
+    match (standbys, topology.feature_level >= FeatureLevel::STANDBY_SETS) {
+        (Some(count), _) if count > topology.voters => Err(CliError::Explained {
+            message: format!(
+                "a group has at most as many standbys as voters: {}",
+                topology.voters
+            ),
+            exit: Exit::Usage,
+        }),
+        (Some(_), true) => Ok(counted),
+        (Some(2..), false) => Err(CliError::InvalidState(
+            "several standbys need `facteur cluster finalize-upgrade`",
+        )),
+        (None, true) if topology.sites.standby.is_none() => {
+            fits(&plain)?;
+            if fits(&counted).is_ok() {
+                return Ok(counted);
+            }
+            writeln!(
+                console.errors,
+                "Site {site} lacks the room for {} copies of the mail, so it gets one; --standbys adds more later",
+                topology.voters
+            )?;
+            Ok(plain)
+        }
+        _ => Ok(plain),
+    }
+}
+
+/// Refuses to begin a switchover to nodes that cannot use the bucket which the primary site uses.
+async fn check_bucket(
+    site: &str,
+    snapshot: &ClusterSnapshot,
+    service: &dyn ClusterService,
+) -> Result<(), CliError> {
+    let topology = &snapshot.topology;
+    if !topology.sites.is_standby(site) || !topology.switching_groups().is_empty() {
+        return Ok(());
+    }
+    let processes = service.processes(false).await?;
+    let bucket_problem = |node| {
+        let process = processes
+            .iter()
+            .find(|process| process.name == snapshot.name(node))?;
+        let bucket = process
+            .services
+            .iter()
+            .find(|service| service.check == Check::Offload.as_str());
+        bucket?.problem.clone()
     };
-    confirm(format, console, &sentence)
+    // An outage of the bucket must not keep the mail in a site that is about to fail.
+    let has_bucket = topology
+        .primary_nodes()
+        .all(|node| bucket_problem(node).is_none());
+    for node in topology.nodes_in(site) {
+        if let Some(problem) = bucket_problem(node).filter(|_| has_bucket) {
+            let message = format!("{}: {problem}; nothing was changed", snapshot.name(node));
+            return Err(CliError::Explained {
+                message,
+                exit: Exit::Configuration,
+            });
+        }
+    }
+    Ok(())
 }
 
 fn obtain_consent(
@@ -134,7 +221,7 @@ fn obtain_consent(
             ..
         } if *name != snapshot.topology.sites.primary => {
             let what = format!(
-                "All voters will move to site {name}. Until they have, a failure of the link stops some accounts."
+                "All voters will move to site {name}. While a group changes sites, a failure of the link stops its accounts."
             );
             consent.obtain(console.prompt, &what, Answer::Given(name))
         }
@@ -166,7 +253,8 @@ fn obtain_consent(
                     ));
                 }
                 what += &format!(
-                    "\nThe restore of {groups} has not finished. If there is no backup to read, those accounts are given up, and their mail bounces."
+                    "\nThe restore of {groups} has not finished. If there is no backup to read, those accounts are given up, and their mail bounces. So are the settings of the domains that \
+                     were stored there, such as alias domains and catch-alls: compare `facteur domain list` with your records afterwards."
                 );
             }
             consent.obtain(console.prompt, &what, Answer::Given(name))
@@ -178,7 +266,7 @@ fn obtain_consent(
     }
 }
 
-/// Waits until every group has its voters in the primary site, and a current standby.
+/// Waits until every group has its voters in the primary site, and its standbys.
 async fn await_completion(
     change: &SiteChange,
     epoch: topology::Epoch,
@@ -193,7 +281,7 @@ async fn await_completion(
     loop {
         let now = ClusterSnapshot::take(service).await?;
         let holds = match change {
-            SiteChange::SwitchOver(site) => now.topology.sites.primary == *site,
+            SiteChange::SwitchOver(site) => now.topology.sites.destination() == site,
             other => now.topology.sites.contains(other.site()),
         };
         if now.topology.epoch >= epoch {
@@ -202,12 +290,7 @@ async fn await_completion(
                     "another command has reversed this one; see `facteur site status`",
                 ));
             }
-            let left: Vec<Part> = now
-                .topology
-                .groups
-                .keys()
-                .filter_map(|id| part(&now, *id))
-                .collect();
+            let left = parts(&now);
             progress.show(&left, console)?;
             if left.is_empty() {
                 progress.end();
@@ -226,24 +309,31 @@ async fn await_completion(
     }
 }
 
-/// Returns the work that is left for a group.
-fn part(now: &ClusterSnapshot, id: GroupId) -> Option<Part> {
-    let (group, standby) = (now.topology.groups.get(&id)?, now.standby(id));
-    let (name, size) = (format!("group {}", id.0), now.size(id));
-    if !now.topology.is_switching(group) {
-        return (!standby.is_current()).then(|| Part {
-            name,
-            bytes: size,
-            copied: now.standby_bytes(id),
-            begun: standby != Standby::Absent,
-        });
-    }
-    let moved = group.members().filter(|(_, node)| !now.topology.is_remote(*node));
-    let copied = moved.filter_map(|(replica, node)| now.replica(node, replica)?.content_bytes);
-    Some(Part {
-        name,
-        bytes: size * group.voters().len() as u64,
-        copied: copied.sum(),
-        begun: group.change.is_some(),
-    })
+/// Returns the work that is left for each group.
+fn parts(now: &ClusterSnapshot) -> Vec<Part> {
+    let topology = &now.topology;
+    let switching = topology.switching_groups();
+    let groups = topology.groups.values().zip(topology.standbys_wanted());
+    let parts = groups.filter_map(|(group, (id, wanted))| {
+        let (site, copies) = match switching.contains(&id) {
+            true => (topology.sites.destination(), group.voters().len()),
+            false if now.standby(id).is_current() && group.filled_standbys().len() >= wanted => return None,
+            false => (topology.sites.standby.as_deref()?, wanted),
+        };
+        let there = Vec::from_iter(
+            group
+                .members()
+                .filter(|(_, node)| topology.site_of(*node) == Some(site)),
+        );
+        Some(Part {
+            name: format!("group {}", id.0),
+            bytes: now.size(id) * copies as u64,
+            copied: there
+                .iter()
+                .filter_map(|(replica, node)| now.replica(*node, *replica)?.content_bytes)
+                .sum(),
+            begun: !there.is_empty(),
+        })
+    });
+    parts.collect()
 }

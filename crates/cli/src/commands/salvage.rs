@@ -27,6 +27,7 @@ use summary::Summary;
 
 /// Directory for the tables that are rebuilt from the log. No account's directory starts with a dot.
 const SCRATCH: &str = ".salvage";
+const TABLES: &str = "view";
 
 /// Followed by the node's name, the directory for groups that have lost entries. Their later messages may have other UIDs
 /// than on other nodes, and a salvage into the same Maildirs would mistake them for different ones.
@@ -47,13 +48,14 @@ pub fn run(arguments: &SettingsArguments, salvage: &SalvageArguments, build: &Bu
     let placement = last_node::placement(&data, &configured)?;
     let runtime = server::runtime(&settings)?;
     check_destination(&salvage.to)?;
-    let scratch = create_scratch(salvage).or_exit(Exit::CannotCreate, salvage.to.display())?;
+    let (scratch, lock) = create_scratch(salvage).or_exit(Exit::CannotCreate, salvage.to.display())?;
     let summary =
-        ProcessContext::of(settings, data.read_only_view(scratch.clone()), build).and_then(|context| {
+        ProcessContext::of(settings, data.read_only_view(scratch.join(TABLES)), build).and_then(|context| {
             let summary = runtime.block_on(Box::pin(write_all(&context, placement, salvage)));
             drop(runtime);
             summary
         });
+    drop(lock);
     let removed = fs::remove_dir_all(&scratch).or_exit(Exit::Io, scratch.display());
     summary?.finish()?;
     if !missing.is_empty() {
@@ -101,8 +103,8 @@ fn check_destination(destination: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Creates the scratch directory on the destination's file system. A dry run does not create the destination.
-fn create_scratch(salvage: &SalvageArguments) -> io::Result<PathBuf> {
+/// Creates and locks the scratch directory on the destination's file system. A dry run does not create the destination.
+fn create_scratch(salvage: &SalvageArguments) -> io::Result<(PathBuf, fs::File)> {
     let destination = std::path::absolute(&salvage.to)?;
     let scratch = match destination.ancestors().find(|path| path.is_dir()) {
         Some(existing) if salvage.dry_run && existing != destination => {
@@ -110,12 +112,19 @@ fn create_scratch(salvage: &SalvageArguments) -> io::Result<PathBuf> {
         }
         Some(_) | None => destination.join(SCRATCH),
     };
-    // An interrupted run leaves its tables behind, possibly those of another node.
-    if scratch.exists() {
-        fs::remove_dir_all(&scratch)?;
-    }
     import::make_private(&scratch)?;
-    Ok(scratch)
+    let lock = fs::File::create(scratch.join("lock"))?;
+    if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        return Err(io::Error::other(
+            "another salvage is writing there; give each node its own directory",
+        ));
+    }
+    // An interrupted run leaves its tables behind, possibly those of another node.
+    if scratch.join(TABLES).exists() {
+        fs::remove_dir_all(scratch.join(TABLES))?;
+    }
+    import::make_private(&scratch.join(TABLES))?;
+    Ok((scratch, lock))
 }
 
 async fn write_all(
@@ -124,10 +133,18 @@ async fn write_all(
     salvage: &SalvageArguments,
 ) -> Result<Summary, Failure> {
     let witnessed = Default::default();
+    let this = placement.this;
     let (storage, gaps, _) =
         last_node::start(context, placement, consensus::GapPolicy::Skip, &witnessed).await?;
     let mut summary = Summary::new(salvage.output, salvage.dry_run);
     for group in storage.node.groups() {
+        // After a switchover, the bodies that a standby lacks are in the surviving site.
+        let is_standby = context.known.get().is_some_and(|known| {
+            known
+                .groups
+                .get(&group)
+                .is_some_and(|group| group.standby_on(this).is_some())
+        });
         let mut to = salvage.to.clone();
         if let Some(gap) = gaps.get(&group) {
             to.push(format!("{INCOMPLETE}{}", context.name.as_str()));
@@ -142,6 +159,7 @@ async fn write_all(
             &storage.node,
             group,
             (&to, gaps.get(&group)),
+            is_standby && salvage.since.is_some(),
             salvage,
             &mut summary,
         )
@@ -158,6 +176,7 @@ async fn write_group(
     node: &Node,
     group: GroupId,
     (to, gap): (&Path, Option<&consensus::LogGap>),
+    may_lack_bodies: bool,
     salvage: &SalvageArguments,
     summary: &mut Summary,
 ) -> Result<(), StoreError> {
@@ -168,13 +187,20 @@ async fn write_group(
     };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
-        let queued = Box::pin(queue::salvage(node, info.account.id, salvage)).await;
-        let (directory, mut report) =
-            match Box::pin(account::salvage(node, &info, to, (mode, salvage.since))).await {
-                Some(written) => written,
-                None if queued.is_empty() => continue,
-                None => (salvage.to.join(queue::DIRECTORY), import::Report::default()),
-            };
+        let queued = Box::pin(queue::salvage(node, &info.account, salvage)).await;
+        let (directory, mut report) = match Box::pin(account::salvage(
+            node,
+            &info,
+            to,
+            (mode, salvage.since),
+            may_lack_bodies,
+        ))
+        .await
+        {
+            Some(written) => written,
+            None if queued.is_empty() => continue,
+            None => (salvage.to.join(queue::DIRECTORY), import::Report::default()),
+        };
         report.record(queued);
         report.record(gap.map(|gap| import::Finding::failed("some changes may be missing", gap)));
         summary.add_account(&info.account.address, &directory, &report);

@@ -70,14 +70,14 @@ impl ClusterState {
     }
 
     /// Returns the standby of a group that is being filled, if any.
-    fn begun_standby(&self, id: GroupId) -> Option<ReplicaChange> {
-        let standbys = &self.topology.groups.get(&id)?.standbys;
-        let ((_, oldest), (_, newest)) = standbys.first_key_value().zip(standbys.last_key_value())?;
-        let from = Some(*oldest).filter(|_| standbys.len() > 1);
-        (from.is_some() || self.standby(id) == Standby::Filling).then(|| ReplicaChange {
-            begun: true,
-            ..standby_step(id, from, *newest)
-        })
+    fn begun_standby(&self, id: GroupId, wanted: usize) -> Option<ReplicaChange> {
+        let group = self.topology.groups.get(&id)?;
+        let (_, newest) = group.standbys.last_key_value()?;
+        (group.standbys.len() > wanted || !group.filling.is_empty() || self.standby(id) == Standby::Filling)
+            .then(|| ReplicaChange {
+                begun: true,
+                ..standby_step(id, *newest)
+            })
     }
 
     /// Runs the planner on a copy of the topology until replicas are balanced across zones and nodes.
@@ -126,9 +126,10 @@ impl ClusterState {
         }
         steps.extend(
             self.topology
-                .groups
-                .keys()
-                .filter_map(|id| self.begun_standby(*id)),
+                .standbys_wanted()
+                .into_iter()
+                .filter(|(_, wanted)| *wanted > 0)
+                .filter_map(|(id, wanted)| self.begun_standby(id, wanted)),
         );
         for _ in 0..=self.topology.groups.len() * ROUNDS_PER_GROUP_MAX {
             let Some(current) = &copy else { break };
@@ -168,27 +169,49 @@ fn place_standbys(
     let Some(current) = copy.as_ref() else {
         return false;
     };
-    let standbys = current.groups.values().flat_map(|group| group.standbys.keys());
+    let standbys = current
+        .groups
+        .values()
+        .flat_map(|group| group.standbys.keys().chain(group.replicas.keys()));
     let observed = NodeLiveness {
         current_standbys: standbys.copied().collect(),
         ..observed.clone()
     };
     let planned = plan_standbys(current, &observed, limits);
     for (id, change) in &planned {
-        if let StandbyChange::Add(to) = change {
-            let from =
-                current_group(copy, *id).and_then(|group| group.standbys.values().next_back().copied());
-            steps.push(standby_step(*id, from, *to));
+        match *change {
+            StandbyChange::Add(to) => steps.push(standby_step(*id, to)),
+            StandbyChange::Drop(replica) => {
+                let from = current_group(copy, *id).and_then(|group| group.standbys.get(&replica).copied());
+                if let Some(added) = steps
+                    .iter_mut()
+                    .rfind(|step| step.group == *id && step.is_standby)
+                {
+                    added.from = from;
+                }
+            }
+            StandbyChange::MarkFilled(_) | StandbyChange::Promote => {}
         }
         let _ = apply(copy, Command::ChangeStandbys(*id, *change));
+        if *change == StandbyChange::Promote {
+            steps.push(ReplicaChange {
+                group: *id,
+                from: None,
+                to: None,
+                reason: ChangeReason::Switchover.as_str(),
+                begun: false,
+                is_standby: false,
+            });
+            let _ = apply(copy, Command::FinishChange(*id));
+        }
     }
     !planned.is_empty()
 }
 
-fn standby_step(group: GroupId, from: Option<NodeId>, to: NodeId) -> ReplicaChange {
+fn standby_step(group: GroupId, to: NodeId) -> ReplicaChange {
     ReplicaChange {
         group,
-        from,
+        from: None,
         to: Some(to),
         reason: "standby",
         begun: false,

@@ -134,6 +134,23 @@ pub enum Refusal {
         /// The evidence, as a clause.
         sign: String,
     },
+    /// A takeover is not needed.
+    #[error(
+        "site {site} has all voters, and serves without a takeover; nothing was changed. If the other site is lost, use `facteur site remove`"
+    )]
+    HasAllVoters {
+        /// The primary site.
+        site: String,
+    },
+    /// A takeover could undo what a barrier has confirmed.
+    #[error(
+        "no majority of the standbys of {groups} responds; nothing was changed. {} Start the missing nodes, or add --accept-risk",
+        Self::MINORITY_RISK
+    )]
+    NoMajority {
+        /// The groups.
+        groups: String,
+    },
     /// A takeover would lose whole groups.
     #[error(
         "site {site} has no filled standby of {groups} on a node that responds; nothing was changed. {remedy}"
@@ -180,6 +197,10 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// What a takeover risks despite [`NoMajority`](Self::NoMajority).
+    pub const MINORITY_RISK: &str = "The survivors may lack steps that the others had confirmed: revoked access can return, and older mail \
+        that was moved between accounts, groups or offloaded objects since the recovery point can be missing.";
+
     /// The text of [`LastNode`](Self::LastNode).
     pub const LAST_NODE: &str =
         "no other node can take its replicas; `facteur node add` shows how to add one";

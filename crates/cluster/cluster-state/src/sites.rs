@@ -51,35 +51,45 @@ impl Standby {
 }
 
 impl ClusterState {
-    /// Returns the state of a group's best standby. If one does not respond, its last report to the voters counts.
+    /// Returns the state of a majority of a group's standbys. If one does not respond, its last report to the voters counts.
     #[must_use]
     pub fn standby(&self, id: GroupId) -> Standby {
         let Some(group) = self.topology.groups.get(&id) else {
             return Standby::Absent;
         };
-        let standbys = group
-            .standbys
+        let mut standbys = group.standbys.clone();
+        standbys.retain(|_, node| !self.has_diverged(id, *node));
+        let is_silent = standbys
             .iter()
-            .filter(|(_, node)| !self.has_diverged(id, **node));
-        let reports: Vec<_> = standbys
-            .map(|(replica, node)| self.replica(*node, *replica))
-            .collect();
-        let is_silent = reports.iter().any(Option::is_none);
-        let voters = group.replicas.iter().filter(|_| is_silent);
-        let voters = voters.filter_map(|(replica, node)| self.replica(*node, *replica));
-        let points = reports
+            .any(|(replica, node)| self.replica(*node, *replica).is_none());
+        let point = |replica, node| self.replica(node, replica)?.recovery_point;
+        let reported = group
+            .replicas
             .iter()
-            .copied()
-            .flatten()
-            .chain(voters)
-            .filter_map(|report| report.recovery_point);
-        let is_reachable = group.standbys.values().all(|node| self.is_reachable(*node));
-        match points.max_by_key(|point| point.time) {
+            .filter(|_| is_silent)
+            .filter_map(|(replica, node)| point(*replica, *node));
+        match reported.chain(self.topology.quorum_point(group, point)).max() {
             Some(point) => Standby::Filled(point),
-            None if reports.is_empty() => Standby::Absent,
-            None if is_reachable => Standby::Filling,
+            None if standbys.is_empty() => Standby::Absent,
+            None if standbys.values().all(|node| self.is_reachable(*node)) => Standby::Filling,
             None => Standby::Unknown,
         }
+    }
+
+    /// Returns the groups that have fewer filled standbys which keep up than they should.
+    #[must_use]
+    pub fn groups_short_of_standbys(&self) -> Vec<GroupId> {
+        let current = self.observed().current_standbys;
+        let groups = self.topology.groups.values().zip(self.topology.standbys_wanted());
+        let short = groups.filter(|(group, (_, wanted))| {
+            group
+                .filled_standbys()
+                .keys()
+                .filter(|standby| current.contains(standby))
+                .count()
+                < *wanted
+        });
+        short.map(|(_, (id, _))| id).collect()
     }
 
     /// Returns the groups whose standby is in such a state.
@@ -114,7 +124,8 @@ impl ClusterState {
     pub fn describe_loss(&self) -> Option<String> {
         self.topology.sites.standby.as_ref()?;
         // Such a group still has voters in the standby site.
-        let switching = self.topology.switching_groups();
+        let mut switching = self.topology.switching_groups();
+        switching.retain(|_| !self.topology.sites.is_preparing);
         let settled = |is_wanted: fn(Standby) -> bool| {
             let mut groups = self.groups_with_standby(is_wanted);
             groups.retain(|id| !switching.contains(id));
@@ -150,8 +161,8 @@ impl ClusterState {
     /// Returns why the filling of the standbys, or a switchover, cannot end until something changes.
     #[must_use]
     pub fn obstacle_to_sites(&self) -> Option<String> {
-        if self.is_primary_silent() {
-            return Some(format!("site {} does not respond", self.topology.sites.primary));
+        if let Some((site, _)) = self.silent_site() {
+            return Some(format!("site {site} does not respond"));
         }
         let hosts = self.topology.groups.values().flat_map(topology::Group::members);
         let mut silent = hosts
@@ -163,18 +174,18 @@ impl ClusterState {
         }
     }
 
-    /// Fails unless the planner can give every group its voters in the primary site, and a standby.
+    /// Fails unless the planner can give every group its voters in the primary site, and its standbys.
     fn check_placement(&self) -> Result<(), Unplaced> {
         let sites = &self.topology.sites;
         let unplaced = |observed| {
             let end = self.simulate(&observed, UNBALANCED).end;
-            let lacking = end
-                .groups
-                .iter()
-                .filter(|(_, group)| group.standbys.is_empty() && group.founder.is_none());
+            let wanted = end.standbys_wanted();
+            let lacking = end.groups.iter().filter(|(id, group)| {
+                wanted.get(id) > Some(&group.standbys.len()) && group.founder.is_none()
+            });
             let lacking = format_groups(&Vec::from_iter(lacking.map(|(id, _)| *id)));
             let switching =
-                format_groups(&end.switching_groups()).map(|groups| (sites.primary.clone(), groups));
+                format_groups(&end.switching_groups()).map(|groups| (sites.destination().to_owned(), groups));
             switching.or(sites.standby.clone().zip(lacking))
         };
         let Some((site, groups)) = unplaced(self.observed()) else {
@@ -191,9 +202,9 @@ impl ClusterState {
     /// Fails if a change of the sites could not be completed. One that the topology rejects anyway passes.
     pub(crate) fn check_sites(&self, change: &SiteChange) -> Result<(), Refusal> {
         let site = change.site();
-        if self.is_primary_silent()
-            && self.topology.sites.is_standby(site)
-            && self.topology.switching_groups().is_empty()
+        if self.topology.sites.is_standby(site)
+            && self.silent_site().is_some_and(|(_, other)| other == site)
+            && self.leader(GroupId(0)).is_none()
         {
             let (primary, site) = (self.topology.sites.primary.clone(), site.to_owned());
             return Err(Refusal::PrimarySilent { primary, site });
@@ -211,7 +222,7 @@ impl ClusterState {
             (SiteChange::Remove(_), Ok(_), _) => return self.check_standbys_dispensable(),
             // Turning back must remain possible, whatever has failed.
             (_, Err(_), _) | (_, _, Some(_)) => return Ok(()),
-            (SiteChange::Add(_) | SiteChange::SwitchOver(_), Ok(_), None) => {}
+            (SiteChange::Add(_) | SiteChange::AddWith(..) | SiteChange::SwitchOver(_), Ok(_), None) => {}
         }
         let Some(changed) = changed.filter(|changed| changed.sites != *sites) else {
             return Ok(());

@@ -1,17 +1,20 @@
 //! Whether one site may continue without the other, and with which replicas.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mailstore::GroupId;
-use mailstore::ids::{NodeId, ReplicaId};
-use rpc::{ReplicaReport, TakeoverRequest};
-use topology::{Group, NodeState, TakeoverPlan};
+use mailstore::ids::NodeId;
+use mailstore::time::Timestamp;
+use rpc::{RecoveryPoint, ReplicaReport, TakeoverRequest};
+use topology::{FeatureLevel, Group, NodeState, TakeoverPlan};
 
 use crate::refusal::{Refusal, format_groups};
 use crate::state::ClusterState;
+use crate::voters::{VoterSet, voter_sets_of};
 
-/// A standby with a newer recovery point still hears its voters, even if the node that reports does not.
+/// A standby of an earlier version with a newer recovery point still hears its voters.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
 
 impl ClusterState {
@@ -21,49 +24,92 @@ impl ClusterState {
     /// If it is not one of two sites, the other still answers, or it lacks a group that is not to be restored.
     pub fn plan_takeover(&self, request: &TakeoverRequest) -> Result<TakeoverPlan, Refusal> {
         let (topology, site) = (&self.topology, request.site.as_str());
-        // The primary site takes over only to complete a switchover.
-        if !topology.sites.is_standby(site)
-            && (topology.sites.primary != site || topology.switching_groups().is_empty())
-        {
+        if topology.sites.standby.is_none() || !topology.sites.contains(site) {
             return Err(self.no_such_site(site));
         }
-        let nodes = self.survivors(site)?;
-        let (mut voters, mut lacking, mut points) = (BTreeMap::new(), Vec::new(), Vec::new());
-        for (id, group) in topology
-            .groups
-            .iter()
-            .filter(|(_, group)| !has_quorum_on(group, &nodes))
-        {
-            let Some((node, report)) = self.best_member(*id, group, &nodes) else {
-                lacking.push(*id);
-                continue;
-            };
-            if report
-                .recovery_point
-                .is_some_and(|point| point.age() < SILENCE_MIN)
-            {
-                return Err(Refusal::SiteAnswers {
-                    sign: format!("{} has heard from it in the last seconds", self.name(node)),
-                });
-            }
-            let is_standby = group.standbys.contains_key(&report.replica);
-            points.push(
-                report
-                    .recovery_point
-                    .filter(|_| is_standby)
-                    .map(|point| point.time),
-            );
-            voters.extend((id.0 != 0).then_some((*id, (report.replica, node))));
+        if topology.sites.primary == site && topology.switching_groups().is_empty() {
+            return Err(Refusal::HasAllVoters {
+                site: site.to_owned(),
+            });
         }
-        self.check_restorable(request, &lacking)?;
-        Ok(TakeoverPlan {
+        let mut plan = TakeoverPlan {
             site: site.to_owned(),
-            nodes,
-            voters,
-            recovery_point: points.into_iter().min().flatten(),
-            lost: lacking.into_iter().collect(),
+            nodes: self.survivors(site)?,
             revoked_tokens: request.revoked_tokens.clone(),
-        })
+            ..TakeoverPlan::default()
+        };
+        let mut points = Vec::new();
+        for (&id, group) in &topology.groups {
+            points.extend(self.plan_group(id, group, &mut plan)?);
+        }
+        self.check_restorable(request, &Vec::from_iter(plan.lost.iter().copied()))?;
+        if !request.accepts_risk
+            && let Some(groups) = format_groups(&plan.minorities)
+        {
+            return Err(Refusal::NoMajority { groups });
+        }
+        // Group 0 is bootstrapped again.
+        plan.voters.remove(&GroupId(0));
+        plan.kept.remove(&GroupId(0));
+        plan.recovery_point = points.into_iter().min().flatten();
+        Ok(plan)
+    }
+
+    /// Adds a group to a plan. Returns its recovery point, which may be unknown, unless the group has no bearing on the plan's.
+    fn plan_group(
+        &self,
+        id: GroupId,
+        group: &Group,
+        plan: &mut TakeoverPlan,
+    ) -> Result<Option<Option<Timestamp>>, Refusal> {
+        let mut copies = self.copies(id, group, &plan.nodes);
+        if let Some(copy) = copies.iter().find(|copy| copy.hears_other_site) {
+            return Err(Refusal::SiteAnswers {
+                sign: format!("{} has heard from it in the last seconds", self.name(copy.node)),
+            });
+        }
+        let running = BTreeSet::from_iter(copies.iter().map(|copy| copy.report.replica));
+        copies.retain(|copy| copy.is_filled);
+        let load = |node| plan.voters.values().filter(|(_, host)| *host == node).count();
+        let Some(best) = copies
+            .iter()
+            .max_by_key(|copy| (copy.last_term, copy.report.last_index, Reverse(load(copy.node))))
+        else {
+            plan.lost.insert(id);
+            return Ok(None);
+        };
+        // The best copy has the entries of all others, and gets their bodies.
+        let point = copies.iter().filter_map(|copy| copy.point).max();
+        // The topology may be behind Raft, or ahead of it.
+        let sets = voter_sets_of(best.report);
+        if sets
+            .iter()
+            .all(|set| set.keys().filter(|voter| running.contains(voter)).count() * 2 > set.len())
+        {
+            let mut voters = VoterSet::from_iter(sets.into_iter().flatten());
+            // New voters may still lack the last bodies.
+            let is_settled = voters == group.current_voters();
+            voters.retain(|_, node| self.topology.nodes.contains_key(node));
+            plan.kept.insert(id, voters);
+            return Ok(match is_settled {
+                true => point.map(|point| Some(point.now)),
+                false => Some(point.map(|point| point.time)),
+            });
+        }
+        let counted = Vec::from_iter(group.members().filter(|(replica, node)| {
+            !group.filling.contains(replica) && self.topology.site_of(*node) == Some(&plan.site)
+        }));
+        let surviving = copies
+            .iter()
+            .filter(|copy| counted.contains(&(copy.report.replica, copy.node)));
+        if self.topology.feature_level >= FeatureLevel::STANDBY_SETS
+            && !counted.is_empty()
+            && surviving.count() * 2 <= counted.len()
+        {
+            plan.minorities.push(id);
+        }
+        plan.voters.insert(id, (best.report.replica, best.node));
+        Ok(Some(point.map(|point| point.time)))
     }
 
     /// Returns the members of a site that respond, unless one of the other site does.
@@ -107,43 +153,62 @@ impl ClusterState {
         })
     }
 
-    /// Returns the most advanced member on these nodes that has been filled.
-    fn best_member(
-        &self,
-        id: GroupId,
-        group: &Group,
-        nodes: &BTreeSet<NodeId>,
-    ) -> Option<(NodeId, &ReplicaReport)> {
+    /// Returns the members of a group that run on these nodes.
+    fn copies(&self, id: GroupId, group: &Group, nodes: &BTreeSet<NodeId>) -> Vec<Survivor<'_>> {
         let members = group
             .members()
             .filter(|(_, node)| nodes.contains(node) && !self.has_diverged(id, *node));
-        let reports = members.filter_map(|(replica, node)| Some((node, self.replica(node, replica)?)));
-        let is_filled = |report: &ReplicaReport| match group.standbys.contains_key(&report.replica) {
-            true => report.recovery_point.is_some(),
-            // A switchover promotes a standby without waiting for its bodies again.
-            false => {
-                report.votes
-                    || (report.applied_index.is_some()
-                        && report.missing_blobs.map_or(id.0 == 0, |count| count == 0))
-            }
-        };
-        reports
-            .filter(|(_, report)| is_filled(report))
-            .max_by_key(|(_, report)| (report.votes, report.term, report.last_index))
+        let copies = members.filter_map(|(replica, node)| {
+            let report = self.replica(node, replica)?;
+            let is_standby = group.standbys.contains_key(&replica);
+            let point = match report.fitness {
+                Some(fitness) => fitness.own_point,
+                None => report.recovery_point.filter(|_| is_standby),
+            };
+            // A standby of an earlier version forgets its recovery point when its promotion begins.
+            let is_promoted = report.fitness.is_none()
+                && !is_standby
+                && report.applied_index.is_some()
+                && report.missing_blobs.map_or(id.0 == 0, |count| count == 0);
+            Some(Survivor {
+                node,
+                report,
+                point,
+                last_term: report.fitness.map_or(report.term, |fitness| fitness.last_term),
+                is_filled: point.is_some() || report.votes || is_promoted,
+                hears_other_site: match report.fitness {
+                    Some(fitness) => fitness.hears_other_site,
+                    None => point.is_some_and(|point| point.age() < SILENCE_MIN),
+                },
+            })
+        });
+        copies.collect()
     }
 
-    /// Returns whether no node of the primary site responds, although there is another.
+    /// Returns a site with voters of which no node responds, and the other site.
     #[must_use]
-    pub fn is_primary_silent(&self) -> bool {
-        self.topology.sites.standby.is_some()
-            && !self.topology.primary_nodes().any(|node| self.is_reachable(node))
+    pub fn silent_site(&self) -> Option<(&str, &str)> {
+        let sites = &self.topology.sites;
+        let standby = sites.standby.as_deref()?;
+        let is_silent = |site| !self.topology.nodes_in(site).any(|node| self.is_reachable(node));
+        if is_silent(&sites.primary) {
+            return Some((&sites.primary, standby));
+        }
+        let has_voters = self
+            .topology
+            .groups
+            .values()
+            .any(|group| self.topology.is_switching(group));
+        (has_voters && is_silent(standby)).then_some((standby, &sites.primary))
     }
 }
 
-/// Returns whether these nodes have a majority of a group's voters, before and after its change.
-fn has_quorum_on(group: &Group, nodes: &BTreeSet<NodeId>) -> bool {
-    let has_majority = |voters: BTreeMap<ReplicaId, NodeId>| {
-        2 * voters.values().filter(|node| nodes.contains(node)).count() > voters.len()
-    };
-    has_majority(group.voters()) && has_majority(group.current_voters())
+/// A replica or standby in the site that continues.
+struct Survivor<'a> {
+    node: NodeId,
+    report: &'a ReplicaReport,
+    point: Option<RecoveryPoint>,
+    last_term: u64,
+    is_filled: bool,
+    hears_other_site: bool,
 }

@@ -74,7 +74,7 @@ impl ClusterState {
         if voters == group.replicas
             || voters
                 .keys()
-                .any(|replica| *replica >= self.topology.next_replica)
+                .any(|replica| *replica >= self.topology.next_replica || group.standbys.contains_key(replica))
         {
             return None;
         }
@@ -106,20 +106,25 @@ impl ClusterState {
             voters.extend(promoted.filter_map(|report| group.replicas.get_key_value(&report.replica)));
             return vec![voters];
         };
-        let without = |is_excluded: fn(&MemberView) -> bool| -> VoterSet {
-            let voters = witness
-                .members
-                .iter()
-                .filter(|member| member.votes && !is_excluded(member));
-            voters
-                .map(|member| (ReplicaId(member.replica), NodeId(member.node)))
-                .collect()
-        };
-        let mut sets = vec![
-            without(|member| member.is_incoming),
-            without(|member| member.is_outgoing),
-        ];
-        sets.dedup();
-        sets
+        voter_sets_of(witness)
     }
+}
+
+/// Returns the voters in a replica's own log: one set, or the old and the new ones during a change.
+pub(crate) fn voter_sets_of(witness: &ReplicaReport) -> Vec<VoterSet> {
+    let without = |is_excluded: fn(&MemberView) -> bool| -> VoterSet {
+        let voters = witness
+            .members
+            .iter()
+            .filter(|member| member.votes && !is_excluded(member));
+        voters
+            .map(|member| (ReplicaId(member.replica), NodeId(member.node)))
+            .collect()
+    };
+    let mut sets = vec![
+        without(|member| member.is_incoming),
+        without(|member| member.is_outgoing),
+    ];
+    sets.dedup();
+    sets
 }

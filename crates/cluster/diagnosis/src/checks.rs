@@ -21,7 +21,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 25] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 26] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         consistency::disagreements,
@@ -35,6 +35,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         load::problems,
         redundancy::problems,
         sites::standbys,
+        sites::duplicates,
         sites::idle_nodes,
         sites::takeover,
         nodes::stalled_decommissions,

@@ -23,6 +23,8 @@ pub struct Layout {
     awaits_initial_node: bool,
     /// The groups that may lack address records since a takeover.
     incomplete: BTreeSet<GroupId>,
+    /// The groups that a takeover has yet to restore from the backup.
+    pub(crate) lost: BTreeSet<GroupId>,
     /// Whether accounts have yet to return from a backup.
     pub(crate) may_lack_accounts: bool,
     /// The nodes outside the primary site that have no voter, and so serve nobody.
@@ -74,6 +76,7 @@ impl Layout {
             resumes_logins: false,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
+            lost: BTreeSet::new(),
             may_lack_accounts: false,
             reserves: BTreeSet::new(),
         })
@@ -91,6 +94,7 @@ impl Layout {
             resumes_logins: false,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
+            lost: BTreeSet::new(),
             may_lack_accounts: false,
             reserves: BTreeSet::new(),
         }
@@ -125,6 +129,7 @@ impl Layout {
             resumes_logins: topology.feature_level >= FeatureLevel::IDENTITIES,
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,
+            lost: topology.sites.reconciliation.lost.clone(),
             may_lack_accounts: topology.backup.may_lack_accounts(),
             redirects: BTreeMap::new(),
         }

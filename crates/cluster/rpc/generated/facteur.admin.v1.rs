@@ -1964,6 +1964,46 @@ pub struct CatchUpRequest {
 pub struct GiveUpRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClaimRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObserveDestinationRequest {
+    /// The nodes that are believed to be lost.
+    #[prost(uint64, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
+    /// The groups that only they can write.
+    #[prost(uint32, repeated, tag = "2")]
+    pub groups: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObserveDestinationResponse {
+    /// One of the nodes has answered, or one of the groups has grown.
+    #[prost(bool, tag = "1")]
+    pub is_in_use: bool,
+    #[prost(message, repeated, tag = "2")]
+    pub ends: ::prost::alloc::vec::Vec<SavedLogEnd>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SavedLogEnd {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueueSalvagedRequest {
+    #[prost(string, tag = "1")]
+    pub account: ::prost::alloc::string::String,
+    /// The contents of the two files.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub envelope: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub message: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueueSalvagedResponse {
+    /// False if the cluster has had it.
+    #[prost(bool, tag = "1")]
+    pub is_queued: bool,
+}
 /// The API behind `facteur backup` and `facteur restore`. Work stops when the caller disconnects; progress is kept, and
 /// the next call resumes it. Stable: third-party tools may use it.
 pub mod backup {
@@ -1982,6 +2022,16 @@ pub mod backup {
         super::ListSavedAccountsRequest,
         super::ListSavedAccountsResponse,
     > = Method::new("/facteur.admin.v1.Backup/ListSavedAccounts");
+    /// Watches the destination for up to ten seconds, before a takeover.
+    pub const OBSERVE_DESTINATION: Method<
+        super::ObserveDestinationRequest,
+        super::ObserveDestinationResponse,
+    > = Method::new("/facteur.admin.v1.Backup/ObserveDestination");
+    /// Queues outgoing mail that `facteur salvage` has written, unless this cluster has had it.
+    pub const QUEUE_SALVAGED: Method<
+        super::QueueSalvagedRequest,
+        super::QueueSalvagedResponse,
+    > = Method::new("/facteur.admin.v1.Backup/QueueSalvaged");
     pub const SHOW_BACKUP: Method<super::ShowBackupRequest, super::SavedAccount> = Method::new(
         "/facteur.admin.v1.Backup/ShowBackup",
     );

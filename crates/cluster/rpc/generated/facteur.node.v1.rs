@@ -1233,9 +1233,24 @@ pub struct GroupStatusResponse {
     /// The entry that set the members; absent from versions that cannot make a change conditional on it.
     #[prost(message, optional, tag = "21")]
     pub membership: ::core::option::Option<MembershipId>,
-    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    /// That of this replica if it is a standby, and otherwise the last that a majority of the standbys has reported to it.
     #[prost(message, optional, tag = "22")]
     pub recovery_point: ::core::option::Option<RecoveryPoint>,
+    /// Absent from earlier versions.
+    #[prost(message, optional, tag = "23")]
+    pub fitness: ::core::option::Option<TakeoverFitness>,
+}
+/// What a takeover needs to know of a replica, whatever its role.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeoverFitness {
+    /// The term of its last entry.
+    #[prost(uint64, tag = "1")]
+    pub last_term: u64,
+    #[prost(message, optional, tag = "2")]
+    pub own_point: ::core::option::Option<RecoveryPoint>,
+    /// Its node has heard from the other site in the last seconds.
+    #[prost(bool, tag = "3")]
+    pub hears_other_site: bool,
 }
 /// A standby has everything that its group acknowledged before this time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1515,6 +1530,19 @@ pub struct CommitTakeoverRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitTakeoverResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GatherBodiesRequest {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GatherBodiesResponse {
+    /// The nodes have no further body that the replica lacks.
+    #[prost(bool, tag = "1")]
+    pub is_done: bool,
+}
 /// Replica control, called by the cluster's controller and by group leaders.
 ///
 /// A replica is moved in these idempotent steps: the placement adds the new replica, so that its node starts it; the
@@ -1590,6 +1618,11 @@ pub mod control {
         super::CommitTakeoverRequest,
         super::CommitTakeoverResponse,
     > = Method::new("/facteur.node.v1.Control/CommitTakeover");
+    /// Copies the bodies that the local replica lacks from other survivors, for a few seconds.
+    pub const GATHER_BODIES: Method<
+        super::GatherBodiesRequest,
+        super::GatherBodiesResponse,
+    > = Method::new("/facteur.node.v1.Control/GatherBodies");
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckAllRequest {
@@ -1861,9 +1894,12 @@ pub struct ReplicaReport {
     /// The voters and learners, according to its own log. Empty from versions that do not report them.
     #[prost(message, repeated, tag = "12")]
     pub members: ::prost::alloc::vec::Vec<Member>,
-    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    /// That of this replica if it is a standby, and otherwise the last that a majority of the standbys has reported to it.
     #[prost(message, optional, tag = "13")]
     pub recovery_point: ::core::option::Option<RecoveryPoint>,
+    /// Absent from earlier versions.
+    #[prost(message, optional, tag = "14")]
+    pub fitness: ::core::option::Option<TakeoverFitness>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferGroupLeaderRequest {
@@ -1885,6 +1921,9 @@ pub struct TakeOverRequest {
     /// The names of API tokens to revoke.
     #[prost(string, repeated, tag = "3")]
     pub revoked_tokens: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether to go on although no majority of some group's standbys survives, or their bodies cannot be gathered.
+    #[prost(bool, tag = "4")]
+    pub accept_risk: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeOverResponse {}

@@ -27,6 +27,8 @@ pub struct TakeoverRequest {
     pub uses_backup: bool,
     /// The names of API tokens to revoke.
     pub revoked_tokens: Vec<String>,
+    /// Whether to go on although no majority of some group's standbys survives, or their bodies cannot be gathered.
+    pub accepts_risk: bool,
 }
 
 /// The state of a node.
@@ -85,8 +87,10 @@ pub struct ReplicaReport {
     pub content_bytes: Option<u64>,
     /// The voters and learners according to its own log; empty if not reported.
     pub members: Vec<MemberView>,
-    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    /// That of this replica if it is a standby, and otherwise the last that a majority of the standbys has reported to it.
     pub recovery_point: Option<crate::RecoveryPoint>,
+    /// `None` from earlier versions.
+    pub fitness: Option<crate::TakeoverFitness>,
 }
 
 /// Handles cluster administration calls on a storage node.
@@ -150,7 +154,7 @@ calls! {
 }
 
 messages! {
-    TakeoverRequest => TakeOverRequest { site, uses_backup => from_backup, revoked_tokens };
+    TakeoverRequest => TakeOverRequest { site, uses_backup => from_backup, revoked_tokens, accepts_risk => accept_risk };
     NodeReport => NodeReport {
         node, reachable, silent => silent_seconds as Seconds, replicas, disk_at_reserve => lacks_room, certificate, backup,
         disk_stall => disk_stall_seconds as Seconds,
@@ -158,7 +162,7 @@ messages! {
     };
     ReplicaReport => ReplicaReport {
         group, replica, leads, votes, term, leader, last_index, committed_index, applied_index, missing_blobs,
-        content_bytes, members, recovery_point,
+        content_bytes, members, recovery_point, fitness,
     };
     () [()] => TransferGroupLeaderResponse {};
     () [()] => TakeOverResponse {};
@@ -181,6 +185,7 @@ mod tests {
     fn reports() -> Vec<NodeReport> {
         let replica = ReplicaReport {
             recovery_point: None,
+            fitness: None,
             group: GroupId(7),
             replica: ReplicaId(1 << 40),
             leads: true,
@@ -246,6 +251,7 @@ mod tests {
         TakeoverRequest {
             site: "south".to_owned(),
             uses_backup: true,
+            accepts_risk: true,
             revoked_tokens: vec!["portal".to_owned()],
         }
     }

@@ -53,8 +53,10 @@ pub struct GroupView {
     pub certificate: Option<CertificateView>,
     /// The state of the node's backups; `None` when it does not report one.
     pub backup: Option<crate::BackupHealth>,
-    /// That of this replica if it is a standby, and otherwise the last that a standby has reported to it.
+    /// That of this replica if it is a standby, and otherwise the last that a majority of the standbys has reported to it.
     pub recovery_point: Option<RecoveryPoint>,
+    /// `None` from earlier versions.
+    pub fitness: Option<crate::TakeoverFitness>,
 }
 
 /// The position of a membership entry in a group's log.
@@ -261,6 +263,13 @@ pub trait GroupControl: Send + Sync + 'static {
     ///
     /// [`StoreError::Unavailable`] if it has not been prepared.
     async fn commit_takeover(&self, number: u64) -> Result<(), StoreError>;
+
+    /// Copies the bodies that the local replica lacks from these nodes, for a few seconds. Returns whether they have no further one.
+    ///
+    /// # Errors
+    ///
+    /// If one does not respond, or a body cannot be stored.
+    async fn gather_bodies(&self, group: GroupId, nodes: Vec<NodeId>) -> Result<bool, StoreError>;
 }
 
 impl Services {
@@ -310,6 +319,8 @@ calls! {
         = control::PREPARE_TAKEOVER(PrepareTakeoverRequest { directory, epoch }) for Replication via channel;
     fn commit_takeover(number: u64) -> ()
         = control::COMMIT_TAKEOVER(CommitTakeoverRequest { number }) for Replication via channel;
+    fn gather_bodies(group: GroupId, nodes: Vec<NodeId>) -> bool
+        = control::GATHER_BODIES(GatherBodiesRequest { group, nodes }) for Replication via channel;
     fn add_learner(group: GroupId, replica: u64, node: u64, expected: Option<MembershipId>) -> ()
         = control::ADD_LEARNER(AddLearnerRequest { group, replica, node, expected }) for Replication via channel;
     fn change_voters(group: GroupId, voters: Vec<u64>, expected: Option<MembershipId>) -> ()
@@ -323,7 +334,7 @@ calls! {
 messages! {
     GroupView => GroupStatusResponse {
         replica, leads, term, leader, members, changing, last_index, committed_index, applied_index, missing_blobs,
-        content_bytes, disk_at_reserve => lacks_room, certificate, backup, membership, recovery_point,
+        content_bytes, disk_at_reserve => lacks_room, certificate, backup, membership, recovery_point, fitness,
         disk_stall => disk_stall_seconds as Seconds,
     };
     CertificateView => CertificateEnd { used_for, left => seconds_left as Seconds, is_overdue };

@@ -56,7 +56,7 @@ pub use shared_settings::{SettingDigest, SettingsMismatch};
 pub use slots::{
     ContentProgress, CopyProgress, SlotControl, SlotMove, SlotSubject, SlotsClient, SubjectRows,
 };
-pub use standby::{LogEnd, RecoveryPoint, VoterPoll};
+pub use standby::{LogEnd, RecoveryPoint, TakeoverFitness, VoterPoll};
 pub use tls::{ClusterFiles, LogRate, LogThrottle};
 pub use topology::{DirectoryClient, NodeDescription, Submission, TopologyHandler};
 pub use transport::{

@@ -10,7 +10,7 @@ use crate::generated::node as proto;
 use crate::wire::{messages, wrappers};
 
 /// A standby has everything that its group acknowledged before this time, including the bodies.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RecoveryPoint {
     /// The time.
     pub time: Timestamp,
@@ -33,6 +33,17 @@ impl RecoveryPoint {
     pub fn is_current(self) -> bool {
         self.age() < Self::AGE_MAX
     }
+}
+
+/// What a takeover needs to know of a replica, whatever its role.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TakeoverFitness {
+    /// The term of its last entry.
+    pub last_term: u64,
+    /// Its own recovery point. A voter renews that only during a switchover.
+    pub own_point: Option<RecoveryPoint>,
+    /// Whether its node has heard from the other site in the last seconds.
+    pub hears_other_site: bool,
 }
 
 /// A standby's question to one voter.
@@ -60,6 +71,8 @@ pub struct LogEnd {
 }
 
 messages! {
+    TakeoverFitness => TakeoverFitness { last_term, own_point, hears_other_site };
+    bool [is_done] => GatherBodiesResponse { is_done };
     RecoveryPoint => RecoveryPoint { time, now };
     VoterPoll => VoterPoll { group, voter, standby, recovery_point };
     LogEnd => LogEnd { group, voter, last_index };

@@ -18,6 +18,7 @@ mod messages;
 mod offload;
 mod outgoing;
 mod refresh_plan;
+mod removals;
 mod requests;
 mod rights;
 mod script;
@@ -59,6 +60,7 @@ pub use outgoing::{
     outgoing_queue,
 };
 pub use refresh_plan::{RefreshPlan, SourceChanges};
+pub(crate) use removals::single_removals;
 pub use requests::recorded;
 pub use rights::{
     access, all_grants, grants_on, has_rights_in_any_mailbox, next_sharing_notice, rights, rights_above,

@@ -1945,6 +1945,20 @@ pub struct SettleOutgoing {
     /// Says that it is the latter. The effect is the same.
     #[prost(bool, tag = "4")]
     pub is_requeue: bool,
+    /// From feature level 13 on, says that `report` is the mail of this number in a lost history, and is to be queued once.
+    #[prost(message, optional, tag = "5")]
+    pub salvaged: ::core::option::Option<SalvageOrigin>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SalvageOrigin {
+    #[prost(uint64, tag = "1")]
+    pub created: u64,
+    /// A hash of the account's credentials there.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub credentials: ::prost::bytes::Bytes,
+    /// The takeover has kept all entries of the account's group.
+    #[prost(bool, tag = "3")]
+    pub has_survived: bool,
 }
 /// An entry in the outgoing queue, as shown to administrators.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4309,6 +4323,9 @@ pub struct CountersRow {
     /// Number of pending IMAPSIEVE events.
     #[prost(uint32, tag = "91")]
     pub occasions: u32,
+    /// The highest number of outgoing mail at the last takeover.
+    #[prost(uint64, tag = "93")]
+    pub outgoing_at_takeover: u64,
     /// Part of the usage that was admitted by the Trash allowance and has not been freed since.
     #[prost(uint64, tag = "65")]
     pub overdraft_bytes: u64,

@@ -7,6 +7,7 @@
 //! the peer's final reply is lost.
 
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -15,6 +16,7 @@ use crate::fallback::Fallback;
 use crate::ids::{AccountId, BlobId};
 use crate::ports::DeliveryContent;
 use crate::ports::MessageKey;
+use crate::script::TrackingKey;
 use crate::time::Timestamp;
 
 /// Numbers the outgoing mail of an account. Shares its counter with transfers.
@@ -335,6 +337,41 @@ pub enum OutgoingCommand {
         /// The new mail, with those recipients.
         mail: Box<OutgoingMail>,
     },
+    /// Queues mail of a history that a takeover has lost. Rejected with `DecisionConflict` if this history has had it, and with
+    /// `NotPermitted` unless the account is active and has the same credentials.
+    Salvage {
+        /// Its entry in that history.
+        origin: SalvageOrigin,
+        /// The mail.
+        mail: Box<OutgoingMail>,
+    },
+}
+
+/// An entry in the queue of a lost history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SalvageOrigin {
+    /// Its number.
+    pub number: OutgoingNumber,
+    /// When it was queued.
+    pub created: Timestamp,
+    /// The hash of the account's credentials in that history.
+    pub credentials: TrackingKey,
+    /// Whether the takeover has kept all entries of the account's group.
+    pub has_survived: bool,
+}
+
+/// For how long an account remembers the mail that a restore or a salvage has queued.
+pub const REQUEUED_RETENTION: Duration = Duration::from_hours(90 * 24);
+
+/// Returns the key by which it does.
+#[must_use]
+pub fn requeued_key(account: AccountId, number: OutgoingNumber, created: Timestamp) -> TrackingKey {
+    TrackingKey::of(&[
+        b"restored mail",
+        &account.0,
+        &number.0.to_be_bytes(),
+        &created.0.to_be_bytes(),
+    ])
 }
 
 impl OutgoingCommand {
@@ -343,7 +380,7 @@ impl OutgoingCommand {
         let queued = match self {
             Self::RecordAttempt { .. } | Self::Retry(_) => None,
             Self::Settle { report, .. } => report.as_ref(),
-            Self::Requeue { mail, .. } => Some(mail),
+            Self::Requeue { mail, .. } | Self::Salvage { mail, .. } => Some(mail),
         };
         queued.into_iter().flat_map(|mail| mail.blobs())
     }

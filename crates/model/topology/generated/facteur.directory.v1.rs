@@ -60,7 +60,7 @@ pub struct Directory {
     #[prost(message, optional, tag = "22")]
     pub backup: ::core::option::Option<BackupState>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sites {
     /// The site of the voters.
     #[prost(string, tag = "1")]
@@ -83,6 +83,34 @@ pub struct Sites {
     /// The groups whose accounts have yet to be given those records.
     #[prost(uint32, repeated, tag = "7")]
     pub unchecked_groups: ::prost::alloc::vec::Vec<u32>,
+    /// The standbys of each mail group; absent for one.
+    #[prost(uint32, optional, tag = "8")]
+    pub standbys: ::core::option::Option<u32>,
+    /// A switchover to the standby site is filling its standbys.
+    #[prost(bool, tag = "9")]
+    pub is_preparing: bool,
+    /// Absent unless the last takeover or recovery was at feature level 13 or later.
+    #[prost(message, optional, tag = "10")]
+    pub kept: ::core::option::Option<KeptSlots>,
+    #[prost(message, repeated, tag = "11")]
+    pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+}
+/// The slots of which the last takeover lost no entry.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptSlots {
+    #[prost(uint32, repeated, tag = "1")]
+    pub slots: ::prost::alloc::vec::Vec<u32>,
+}
+/// An account with an address that leads to another.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Duplicate {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    /// Absent in the step that ends the conflict.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub holder: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Node {
@@ -120,6 +148,12 @@ pub struct Group {
     /// Learners in the standby site.
     #[prost(message, repeated, tag = "5")]
     pub standbys: ::prost::alloc::vec::Vec<Replica>,
+    /// The standbys that have never been complete.
+    #[prost(uint64, repeated, tag = "6")]
+    pub filling: ::prost::alloc::vec::Vec<u64>,
+    /// The replicas with which the change replaces all others.
+    #[prost(uint64, repeated, tag = "7")]
+    pub incoming: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replica {
@@ -251,6 +285,9 @@ pub mod command {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SiteChange {
+    /// With `add`, the number of standbys of each mail group.
+    #[prost(uint32, optional, tag = "5")]
+    pub standbys: ::core::option::Option<u32>,
     /// The name of the site.
     #[prost(oneof = "site_change::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<site_change::Kind>,
@@ -270,16 +307,16 @@ pub mod site_change {
         Finish(::prost::alloc::string::String),
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReconciliationStep {
     #[prost(uint32, tag = "1")]
     pub group: u32,
-    #[prost(oneof = "reconciliation_step::Kind", tags = "2, 3")]
+    #[prost(oneof = "reconciliation_step::Kind", tags = "2, 3, 4")]
     pub kind: ::core::option::Option<reconciliation_step::Kind>,
 }
 /// Nested message and enum types in `ReconciliationStep`.
 pub mod reconciliation_step {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Kind {
         /// Milliseconds since 1970.
         #[prost(uint64, tag = "2")]
@@ -287,13 +324,15 @@ pub mod reconciliation_step {
         /// The number of groups that were lost when the check began.
         #[prost(uint32, tag = "3")]
         CheckedWithout(u32),
+        #[prost(message, tag = "4")]
+        Duplicate(super::Duplicate),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandbyChange {
     #[prost(uint32, tag = "1")]
     pub group: u32,
-    #[prost(oneof = "standby_change::Kind", tags = "2, 3")]
+    #[prost(oneof = "standby_change::Kind", tags = "2, 3, 4, 5")]
     pub kind: ::core::option::Option<standby_change::Kind>,
 }
 /// Nested message and enum types in `StandbyChange`.
@@ -306,6 +345,11 @@ pub mod standby_change {
         /// A replica.
         #[prost(uint64, tag = "3")]
         Drop(u64),
+        /// A replica.
+        #[prost(uint64, tag = "4")]
+        MarkFilled(u64),
+        #[prost(bool, tag = "5")]
+        Promote(bool),
     }
 }
 /// The tokens, of 24 bytes each, that may be in the bucket of offloaded mail.

@@ -290,9 +290,16 @@ impl Topology {
         let promoted = add_on.and_then(|node| group.standby_on(node));
         let add = promoted.or(add_on.map(|_| self.next_replica));
         self.next_replica = ReplicaId(self.next_replica.0 + u64::from(add != promoted));
-        let reason = promoted.map_or(reason, |_| ChangeReason::Switchover);
+        // A takeover leaves standbys without a standby site.
+        let is_switchover = promoted.is_some() && self.sites.standby.is_some();
+        let reason = if is_switchover {
+            ChangeReason::Switchover
+        } else {
+            reason
+        };
         let group = self.group_mut(id)?;
         group.standbys.retain(|replica, _| Some(*replica) != promoted);
+        group.filling.retain(|replica| Some(*replica) != promoted);
         group.replicas.extend(add.zip(add_on));
         group.change = Some(Change {
             add,
@@ -305,6 +312,10 @@ impl Topology {
 
     fn finish_change(&mut self, id: GroupId) -> Result<(), Rejection> {
         let group = self.group_mut(id)?;
+        if group.is_swapping() {
+            group.finish_swap();
+            return Ok(());
+        }
         let change = group.change.take().ok_or(Rejection::NoChange)?;
         let left = change
             .leaving()
@@ -325,8 +336,11 @@ impl Topology {
         self.sites = Sites {
             primary: self.site_of(last).ok_or(Rejection::NoSuchNode)?.to_owned(),
             standby: None,
+            is_preparing: false,
             ..self.sites.clone()
         };
+        self.sites.reconciliation.kept =
+            (self.feature_level >= FeatureLevel::STANDBY_SETS).then(Default::default);
         for group in self.groups.values_mut() {
             group.replicas.append(&mut group.standbys);
             group.replicas.retain(|_, host| *host == last);
@@ -334,6 +348,8 @@ impl Topology {
                 return Err(Rejection::LastReplica);
             }
             (group.founder, group.change) = (None, None);
+            group.filling.clear();
+            group.incoming.clear();
         }
         // No name is blocked: the cluster is expected to grow again on the same machines.
         for (_, node) in self.nodes.iter_mut().filter(|(id, _)| **id != last) {

@@ -175,6 +175,8 @@ fn group((id, group): (&GroupId, &Group)) -> proto::Group {
         id: id.0,
         replicas: write(&group.replicas),
         standbys: write(&group.standbys),
+        filling: group.filling.iter().map(|replica| replica.0).collect(),
+        incoming: group.incoming.iter().map(|replica| replica.0).collect(),
         founder: group.founder.map(|founder| founder.0),
         change: group.change.map(|change| proto::Change {
             add: change.add.map(|replica| replica.0),
@@ -248,7 +250,7 @@ impl TryFrom<proto::Directory> for Topology {
             backup: backup_state::read(&wire.backup.unwrap_or_default())?,
             api_tokens: api_tokens::read_all(wire.api_tokens)?,
             bucket_claim: bucket_claim::read(wire.bucket_claim.unwrap_or_default())?,
-            sites: wire.sites.map(Into::into).unwrap_or_default(),
+            sites: wire.sites.map(TryInto::try_into).transpose()?.unwrap_or_default(),
             blocked_nodes: wire.kept_out.into_iter().collect(),
         })
     }
@@ -281,6 +283,8 @@ fn read_group(wire: proto::Group) -> Result<(GroupId, Group), DecodeError> {
     let group = Group {
         replicas: read(&wire.replicas),
         standbys: read(&wire.standbys),
+        filling: wire.filling.into_iter().map(ReplicaId).collect(),
+        incoming: wire.incoming.into_iter().map(ReplicaId).collect(),
         founder: wire.founder.map(ReplicaId),
         change: wire.change.map(Change::try_from).transpose()?,
     };
@@ -392,7 +396,7 @@ impl From<&Command> for proto::Command {
             Command::MarkRolledBack => Kind::MarkRolledBack(true),
             Command::Backup(step) => Kind::Backup(backup_state::write_step(step)),
             Command::ChangeSites(change) => Kind::ChangeSites(change.into()),
-            Command::Reconcile(group, step) => Kind::Reconcile((*group, *step).into()),
+            Command::Reconcile(group, step) => Kind::Reconcile((*group, step).into()),
             Command::ChangeStandbys(group, change) => Kind::ChangeStandbys((*group, *change).into()),
             Command::MarkDomainsLinked => Kind::MarkDomainsLinked(true),
             Command::IssueApiToken(issuer, token) => Kind::IssueApiToken(proto::IssuedToken {

@@ -10,7 +10,8 @@ use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
 use crate::model::{ChangeReason, DiskId, Epoch, FeatureLevel, NodeState, Topology};
 use crate::reconciliation::ReconciliationStep;
-use crate::sites::{SiteChange, StandbyChange};
+use crate::sites::SiteChange;
+use crate::standbys::StandbyChange;
 
 /// A change to the topology. Commands are idempotent: a repeated one either succeeds or is rejected without effect.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -104,7 +105,7 @@ pub enum Command {
     MarkRolledBack,
     /// Adds or removes the standby site, or swaps the roles of the sites.
     ChangeSites(SiteChange),
-    /// Adds or drops a standby of a group.
+    /// Changes the standbys of a group.
     ChangeStandbys(GroupId, StandbyChange),
     /// Records the progress of a group after a takeover.
     Reconcile(GroupId, ReconciliationStep),
@@ -127,6 +128,9 @@ impl Command {
             | Self::RenewBucketClaim { .. }
             | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
+            Self::ChangeSites(SiteChange::AddWith(..))
+            | Self::ChangeStandbys(_, StandbyChange::MarkFilled(_) | StandbyChange::Promote)
+            | Self::Reconcile(_, ReconciliationStep::Duplicate(..)) => FeatureLevel::STANDBY_SETS,
             Self::TakeOver(_)
             | Self::MarkRolledBack
             | Self::ChangeSites(_)

@@ -24,6 +24,7 @@ mod slot_plan;
 mod slots;
 mod space;
 mod standby_plan;
+mod standbys;
 mod takeover;
 #[cfg(test)]
 mod testing;
@@ -39,10 +40,11 @@ pub use model::{
 };
 pub use moves::{MOVES_MAX, MoveOutcome, SlotMove};
 pub use plan::{NodeLiveness, PlanLimits, PlannedChange, plan};
-pub use reconciliation::{Reconciliation, ReconciliationStep};
-pub use sites::{DEFAULT_SITE, SiteChange, Sites, StandbyChange};
+pub use reconciliation::{Duplicate, Reconciliation, ReconciliationStep};
+pub use sites::{DEFAULT_SITE, SiteChange, Sites};
 pub use slot_plan::{SlotBatch, SlotChoice, SlotMoveRequest, plan_slots};
 pub use slots::{SlotMap, SlotRange};
 pub use space::{DiskSpace, SpaceBudget};
 pub use standby_plan::plan_standbys;
+pub use standbys::StandbyChange;
 pub use takeover::TakeoverPlan;

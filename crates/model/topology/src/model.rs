@@ -68,6 +68,8 @@ impl FeatureLevel {
     pub const EMAIL_EDITS: Self = Self(13);
     /// The same level: catching up from a backup, choosing its writer, and correcting the clock.
     pub const REMEDIES: Self = Self::EMAIL_EDITS;
+    /// The same level: several standbys of a group, which replace its voters at once in a switchover.
+    pub const STANDBY_SETS: Self = Self::EMAIL_EDITS;
     /// The highest level that this version supports.
     pub const NEWEST: Self = Self::EMAIL_EDITS;
 }
@@ -175,8 +177,12 @@ pub enum MembershipStatus {
 pub struct Group {
     /// Every voter and future voter, and its node. A node has at most one replica or standby of a group.
     pub replicas: BTreeMap<ReplicaId, NodeId>,
-    /// The permanent learner in the standby site, and its successors while they are being filled.
+    /// The permanent learners in the site that has no voter of the group.
     pub standbys: BTreeMap<ReplicaId, NodeId>,
+    /// Those of them that have never been complete, and count towards no majority. From [`FeatureLevel::STANDBY_SETS`] on.
+    pub filling: BTreeSet<ReplicaId>,
+    /// If the change is a *swap*, the former standbys, which replace all other replicas.
+    pub incoming: BTreeSet<ReplicaId>,
     /// The replica that bootstraps the group, with all of `replicas` as voters; `None` once the group is initialized.
     pub founder: Option<ReplicaId>,
     /// The replica change in progress.
@@ -237,9 +243,12 @@ impl Group {
     /// Returns the voters after the current change has finished.
     #[must_use]
     pub fn voters(&self) -> BTreeMap<ReplicaId, NodeId> {
-        let leaving = self.change.and_then(|change| change.leaving());
         let mut voters = self.replicas.clone();
-        voters.retain(|replica, _| Some(*replica) != leaving);
+        voters.retain(|replica, _| match self.change {
+            Some(change) if self.is_swapping() => self.incoming.contains(replica) != change.abandoned,
+            Some(change) => change.leaving() != Some(*replica),
+            None => true,
+        });
         voters
     }
 }

@@ -18,7 +18,7 @@ pub struct NodeLiveness {
     pub unreachable: BTreeMap<NodeId, Duration>,
     /// The disks of the nodes that report them.
     pub disks: BTreeMap<NodeId, DiskSpace>,
-    /// The standbys that are filled and keep up with their groups.
+    /// The standbys that are filled and keep up with their groups; during a switchover, also such voters.
     pub current_standbys: BTreeSet<ReplicaId>,
 }
 
@@ -176,6 +176,7 @@ impl<'a> Planner<'a> {
             .filter(|node| !self.is_lost_or_unreachable(**node));
         group.change.is_none()
             && group.founder.is_none()
+            && !self.topology.awaits_swap(group)
             && !self.planned.contains(&id)
             && !self.topology.sites.reconciliation.lost.contains(&id)
             && answering.count() * 2 > group.replicas.len()

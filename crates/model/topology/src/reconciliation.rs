@@ -1,13 +1,17 @@
 //! What is left to do after a takeover. The groups have stopped at different moments, so an account may have survived without the
 //! records that lead to it, and a group without a standby has not survived at all.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use mailstore::GroupId;
+use mailstore::slots::SlotSet;
 use mailstore::time::Timestamp;
+use mailstore::{AccountId, GroupId};
 
 use crate::model::Topology;
 use crate::takeover::COMMIT_TIME_MAX;
+
+/// Maximum recorded duplicates. Further ones are only logged.
+const DUPLICATES_MAX: usize = 1000;
 
 /// The groups that are not yet in step with the others.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -18,15 +22,30 @@ pub struct Reconciliation {
     pub incomplete: BTreeSet<GroupId>,
     /// Groups whose accounts have yet to be given their records. `incomplete` is cleared with the last of them.
     pub unchecked: BTreeSet<GroupId>,
+    /// The slots of the groups whose quorum has survived, and with it every entry. `None` after a takeover below feature level 13.
+    pub kept: Option<SlotSet>,
+    /// Accounts with an address that leads to another account.
+    pub duplicates: BTreeMap<AccountId, Duplicate>,
+}
+
+/// An address that two accounts have.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Duplicate {
+    /// The address.
+    pub address: String,
+    /// The account that gets its mail and logins.
+    pub holder: AccountId,
 }
 
 /// The progress of one group.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReconciliationStep {
     /// A lost group has its state of this time again.
     Restored(Timestamp),
     /// Its accounts have their records, except in this number of lost groups.
     Checked(u32),
+    /// One of its accounts has such an address, or no longer.
+    Duplicate(AccountId, Option<Duplicate>),
 }
 
 impl Reconciliation {
@@ -44,6 +63,13 @@ impl Reconciliation {
 }
 
 impl Topology {
+    /// Returns whether the last takeover has kept a group's voters. That is known until slots move again.
+    #[must_use]
+    pub fn was_kept(&self, group: GroupId) -> bool {
+        let mut slots = self.sites.reconciliation.kept.iter().flat_map(SlotSet::iter);
+        slots.any(|slot| self.slots.group_of(slot) == group)
+    }
+
     pub(crate) fn reconcile(&mut self, group: GroupId, step: ReconciliationStep) {
         let left = &mut self.sites.reconciliation;
         match step {
@@ -62,6 +88,13 @@ impl Topology {
                 left.unchecked.remove(&group);
                 if left.unchecked.is_empty() {
                     left.incomplete.clear();
+                }
+            }
+            ReconciliationStep::Duplicate(account, duplicate) => {
+                left.duplicates.remove(&account);
+                if left.duplicates.len() < DUPLICATES_MAX {
+                    left.duplicates
+                        .extend(duplicate.map(|duplicate| (account, duplicate)));
                 }
             }
             ReconciliationStep::Restored(_) | ReconciliationStep::Checked(_) => {}

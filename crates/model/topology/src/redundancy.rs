@@ -16,7 +16,7 @@ impl Group {
     pub fn current_voters(&self) -> BTreeMap<ReplicaId, NodeId> {
         let added = self.change.and_then(|change| change.add);
         let mut voters = self.replicas.clone();
-        voters.retain(|replica, _| Some(*replica) != added);
+        voters.retain(|replica, _| Some(*replica) != added && !self.incoming.contains(replica));
         voters
     }
 }

@@ -1,16 +1,16 @@
-//! The primary site, which has all voters, and an optional second site, which has a standby of each group.
+//! The primary site, which has all voters, and an optional second site, which has standbys of each group.
 //!
-//! A standby is a learner that is not promoted. A switchover swaps the roles of the sites, and the planner then moves each voter by an
-//! ordinary change: a group's first change promotes its standby, and demotes a voter in its place.
+//! A switchover first *prepares*: it gives each group as many standbys as voters. Then the sites change roles, and each group *swaps* its
+//! voters for its standbys. Below [`FeatureLevel::STANDBY_SETS`], the roles change at once, and the planner moves each voter separately.
 
 use std::collections::BTreeSet;
 
 use mailstore::GroupId;
-use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::ids::NodeId;
 use mailstore::time::Timestamp;
 
 use crate::command::Rejection;
-use crate::model::{ChangeReason, FeatureLevel, Group, NodeState, Topology};
+use crate::model::{ChangeReason, FeatureLevel, Group, NodeState, Topology, VOTERS_MAX};
 use crate::reconciliation::Reconciliation;
 
 /// The name of a site whose nodes have no `cluster.site`.
@@ -23,6 +23,10 @@ pub struct Sites {
     pub primary: String,
     /// The site of the standbys.
     pub standby: Option<String>,
+    /// The standbys of each mail group, given enough nodes.
+    pub standbys: u32,
+    /// Whether a switchover to the standby site is filling its standbys.
+    pub is_preparing: bool,
     /// The last site that was removed or lost.
     pub former: Option<String>,
     /// After a takeover, only mail that was saved since this time can be missing. `None` once an operator has brought it back.
@@ -36,6 +40,8 @@ pub struct Sites {
 pub enum SiteChange {
     /// Makes it the standby site.
     Add(String),
+    /// Likewise, and sets [`Sites::standbys`].
+    AddWith(String, u32),
     /// Drops all its standbys.
     Remove(String),
     /// Makes it the primary site, and the other the standby site.
@@ -44,20 +50,15 @@ pub enum SiteChange {
     Finish(String),
 }
 
-/// A change of a group's standbys. It needs no [`Change`](crate::Change), so a stalled link delays no repair of a voter.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum StandbyChange {
-    /// Places a new standby on this node.
-    Add(NodeId),
-    /// Drops this standby.
-    Drop(ReplicaId),
-}
-
 impl SiteChange {
     /// Returns the name of the site.
     #[must_use]
     pub fn site(&self) -> &str {
-        let (Self::Add(site) | Self::Remove(site) | Self::SwitchOver(site) | Self::Finish(site)) = self;
+        let (Self::Add(site)
+        | Self::AddWith(site, _)
+        | Self::Remove(site)
+        | Self::SwitchOver(site)
+        | Self::Finish(site)) = self;
         site
     }
 }
@@ -67,6 +68,8 @@ impl Default for Sites {
         Self {
             primary: DEFAULT_SITE.to_owned(),
             standby: None,
+            standbys: 1,
+            is_preparing: false,
             former: None,
             salvage_since: None,
             reconciliation: Reconciliation::default(),
@@ -75,6 +78,22 @@ impl Default for Sites {
 }
 
 impl Sites {
+    pub(crate) fn change_roles(&mut self) {
+        self.is_preparing = false;
+        if let Some(standby) = &mut self.standby {
+            std::mem::swap(standby, &mut self.primary);
+        }
+    }
+
+    /// Returns the site that has the voters once any switchover has finished.
+    #[must_use]
+    pub fn destination(&self) -> &str {
+        match &self.standby {
+            Some(standby) if self.is_preparing => standby,
+            _ => &self.primary,
+        }
+    }
+
     /// Returns whether a site has a role.
     #[must_use]
     pub fn contains(&self, site: &str) -> bool {
@@ -95,21 +114,6 @@ impl Sites {
     #[must_use]
     pub fn is_standby(&self, site: &str) -> bool {
         self.standby.as_deref() == Some(site)
-    }
-}
-
-impl Group {
-    /// Returns the standby on a node.
-    #[must_use]
-    pub fn standby_on(&self, node: NodeId) -> Option<ReplicaId> {
-        let mut standbys = self.standbys.iter();
-        standbys.find_map(|(replica, host)| (*host == node).then_some(*replica))
-    }
-
-    /// Returns the replicas and the standbys, with their nodes.
-    pub fn members(&self) -> impl Iterator<Item = (ReplicaId, NodeId)> {
-        let members = self.replicas.iter().chain(&self.standbys);
-        members.map(|(replica, node)| (*replica, *node))
     }
 }
 
@@ -157,7 +161,10 @@ impl Topology {
     /// Returns the groups that a switchover has yet to finish.
     #[must_use]
     pub fn switching_groups(&self) -> Vec<GroupId> {
-        let switching = self.groups.iter().filter(|(_, group)| self.is_switching(group));
+        let switching = self
+            .groups
+            .iter()
+            .filter(|(_, group)| self.sites.is_preparing || self.is_switching(group));
         switching.map(|(id, _)| *id).collect()
     }
 
@@ -206,14 +213,25 @@ impl Topology {
 
     pub(crate) fn change_sites(&mut self, change: SiteChange) -> Result<(), Rejection> {
         match change {
+            SiteChange::AddWith(_, count) if !(1..=VOTERS_MAX).contains(&count) => {
+                return Err(Rejection::Invalid);
+            }
+            SiteChange::AddWith(site, count) => {
+                self.change_sites(SiteChange::Add(site))?;
+                self.sites.standbys = count;
+            }
             SiteChange::Add(site) if self.sites.is_standby(&site) => {}
             SiteChange::Add(site) if self.sites.standby.is_some() || self.sites.primary == site => {
                 return Err(Rejection::SiteExists);
             }
             SiteChange::Add(site) if self.nodes_in(&site).next().is_some() => self.sites.standby = Some(site),
-            SiteChange::SwitchOver(site) if self.sites.primary == site => {}
+            SiteChange::SwitchOver(site) if self.sites.primary == site => self.sites.is_preparing = false,
             SiteChange::SwitchOver(site) if self.sites.is_standby(&site) => {
-                self.sites.standby = Some(std::mem::replace(&mut self.sites.primary, site));
+                let is_reversal = self.groups.values().any(|group| self.is_switching(group));
+                match is_reversal || self.feature_level < FeatureLevel::STANDBY_SETS {
+                    true => self.sites.change_roles(),
+                    false => self.sites.is_preparing = true,
+                }
             }
             SiteChange::Remove(site) if self.sites.is_standby(&site) => {
                 if !self.switching_groups().is_empty() {
@@ -226,7 +244,8 @@ impl Topology {
                     .take()
                     .filter(|_| self.sites.salvage_since.is_none());
                 self.sites.former = removed.or(self.sites.former.take());
-                self.groups.values_mut().for_each(|group| group.standbys.clear());
+                self.sites.standbys = 1;
+                self.groups.values_mut().for_each(Group::drop_standbys);
             }
             SiteChange::Finish(site) if self.sites.former.as_ref() == Some(&site) => {
                 self.sites.salvage_since = None
@@ -236,29 +255,6 @@ impl Topology {
             | SiteChange::Remove(_)
             | SiteChange::Finish(_) => {
                 return Err(Rejection::NoSuchSite);
-            }
-        }
-        Ok(())
-    }
-
-    pub(crate) fn change_standbys(&mut self, id: GroupId, change: StandbyChange) -> Result<(), Rejection> {
-        let group = self.groups.get_mut(&id).ok_or(Rejection::NoSuchGroup)?;
-        match change {
-            StandbyChange::Add(node) => {
-                let host = self.nodes.get(&node).ok_or(Rejection::NoSuchNode)?;
-                // The founder would make it a voter.
-                if group.founder.is_some() {
-                    return Err(Rejection::Busy);
-                }
-                let is_open = host.state == NodeState::Active && self.sites.is_standby(&host.site);
-                if !is_open || group.members().any(|(_, member)| member == node) {
-                    return Err(Rejection::Occupied);
-                }
-                group.standbys.insert(self.next_replica, node);
-                self.next_replica = ReplicaId(self.next_replica.0 + 1);
-            }
-            StandbyChange::Drop(replica) => {
-                group.standbys.remove(&replica).ok_or(Rejection::NoSuchReplica)?;
             }
         }
         Ok(())

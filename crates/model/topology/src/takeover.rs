@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use mailstore::ids::{NodeId, ReplicaId};
+use mailstore::ids::{NodeId, ReplicaId, SLOT_COUNT};
 use mailstore::slots::{MoveId, SlotCommand, SlotStep};
 use mailstore::time::Timestamp;
-use mailstore::{GroupId, Takeover};
+use mailstore::{GroupId, Slot, Takeover};
 
 use crate::backup_state::{BackupStep, Fork};
 use crate::model::{Epoch, FeatureLevel, Group, NodeState, Topology};
@@ -21,7 +21,7 @@ const LOST_REPLICAS: u64 = 1 << 20;
 pub(crate) const COMMIT_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// What survives of a cluster.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TakeoverPlan {
     /// The site that continues.
     pub site: String,
@@ -29,6 +29,10 @@ pub struct TakeoverPlan {
     pub nodes: BTreeSet<NodeId>,
     /// The member that becomes the only voter of each mail group, unless a switchover has already moved the group's quorum.
     pub voters: BTreeMap<GroupId, (ReplicaId, NodeId)>,
+    /// The voters of the mail groups whose quorum is in this site.
+    pub kept: BTreeMap<GroupId, BTreeMap<ReplicaId, NodeId>>,
+    /// The groups of which no majority of this site's copies survives, so that a barrier may have been undone.
+    pub minorities: Vec<GroupId>,
     /// They have everything that was acknowledged before this time. `None` if that is unknown.
     pub recovery_point: Option<Timestamp>,
     /// The mail groups without such a member, which are restored from the backup.
@@ -38,6 +42,17 @@ pub struct TakeoverPlan {
 }
 
 impl Topology {
+    /// Returns the surviving nodes with a member of a group that does not become its only voter.
+    #[must_use]
+    pub fn other_survivors(&self, plan: &TakeoverPlan, id: GroupId) -> Vec<NodeId> {
+        let members = self.groups.get(&id).into_iter().flat_map(Group::members);
+        let others = members.filter(|member| plan.voters.get(&id) != Some(member));
+        others
+            .map(|(_, node)| node)
+            .filter(|node| plan.nodes.contains(node))
+            .collect()
+    }
+
     /// Returns the topology after a takeover. Group 0 is bootstrapped again, on the oldest node.
     #[must_use]
     pub fn taken_over(&self, plan: &TakeoverPlan, number: Takeover) -> Self {
@@ -52,7 +67,15 @@ impl Topology {
             .map(|number| ReplicaId(founder.0 + number))
             .zip(plan.nodes.iter().rev().copied().cycle());
         let empty = plan.lost.iter().copied().zip(hosts);
-        after.groups.values_mut().for_each(|group| group.standbys.clear());
+        for (id, replicas) in plan.kept.clone() {
+            after.groups.insert(
+                id,
+                Group {
+                    replicas,
+                    ..Group::default()
+                },
+            );
+        }
         for (id, voter) in plan.voters.clone().into_iter().chain(topology).chain(empty) {
             after.groups.insert(
                 id,
@@ -70,26 +93,7 @@ impl Topology {
         {
             moved.outcome = MoveOutcome::Aborted;
         }
-        let mut roles = [&self.sites.primary].into_iter().chain(&self.sites.standby);
-        let since = plan
-            .recovery_point
-            .map_or(Timestamp(0), |point| point.before(COMMIT_TIME_MAX));
-        let survivors = self
-            .groups
-            .keys()
-            .filter(|id| id.0 != 0 && !plan.lost.contains(id));
-        let survivors: BTreeSet<GroupId> = survivors.copied().collect();
-        after.sites = Sites {
-            primary: plan.site.clone(),
-            standby: None,
-            former: roles.find(|site| **site != plan.site).cloned(),
-            salvage_since: Some(since),
-            reconciliation: Reconciliation {
-                lost: plan.lost.clone(),
-                incomplete: survivors.clone(),
-                unchecked: survivors,
-            },
-        };
+        after.sites = self.sites_after(plan);
         after.backup.take_over();
         if self.feature_level >= FeatureLevel::REMEDIES {
             let forks = plan
@@ -106,8 +110,46 @@ impl Topology {
         }
         after.next_node = NodeId(self.next_node.0 + LOST_NODES);
         after.next_replica = ReplicaId(founder.0 + 1 + plan.lost.len() as u64);
+        if self.feature_level >= FeatureLevel::STANDBY_SETS {
+            let kept = (0..SLOT_COUNT)
+                .map(Slot)
+                .filter(|slot| plan.kept.contains_key(&self.slots.group_of(*slot)));
+            after.sites.reconciliation.kept = Some(kept.collect());
+            // The other survivors start from empty logs, but keep their bodies, so that they are soon voters.
+            for &id in plan.voters.keys() {
+                let mut group = after.groups.remove(&id).unwrap_or_default();
+                self.other_survivors(plan, id)
+                    .into_iter()
+                    .for_each(|node| after.add_standby(&mut group, node));
+                after.groups.insert(id, group);
+            }
+        }
         (after.takeover, after.epoch, after.is_rolled_back) = (number, Epoch(number.0), false);
         after
+    }
+
+    fn sites_after(&self, plan: &TakeoverPlan) -> Sites {
+        let mut roles = [&self.sites.primary].into_iter().chain(&self.sites.standby);
+        let since = plan
+            .recovery_point
+            .map_or(Timestamp(0), |point| point.before(COMMIT_TIME_MAX));
+        let survivors = self
+            .groups
+            .keys()
+            .filter(|id| id.0 != 0 && !plan.lost.contains(id));
+        let survivors: BTreeSet<GroupId> = survivors.copied().collect();
+        Sites {
+            primary: plan.site.clone(),
+            former: roles.find(|site| **site != plan.site).cloned(),
+            salvage_since: Some(since),
+            reconciliation: Reconciliation {
+                lost: plan.lost.clone(),
+                incomplete: survivors.clone(),
+                unchecked: survivors,
+                ..Reconciliation::default()
+            },
+            ..Sites::default()
+        }
     }
 }
 

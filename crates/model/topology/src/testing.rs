@@ -25,6 +25,8 @@ pub(crate) fn one_node(groups: u32) -> Topology {
     let group = |id: u32| {
         let replica = ReplicaId(u64::from(id) + 1);
         let group = Group {
+            filling: Default::default(),
+            incoming: Default::default(),
             replicas: BTreeMap::from([(replica, NodeId(1))]),
             standbys: Default::default(),
             founder: None,

@@ -32,6 +32,31 @@ fn moves() -> BTreeMap<MoveId, SlotMove> {
     moves.collect()
 }
 
+fn sites() -> topology::Sites {
+    topology::Sites {
+        primary: "site-0".into(),
+        standbys: 3,
+        is_preparing: true,
+        standby: Some("site-1".into()),
+        former: Some("site-2".into()),
+        salvage_since: Some(mailstore::time::Timestamp(7)),
+        reconciliation: topology::Reconciliation {
+            lost: [GroupId(1)].into(),
+            incomplete: [GroupId(2)].into(),
+            unchecked: [GroupId(3)].into(),
+            kept: Some([mailstore::Slot(4)].into_iter().collect()),
+            duplicates: [(
+                mailstore::AccountId([1; 16]),
+                topology::Duplicate {
+                    address: "a@example.org".into(),
+                    holder: mailstore::AccountId([2; 16]),
+                },
+            )]
+            .into(),
+        },
+    }
+}
+
 fn topology() -> Topology {
     let nodes = NodeState::ALL.into_iter().zip(1..).map(|(state, number)| {
         let node = Node {
@@ -47,6 +72,8 @@ fn topology() -> Topology {
         (NodeId(number), node)
     });
     let group = Group {
+        filling: [ReplicaId(7)].into(),
+        incoming: [ReplicaId(8)].into(),
         replicas: BTreeMap::from([(ReplicaId(1), NodeId(1)), (ReplicaId(2), NodeId(2))]),
         standbys: [(ReplicaId(3), NodeId(3))].into(),
         founder: Some(ReplicaId(1)),
@@ -79,17 +106,7 @@ fn topology() -> Topology {
         takeover: Default::default(),
         is_rolled_back: false,
         backup: Default::default(),
-        sites: topology::Sites {
-            primary: "site-0".into(),
-            standby: Some("site-1".into()),
-            former: Some("site-2".into()),
-            salvage_since: Some(mailstore::time::Timestamp(7)),
-            reconciliation: topology::Reconciliation {
-                lost: [GroupId(1)].into(),
-                incomplete: [GroupId(2)].into(),
-                unchecked: [GroupId(3)].into(),
-            },
-        },
+        sites: sites(),
         api_tokens: Default::default(),
         bucket_claim: topology::BucketClaim {
             found: Some(topology::ClaimToken([1; 24])),
@@ -177,6 +194,7 @@ fn changes_of_sites_round_trip() {
     let steps = [
         topology::ReconciliationStep::Restored(mailstore::time::Timestamp(7)),
         topology::ReconciliationStep::Checked(2),
+        topology::ReconciliationStep::Duplicate(mailstore::AccountId([1; 16]), None),
     ]
     .map(|step| Command::Reconcile(GroupId(3), step));
     for command in sites.into_iter().chain(standbys).chain(steps) {

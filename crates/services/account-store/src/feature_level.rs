@@ -73,6 +73,7 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Message(command) => needed_for_messages(command),
         Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
         Command::Undelete(UndeleteCommand::Redate { .. }) => FeatureLevel::REMEDIES,
+        Command::Outgoing(OutgoingCommand::Salvage { .. }) => FeatureLevel::STANDBY_SETS,
         Command::Transfer(command) => needed_for_transfers(command),
         Command::Address(command) => match command {
             AddressCommand::TakeOver { .. } => FeatureLevel::BORDERS,

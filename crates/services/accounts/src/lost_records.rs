@@ -11,7 +11,8 @@ use crate::AccountRouter;
 use crate::addresses::addresses_of;
 
 impl AccountRouter {
-    /// Makes an account's addresses lead to it, and its domain list it. Whatever needs one of the `lost` groups is left out.
+    /// Makes an account's addresses lead to it, and its domain list it. Whatever needs one of the `lost` groups is left out. Returns an
+    /// address that stays with another account, and that account.
     ///
     /// # Errors
     /// If another group is unavailable.
@@ -19,21 +20,38 @@ impl AccountRouter {
         &self,
         info: &AccountInfo,
         lost: &BTreeSet<GroupId>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Option<(Address, AccountId)>, StoreError> {
         if self.is_past_retention(&info.account) {
-            return Ok(());
+            return Ok(None);
         }
+        let mut taken = None;
         for (address, state) in addresses_of(info) {
             if !lost.contains(&self.group_at(address.slot())) {
-                self.restore_record(info.account.id, (address, state), lost)
-                    .await?;
+                taken = taken.or(self
+                    .restore_record(info.account.id, (address, state), lost)
+                    .await?);
             }
         }
         if lost.is_empty() {
             self.reconcile_member(&info.account).await?;
             self.reconcile_links_of(info).await?;
         }
-        Ok(())
+        Ok(taken)
+    }
+
+    /// As [`restore_records`](Self::restore_records), for an account that may have been purged.
+    ///
+    /// # Errors
+    /// Likewise.
+    pub async fn restore_records_of(
+        &self,
+        account: AccountId,
+        lost: &BTreeSet<GroupId>,
+    ) -> Result<Option<(Address, AccountId)>, StoreError> {
+        match self.existing_account(account).await? {
+            Some(info) => self.restore_records(&info, lost).await,
+            None => Ok(None),
+        }
     }
 
     async fn restore_record(
@@ -41,15 +59,15 @@ impl AccountRouter {
         account: AccountId,
         (address, state): (&Address, AddressState),
         lost: &BTreeSet<GroupId>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Option<(Address, AccountId)>, StoreError> {
         let stored = self.at_leader(address.slot(), |node| async move {
             node.address_record(address).await
         });
         match stored.await? {
-            Some(record) if record.account == account && record.state == state => return Ok(()),
+            Some(record) if record.account == account && record.state == state => return Ok(None),
             Some(record) if record.account != account => {
                 if lost.contains(&self.group_at(record.account)) {
-                    return Ok(());
+                    return Ok(None);
                 }
                 let holder = self.record_owner(&record).await?;
                 let has_address = |holder: &AccountInfo| {
@@ -57,11 +75,7 @@ impl AccountRouter {
                         && addresses_of(holder).any(|(own, _)| own == address)
                 };
                 if holder.as_ref().is_some_and(has_address) {
-                    tracing::warn!(
-                        %account, holder = %record.account,
-                        "two accounts have the same address since the takeover; its record stays with the holder"
-                    );
-                    return Ok(());
+                    return Ok(Some((address.clone(), record.account)));
                 }
                 self.release_address(address, record.account).await?;
             }
@@ -79,6 +93,6 @@ impl AccountRouter {
             self.propose_address(address, command).await?;
         }
         tracing::debug!(%account, "restored an address record after the takeover");
-        Ok(())
+        Ok(None)
     }
 }

@@ -152,6 +152,8 @@ mailstore::backup_calls!(guarded {
     back_up(account) = logged(Site, one_or_all(account)), then follow;
     backup_list(from, account) = quiet(Site, one_or_all(account));
     saved_accounts(group) = quiet(Site, Target::Site);
+    observe_destination(nodes, groups) = quiet(Site, Target::Site);
+    queue_salvaged(account, envelope, message) = logged(Site, Target::Site).with(format!("account {account}"));
     backup_show(query) = logged(Site, Account(&query.account)).with_any(query.mailbox.as_ref());
     backup_verify(from, groups) = quiet(Site, Target::Site);
     restore(request) = restoring(&request), then follow;

@@ -38,10 +38,24 @@ pub(crate) enum DestinationState {
     Working,
     Failed(String),
     /// These nodes write elsewhere or nowhere.
-    Split(Vec<String>),
+    Split {
+        nodes: Vec<String>,
+        /// Whether any of them has a voter. Standbys save nothing.
+        has_voters: bool,
+    },
 }
 
 impl DestinationState {
+    /// Returns the problem, if it keeps mail from being saved.
+    pub(crate) fn outage(&self) -> Option<String> {
+        match self {
+            Self::Split {
+                has_voters: false, ..
+            } => None,
+            _ => self.problem(),
+        }
+    }
+
     pub(crate) fn problem(&self) -> Option<String> {
         match self {
             Self::Working => None,
@@ -51,7 +65,7 @@ impl DestinationState {
                     .to_owned(),
             ),
             Self::Failed(cause) => Some(format!("the backup destination is unusable: {cause}")),
-            Self::Split(nodes) => Some(format!(
+            Self::Split { nodes, .. } => Some(format!(
                 "the backup destination is not shared with {}; check `backup.destination` and the mount \
                  on every storage node",
                 nodes.join(", ")
@@ -149,7 +163,12 @@ impl BackupAgent {
                 DestinationState::Working if is_s3 => S3_CHECK_INTERVAL,
                 _ => CHECK_INTERVAL,
             };
-            tokio::time::sleep(interval).await;
+            // The other site may be about to take over, and first asks at the destination.
+            let paused = tokio::time::Instant::now();
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            while paused.elapsed() < interval && !self.replicas.is_other_site_silent() {
+                tokio::time::sleep(CHECK_INTERVAL / 5).await;
+            }
         }
     }
 
@@ -158,7 +177,10 @@ impl BackupAgent {
         let writer = self.follow_rank();
         let state = match self.nodes_elsewhere().await {
             Ok(nodes) if nodes.is_empty() => DestinationState::Working,
-            Ok(nodes) => DestinationState::Split(nodes),
+            Ok(nodes) => DestinationState::Split {
+                has_voters: !nodes.iter().all(|name| self.has_only_standbys(name)),
+                nodes,
+            },
             Err(error) => {
                 self.heed(&error, writer);
                 DestinationState::Failed(error.to_string())
@@ -166,6 +188,14 @@ impl BackupAgent {
         };
         self.set_state(state.clone());
         state
+    }
+
+    fn has_only_standbys(&self, name: &str) -> bool {
+        self.replicas.topology_cache().get().is_some_and(|known| {
+            known
+                .node_named(name)
+                .is_some_and(|(node, _)| known.groups.values().all(|group| group.on(node).is_none()))
+        })
     }
 
     /// Returns the nodes whose marker is not at this node's destination.
@@ -224,16 +254,21 @@ impl BackupAgent {
         self.first_failure(true)
     }
 
-    /// Likewise, except for bodies that could not be read: all other mail is saved nevertheless.
+    /// Likewise, except for unreadable bodies and misconfigured standbys: all other mail is saved nevertheless.
     pub(crate) fn outage(&self) -> Option<String> {
         self.first_failure(false)
     }
 
-    fn first_failure(&self, counts_bodies: bool) -> Option<String> {
+    fn first_failure(&self, counts_all: bool) -> Option<String> {
         if self.has_yielded() {
             return Some(backup::Error::Rival.to_string());
         }
-        let of_destination = self.destination_state.lock().problem();
+        let state = self.destination_state.lock().clone();
+        let of_destination = if counts_all {
+            state.problem()
+        } else {
+            state.outage()
+        };
         of_destination.or_else(|| {
             self.groups.lock().iter().find_map(|(id, group)| {
                 let failures = group.failures.lock();
@@ -241,7 +276,7 @@ impl BackupAgent {
                 let cause = causes
                     .into_iter()
                     .find_map(Option::as_deref)
-                    .or(failures.bodies.as_deref().filter(|_| counts_bodies))
+                    .or(failures.bodies.as_deref().filter(|_| counts_all))
                     .or(failures.pruning)?;
                 Some(format!("the backup of group {} failed: {cause}", id.0))
             })
@@ -252,7 +287,7 @@ impl BackupAgent {
     pub(crate) fn publish_health(&self) {
         // The lock orders concurrent calls, so that an older marker never overwrites a newer one.
         let attached = self.attached.lock();
-        let is_split = matches!(*self.destination_state.lock(), DestinationState::Split(_));
+        let is_split = matches!(*self.destination_state.lock(), DestinationState::Split { .. });
         let (of_backups, of_restores) = (self.problem(), self.restore_problem.lock().clone());
         let is_restoring = of_backups.is_none() && of_restores.is_some();
         let problems = of_backups.into_iter().chain(of_restores);

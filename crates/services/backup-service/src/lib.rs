@@ -16,6 +16,7 @@ mod forks;
 mod health;
 mod identity;
 mod lost_group;
+mod lost_site;
 mod node_backups;
 mod requests;
 mod restore;

@@ -9,13 +9,14 @@ use futures::channel::mpsc;
 use futures::future::try_join_all;
 use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use mailstore::ports::backup::{
-    BackedUpAccount, BackupFault, BackupList, BackupProgress, BackupQuery, BackupRequest, Backups,
-    ClusterBackups, GroupBackups, RestoreProgress, RestoreRequest, SavedAccounts, VerifyStep,
+    BackedUpAccount, BackupFault, BackupList, BackupProgress, BackupQuery, BackupRequest, Backups, Bytes,
+    ClusterBackups, GroupBackups, ObservedDestination, RestoreProgress, RestoreRequest, SavedAccounts,
+    VerifyStep,
 };
 use mailstore::ports::{AccountSelector, Administration, BoxStream};
 use mailstore::time::Timestamp;
 use mailstore::undelete::PointInTime;
-use mailstore::{ClusterId, GroupId, Outage, Rejection, StoreError};
+use mailstore::{AccountId, ClusterId, GroupId, NodeId, Outage, Rejection, StoreError};
 use mailstore_engine::read;
 use topology::{BackupStep, Epoch};
 
@@ -150,7 +151,7 @@ impl Backups for BackupService {
                 let mut progress = sum(try_join_all(saving).await?);
                 if progress.is_done {
                     // Groups that were saved to different destinations are no backup of the cluster.
-                    let problem = backups.agent()?.check_destination().await.problem();
+                    let problem = backups.agent()?.check_destination().await.outage();
                     progress.failure = problem.or(progress.failure);
                     progress.is_done = progress.failure.is_none();
                 }
@@ -216,6 +217,23 @@ impl Backups for BackupService {
     async fn saved_accounts(&self, group: GroupId) -> Result<SavedAccounts, StoreError> {
         self.started().await?;
         self.backups.saved_accounts(group).await
+    }
+
+    async fn observe_destination(
+        &self,
+        nodes: Vec<NodeId>,
+        groups: Vec<GroupId>,
+    ) -> Result<ObservedDestination, StoreError> {
+        self.observe(&nodes, &groups).await
+    }
+
+    async fn queue_salvaged(
+        &self,
+        account: AccountId,
+        envelope: Bytes,
+        message: Bytes,
+    ) -> Result<bool, StoreError> {
+        self.requeue(account, envelope, message).await
     }
 
     async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError> {

@@ -26,9 +26,9 @@ impl NodeBackups {
                 let is_finding_out = match *agent.destination_state.lock() {
                     DestinationState::Asking => true,
                     DestinationState::Unchecked => agent.has_consulted.load(Ordering::Relaxed),
-                    DestinationState::Working | DestinationState::Failed(_) | DestinationState::Split(_) => {
-                        false
-                    }
+                    DestinationState::Working
+                    | DestinationState::Failed(_)
+                    | DestinationState::Split { .. } => false,
                 };
                 agent.has_yielded() || (is_unattached && is_finding_out)
             })

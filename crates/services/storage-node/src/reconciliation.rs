@@ -4,20 +4,23 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
+use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command as Change, Subject};
 use mailstore::numbering::NumberingCommand;
 use mailstore::ports::NodeAdmin;
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::{AccountId, GroupId, NodeId, StoreError};
 use mailstore_engine::read;
 use replicas::Replication;
 use tokio::time::sleep;
-use topology::{Command, ReconciliationStep, Topology};
+use topology::{Command, Duplicate, FeatureLevel, NodeState, ReconciliationStep, Topology};
 
 use crate::membership::Membership;
 
 /// Pause between searches for work, and after a failed restore.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RESTORE_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Interval between checks of the addresses that two accounts have.
+const DUPLICATES_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of accounts that are checked concurrently.
 const CONCURRENT_ACCOUNTS: usize = 32;
 
@@ -42,7 +45,11 @@ impl Membership {
                 }
             }
         };
-        tokio::join!(Box::pin(restores), Box::pin(checks));
+        tokio::join!(
+            Box::pin(restores),
+            Box::pin(checks),
+            Box::pin(self.follow_duplicates())
+        );
         std::future::pending().await
     }
 
@@ -80,9 +87,13 @@ impl Membership {
 
     async fn check_group(&self, group: GroupId, topology: &Topology) -> Result<(), StoreError> {
         let (router, left) = (&self.node.store.router()?, &topology.sites.reconciliation);
+        if topology.was_kept(group) {
+            self.discard_stranded(group, topology).await?;
+        }
         let accounts = self.node.accounts(group).await?;
         let checks = accounts.map_ok(|info| async move {
-            router.restore_records(&info, &left.lost).await?;
+            let taken = router.restore_records(&info, &left.lost).await?;
+            self.record_duplicate(info.account.id, taken, topology).await?;
             self.renumber_if_shared(info.account.id).await
         });
         checks
@@ -91,6 +102,95 @@ impl Membership {
             .try_collect::<()>()
             .await?;
         self.record(group, left.check()).await
+    }
+
+    /// Discards the messages whose bodies were still in the other site when the group's voters arrived in this one.
+    async fn discard_stranded(&self, group: GroupId, topology: &Topology) -> Result<(), StoreError> {
+        let Some(since) = topology.sites.salvage_since.filter(|since| since.0 > 0) else {
+            return Ok(());
+        };
+        let is_there = |node: &NodeId| {
+            topology
+                .nodes
+                .get(node)
+                .is_some_and(|node| node.state != NodeState::Lost)
+        };
+        let members = topology
+            .groups
+            .get(&group)
+            .into_iter()
+            .flat_map(topology::Group::members);
+        let nodes = Vec::from_iter(members.map(|(_, node)| node).filter(is_there));
+        self.replicas.read_barrier(group).await?;
+        let absent = &self.replicas.gather(group, &nodes).await?;
+        if !absent.is_empty() {
+            let commands = |account| async move {
+                let discard = self
+                    .node
+                    .incomplete_mail(group, account, since, |blob| absent.contains(blob))
+                    .await?;
+                Ok(Vec::from_iter(discard.map(AccountCommand::Numbering)))
+            };
+            self.node.change_accounts(group, commands).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives an account its address once the other holder has given it up, and forgets the conflicts that have ended. Never returns.
+    async fn follow_duplicates(&self) {
+        loop {
+            sleep(DUPLICATES_INTERVAL).await;
+            let Some(topology) = self
+                .replicas
+                .known_topology()
+                .filter(|_| self.replicas.leads_topology())
+            else {
+                continue;
+            };
+            let left = &topology.sites.reconciliation;
+            for &account in left.duplicates.keys() {
+                let checked = async {
+                    let taken = self
+                        .node
+                        .store
+                        .router()?
+                        .restore_records_of(account, &left.lost)
+                        .await?;
+                    self.record_duplicate(account, taken, &topology).await
+                };
+                if let Err(error) = checked.await {
+                    tracing::debug!(%account, %error, "failed to check an address that two accounts have; will retry");
+                }
+            }
+        }
+    }
+
+    async fn record_duplicate(
+        &self,
+        account: AccountId,
+        taken: Option<(Address, AccountId)>,
+        topology: &Topology,
+    ) -> Result<(), StoreError> {
+        let duplicate = taken.map(|(address, holder)| Duplicate {
+            address: address.as_str().to_owned(),
+            holder,
+        });
+        if duplicate.as_ref() == topology.sites.reconciliation.duplicates.get(&account) {
+            return Ok(());
+        }
+        if let Some(Duplicate { holder, .. }) = &duplicate {
+            tracing::warn!(%account, %holder, "two accounts have the same address since the takeover; its record stays with the holder");
+        }
+        match topology.feature_level >= FeatureLevel::STANDBY_SETS {
+            true => {
+                self.record(
+                    topology.slots.group_of(account.slot()),
+                    ReconciliationStep::Duplicate(account, duplicate),
+                )
+                .await
+            }
+            false => Ok(()),
+        }
     }
 
     /// Others read a shared account, whose owner may never log in.

@@ -42,6 +42,8 @@ pub struct QueuedMessage {
     pub head: Bytes,
     /// The content.
     pub content: DeliveryContent,
+    /// The outgoing mail, unless a script has filed the message into another account.
+    pub mail: Option<mailstore::outgoing::OutgoingMail>,
 }
 
 impl Node {
@@ -59,6 +61,7 @@ impl Node {
         let (mut outgoing, transfers) = queues.await?;
         outgoing.retain(|queued| queued.mail.notify_owner || queued.mail.expansion.is_some());
         let outgoing = outgoing.into_iter().map(|queued| QueuedMessage {
+            mail: Some(queued.mail.clone()),
             number: queued.number.0,
             created: queued.created,
             destination: Vec::from_iter(queued.mail.recipients.into_iter().map(|to| to.address)).join(", "),
@@ -77,6 +80,7 @@ impl Node {
                 created: Timestamp(transfer.number.0),
                 destination: format!("{mailbox} of account {}", transfer.to),
                 head: Bytes::new(),
+                mail: None,
                 content: DeliveryContent::Stored(StoredBlob { blob, size }),
             })
         });

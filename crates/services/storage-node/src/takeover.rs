@@ -8,7 +8,7 @@ use mailstore::numbering::NumberingCommand;
 use mailstore::offload::{BodyName, PackContents, PackState};
 use mailstore::ports::NodeAdmin;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, GroupId, StoreError};
+use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::{Replicas, Replication, StartError};
 
@@ -64,7 +64,7 @@ impl Node {
     ) -> Result<u64, StoreError> {
         let commands = move |account| async move {
             let discard = match recovery_point {
-                Some(since) => self.incomplete_mail(group, account, since).await?,
+                Some(since) => self.incomplete_mail(group, account, since, |_| true).await?,
                 None => None,
             };
             // The skip comes first, because it grows with the time since the account's last entry.
@@ -100,11 +100,12 @@ impl Node {
     }
 
     /// Returns the command that discards the messages without a body, if an account has changed since a time and lacks any.
-    async fn incomplete_mail(
+    pub(crate) async fn incomplete_mail(
         &self,
         group: GroupId,
         account: AccountId,
         saved_since: Timestamp,
+        is_lost: impl Fn(&BlobId) -> bool,
     ) -> Result<Option<NumberingCommand>, StoreError> {
         let changed_at = self
             .store
@@ -122,6 +123,7 @@ impl Node {
             Ok(blobs)
         });
         let mut blobs = blobs.await?;
+        blobs.retain(is_lost);
         for pack in self
             .store
             .read_account(account, |rows| Ok(read::packs(rows)?))

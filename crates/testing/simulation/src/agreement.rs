@@ -29,7 +29,7 @@ impl Agreement {
     pub(crate) async fn violation(&mut self, world: &World, topology: &Topology) -> Option<String> {
         for (id, group) in &topology.groups {
             let views = views(world, *id).await;
-            if let Some(violation) = self.commits.check(topology, *id, &views) {
+            if let Some(violation) = self.commits.check(*id, &views) {
                 return Some(violation);
             }
             let term = self.terms.entry(*id).or_default();
@@ -82,8 +82,9 @@ pub async fn unfinished(world: &World, topology: &Topology) -> Option<String> {
     for (id, group) in &topology.groups {
         let views = views(world, *id).await;
         let leader = views.iter().find(|view| view.leads && !view.changing);
-        let standbys = usize::from(topology.sites.standby.is_some());
-        let is_placed = !topology.is_switching(group)
+        let standbys = topology.standbys_wanted()[id];
+        let is_placed = topology.switching_groups().is_empty()
+            && group.filling.is_empty()
             && group.standbys.len() == standbys
             && group.standbys.values().all(|node| topology.is_remote(*node));
         let agrees = leader.is_some_and(|view| {

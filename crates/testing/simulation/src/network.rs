@@ -64,6 +64,8 @@ struct State {
     silenced: BTreeMap<String, Instant>,
     /// Machines whose transfers of bodies fail.
     without_content: BTreeSet<String>,
+    /// How many bodies the first machine of each link has fetched from the second.
+    fetched: BTreeMap<Link, usize>,
     random: Random,
 }
 
@@ -111,6 +113,7 @@ impl Network {
             held: BTreeMap::new(),
             silenced: BTreeMap::new(),
             without_content: BTreeSet::new(),
+            fetched: BTreeMap::new(),
             random,
         };
         Self {
@@ -132,6 +135,26 @@ impl Network {
     /// Fails the transfers of bodies that a machine begins, but none of its other calls.
     pub fn withhold_content(&self, name: &str) {
         self.state.lock().without_content.insert(name.to_owned());
+    }
+
+    /// Returns how many bodies one machine has fetched from another.
+    #[must_use]
+    pub fn fetched_bodies(&self, by: &str, from: &str) -> usize {
+        self.state
+            .lock()
+            .fetched
+            .get(&(by.to_owned(), from.to_owned()))
+            .copied()
+            .unwrap_or(0)
+    }
+
+    pub(crate) fn count_fetched(&self, by: &str, from: &str, bodies: usize) {
+        *self
+            .state
+            .lock()
+            .fetched
+            .entry((by.to_owned(), from.to_owned()))
+            .or_default() += bodies;
     }
 
     pub(crate) fn withholds_content(&self, name: &str) -> bool {

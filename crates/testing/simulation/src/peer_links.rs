@@ -71,6 +71,12 @@ impl SimPeerLink {
         self.network.upgrade().filter(|_| !self.gone.is_cancelled())
     }
 
+    fn count_fetched(&self, bodies: usize) {
+        if let Some(network) = self.network() {
+            network.count_fetched(&self.from, &self.to, bodies);
+        }
+    }
+
     async fn content(&self) -> Result<Arc<StoredContentHandler>, StoreError> {
         let unreachable = StoreError::Unavailable(mailstore::Outage::Unreachable);
         let network = self.network().ok_or_else(|| unreachable.clone())?;
@@ -156,11 +162,19 @@ impl ContentPeer for SimPeerLink {
         &self,
         request: ContentRequest,
     ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
-        self.content().await?.load(request).await
+        self.content()
+            .await?
+            .load(request)
+            .await
+            .inspect(|_| self.count_fetched(1))
     }
 
     async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
-        self.content().await?.load_batch(group, blobs).await
+        self.content()
+            .await?
+            .load_batch(group, blobs)
+            .await
+            .inspect(|batch| self.count_fetched(batch.len()))
     }
 }
 
@@ -220,6 +234,11 @@ impl GroupControl for SimPeerLink {
         epoch: u64,
     ) -> Result<bytes::Bytes, StoreError> {
         self.answered(self.control().await?.prepare_takeover(directory, epoch).await)
+            .await
+    }
+
+    async fn gather_bodies(&self, group: GroupId, nodes: Vec<consensus::NodeId>) -> Result<bool, StoreError> {
+        self.answered(self.control().await?.gather_bodies(group, nodes).await)
             .await
     }
 

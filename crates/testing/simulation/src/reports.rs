@@ -35,6 +35,7 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         reachable: true,
         replicas: vec![ReplicaReport {
             recovery_point: None,
+            fitness: None,
             group: GroupId(1),
             replica: ReplicaId(number),
             leads: number == 1,

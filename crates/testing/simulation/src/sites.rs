@@ -7,7 +7,7 @@ use std::time::Duration;
 use mailstore::GroupId;
 use rpc::GroupView;
 use tokio::time::Instant;
-use topology::{Command, SiteChange, Topology};
+use topology::{Command, SiteChange};
 
 use crate::cluster::ClusterRun;
 use crate::nemesis::{Event, Plan, millis};
@@ -80,9 +80,13 @@ impl ClusterRun {
     /// Joins three machines of the second site, and adds it while the clients work. Most runs wait until it is filled.
     pub(crate) async fn add_second_site(&mut self) -> Result<(), AbortReason> {
         let (deadline, awaits_fill) = (Instant::now() + FILL_TIMEOUT, self.fixture.random.chance(80));
+        let standbys = if self.fixture.random.chance(60) { 3 } else { 1 };
         while Instant::now() < deadline {
             if let Some(topology) = self.fixture.world.topology() {
-                let is_filled = topology.groups.values().all(|group| !group.standbys.is_empty());
+                let is_filled = topology
+                    .groups
+                    .values()
+                    .all(|group| !group.filled_standbys().is_empty());
                 match topology.sites.standby {
                     Some(_) if is_filled || !awaits_fill => return Ok(()),
                     Some(_) => {}
@@ -90,7 +94,7 @@ impl ClusterRun {
                         self.restore_nodes_of(&topology, SECOND_SITE);
                         self.submit(
                             Duration::ZERO,
-                            Command::ChangeSites(SiteChange::Add(SECOND_SITE.to_owned())),
+                            Command::ChangeSites(SiteChange::AddWith(SECOND_SITE.to_owned(), standbys)),
                         );
                     }
                 }
@@ -102,11 +106,14 @@ impl ClusterRun {
     }
 
     pub(crate) fn switch_over(&mut self) {
-        if let Some(site) = self
-            .fixture
-            .world
-            .topology()
-            .and_then(|topology| topology.sites.standby.clone())
+        if let Some(site) =
+            self.fixture
+                .world
+                .topology()
+                .and_then(|topology| match topology.sites.is_preparing {
+                    true => Some(topology.sites.primary.clone()),
+                    false => topology.sites.standby.clone(),
+                })
         {
             self.submit(Duration::ZERO, Command::ChangeSites(SiteChange::SwitchOver(site)));
         }
@@ -118,32 +125,20 @@ impl ClusterRun {
 pub(crate) struct Commits(BTreeMap<GroupId, Vec<(Instant, u64)>>);
 
 impl Commits {
-    /// Records the views of a group's replicas, and describes a standby that claims more than it has.
-    pub(crate) fn check(&mut self, topology: &Topology, id: GroupId, views: &[GroupView]) -> Option<String> {
+    /// Records the views of a group's replicas, and describes one that claims more than it has.
+    pub(crate) fn check(&mut self, id: GroupId, views: &[GroupView]) -> Option<String> {
         let (seen, now) = (self.0.entry(id).or_default(), Instant::now());
         let committed = views.iter().filter_map(|view| view.committed_index).max()?;
         if seen.last().is_none_or(|(_, index)| *index < committed) {
             seen.push((now, committed));
         }
-        let standbys = &topology.groups.get(&id)?.standbys;
-        let is_standby = |view: &&GroupView| standbys.keys().any(|standby| standby.0 == view.replica);
-        // A voter repeats what it was told, and may not know yet that it has been demoted.
-        let is_learner = |view: &&GroupView| {
-            view.members
-                .iter()
-                .any(|member| member.replica == view.replica && !member.votes)
-        };
-        views
-            .iter()
-            .filter(is_standby)
-            .filter(is_learner)
-            .find_map(|view| {
-                let age = view.recovery_point?.age() + CLOCK_ERROR_MAX;
-                let (_, needed) = seen.iter().rfind(|(at, _)| now - *at > age)?;
-                let (replica, has) = (view.replica, view.last_index.max(view.applied_index));
-                (has < Some(*needed)).then(|| {
-                    format!("standby {replica} of {id:?} lacks entry {needed} from before its recovery point")
-                })
+        views.iter().find_map(|view| {
+            let age = view.fitness?.own_point?.age() + CLOCK_ERROR_MAX;
+            let (_, needed) = seen.iter().rfind(|(at, _)| now - *at > age)?;
+            let (replica, has) = (view.replica, view.last_index.max(view.applied_index));
+            (has < Some(*needed)).then(|| {
+                format!("replica {replica} of {id:?} lacks entry {needed} from before its recovery point")
             })
+        })
     }
 }

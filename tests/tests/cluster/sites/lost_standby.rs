@@ -15,7 +15,7 @@ fn json(node: &Server, arguments: &[&str]) -> Value {
 
 fn add_second_site(cluster: &mut Cluster, options: impl Fn(ServerOptions) -> ServerOptions) {
     cluster.start_second_site(options);
-    cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE]);
+    cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE, "--standbys", "1"]);
     let groups = status(&cluster.nodes[0])["groups"].to_string();
     let hosts = cluster
         .nodes
@@ -174,11 +174,8 @@ fn a_group_without_a_standby_is_restored_while_the_others_serve() {
     let groups = status(&cluster.nodes[0])["groups"].clone();
     let host =
         |group: usize| (3..6).find(|index| groups[group]["standbys"][0] == format!("node-{}", index + 1));
-    let lost = [1, 2]
-        .into_iter()
-        .find(|group| host(*group) != host(0))
-        .expect("standbys are spread");
-    let (survivor, victim) = (host(0).expect("a node"), host(lost).expect("a node"));
+    let lost = 1;
+    let (survivor, victim) = (host(2).expect("a node"), host(lost).expect("a node"));
     for index in [0, 1, 2, victim] {
         cluster.nodes[index].kill();
     }

@@ -71,9 +71,19 @@ pub(super) async fn run(
             writeln!(console.output, "That was the plan. Catching up:\n")?;
         }
     }
-    let summary = pass(arguments.dry_run, format, service, console).await?;
-    if format == Format::Table && !summary.lines.is_empty() && (arguments.dry_run || !summary.has_failures) {
-        let outcome = if arguments.dry_run {
+    complete(arguments.dry_run, format, service, console).await
+}
+
+/// Runs or plans the catch-up without asking, and fails if it leaves anything out.
+pub(crate) async fn complete(
+    is_dry_run: bool,
+    format: Format,
+    service: &dyn Backups,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let summary = pass(is_dry_run, format, service, console).await?;
+    if format == Format::Table && !summary.lines.is_empty() && (is_dry_run || !summary.has_failures) {
+        let outcome = if is_dry_run {
             "Dry run: nothing was changed."
         } else {
             "The cluster has caught up with its backup."
@@ -83,10 +93,10 @@ pub(super) async fn run(
     let (message, exit) = match summary {
         Summary {
             has_failures: true, ..
-        } if arguments.dry_run => ("the plan has failures", Exit::Internal),
+        } if is_dry_run => ("the plan has failures", Exit::Internal),
         Summary {
             has_conflicts: true, ..
-        } if arguments.dry_run => ("the plan has conflicts", Exit::Data),
+        } if is_dry_run => ("the plan has conflicts", Exit::Data),
         Summary {
             has_failures: true, ..
         } => (

@@ -89,10 +89,18 @@ fn write_tables(
         ),
         ("Bodies missing", count_cell(bodies_in_transit(snapshot))),
     ];
+    if switching == 0 {
+        let mut short = snapshot.groups_short_of_standbys();
+        short.retain(|group| !at_risk.contains(group));
+        fields.extend(format_groups(&short).map(|groups| ("Too few standbys", groups)));
+    }
     if switching > 0 {
         fields.push((
             "Switchover",
-            format!("to {primary}, {} of {groups} groups done", groups - switching),
+            match topology.sites.is_preparing {
+                true => format!("to {}, filling its standbys", topology.sites.destination()),
+                false => format!("to {primary}, {} of {groups} groups done", groups - switching),
+            },
         ));
     }
     if switching > 0 || !at_risk.is_empty() {
@@ -143,6 +151,7 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
     json!({
         "primary": topology.sites.primary,
         "standby": topology.sites.standby,
+        "standbys_per_group": has_standbys.then_some(topology.sites.standbys),
         "salvage_since": topology.sites.salvage_since.map(time),
         "lost_groups": numbers(topology.sites.reconciliation.lost.iter().copied().collect()),
         "sites": Vec::from_iter(topology.site_names().into_iter().map(site)),

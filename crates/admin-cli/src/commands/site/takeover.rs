@@ -1,26 +1,32 @@
 //! `facteur site takeover`.
 
+use std::time::Duration;
+
 use clap::Args;
-use cluster_state::format_groups;
+use cluster_state::{Refusal, format_groups};
 use mailstore::ports::backup::{Backups, SavedAccounts};
 use mailstore::{Outage, StoreError};
 use rpc::TakeoverRequest;
-use topology::{NodeState, TakeoverPlan};
+use tokio::time::Instant;
+use topology::{FeatureLevel, NodeState, TakeoverPlan, Topology};
 
 use super::SiteArgument;
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::cluster_service::{ClusterService, Services};
+use crate::commands::backup::catch_up;
 use crate::commands::node::POLL_INTERVAL;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::views::time;
 use crate::output::{Format, confirm};
-use crate::snapshot::ClusterSnapshot;
+use crate::snapshot::{ClusterSnapshot, known};
 
 /// How often a node that serves may show no takeover, after one that was not confirmed.
 const UNCHANGED_POLLS_MAX: u32 = 20;
 /// How many accounts of a lost group are named, except in a dry run.
 const NAMED_ACCOUNTS_MAX: usize = 20;
+/// How long the command waits for the nodes to compare their logs with the backup.
+const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Arguments of `site takeover`.
 #[derive(Clone, Debug, Args)]
@@ -33,6 +39,12 @@ pub struct TakeoverArguments {
     /// Restore the groups without a filled standby from the backup, while the others serve
     #[arg(long)]
     from_backup: bool,
+    /// Take over although no majority of some group's standbys survives, or their message bodies cannot be gathered
+    #[arg(long)]
+    accept_risk: bool,
+    /// Take over although the other site still writes to the backup; overrides no other check
+    #[arg(long)]
+    force: bool,
     /// Revoke this API token, whose revocation may have been lost; can be repeated
     #[arg(long, value_name = "NAME")]
     revoke_token: Vec<String>,
@@ -66,11 +78,13 @@ pub(super) async fn run(
         let request = TakeoverRequest {
             site: site.to_owned(),
             uses_backup: arguments.from_backup,
+            accepts_risk: arguments.accept_risk,
             revoked_tokens: arguments.revoke_token.clone(),
         };
         let plan = snapshot.plan_takeover(&request)?;
-        let description =
-            describe(snapshot, &plan) + &describe_lost(&plan, services.backups, arguments.dry_run).await?;
+        let description = describe(snapshot, &plan)
+            + &describe_lost(&plan, services.backups, arguments.dry_run).await?
+            + &ask_backup(snapshot, &plan, services.backups, arguments.force).await?;
         if arguments.dry_run {
             return confirm(format, console, &description);
         }
@@ -87,27 +101,116 @@ pub(super) async fn run(
         console.errors,
         "The nodes of site {site} restart. Ctrl-C only stops the waiting; rerun the command to resume it"
     )?;
-    let served = await_service(site, services.cluster, console)
-        .await?
-        .topology
-        .clone();
-    let accounts = match served.sites.reconciliation.lost.is_empty() {
-        true => "all accounts",
-        false => "the accounts that have survived",
+    conclude(arguments, format, services, console).await
+}
+
+/// Waits until the site serves, says so, and then catches up from the backup.
+async fn conclude(
+    arguments: &TakeoverArguments,
+    format: Format,
+    services: Services<'_>,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let site = arguments.site.name.as_str();
+    let mut served = await_service(site, services.cluster, console).await?.0.topology;
+    let is_compared = |served: &Topology| {
+        served
+            .backup
+            .forks
+            .values()
+            .flat_map(|forks| forks.values())
+            .all(|fork| fork.point().is_some())
     };
-    let next = diagnosis::describe_salvage(&served).map(|next| format!(" {next}"));
-    let catch_up = match served.backup.may_lack_accounts() {
+    let began = Instant::now();
+    while !is_compared(&served) && began.elapsed() < COMPARISON_WAIT_MAX {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        served = known(services.cluster).await?;
+    }
+    let is_whole = served.sites.reconciliation.lost.is_empty();
+    let accounts = if is_whole {
+        "all accounts"
+    } else {
+        "the accounts that have survived"
+    };
+    let catches_up =
+        !served.backup.forks.is_empty() && is_compared(&served) && is_whole && !arguments.dry_run;
+    let backup = match served.backup.may_lack_accounts() {
+        true if catches_up => " Catching up from the backup; `facteur backup catch-up` resumes that.",
         true => " The backup may have later changes; get them back with `facteur backup catch-up`.",
         false => "",
     };
+    let next = diagnosis::describe_salvage(&served)
+        .map(|next| format!(" {next}"))
+        .unwrap_or_default();
     confirm(
         format,
         console,
-        &format!(
-            "Site {site} serves {accounts}.{catch_up}{}",
-            next.unwrap_or_default()
-        ),
-    )
+        &format!("Site {site} serves {accounts}.{next}{backup}"),
+    )?;
+    if !catches_up {
+        return Ok(());
+    }
+    // JSON output is one document, so the report goes to standard error.
+    let mut reporting = Console {
+        input: console.input,
+        output: console.errors,
+        errors: &mut std::io::sink(),
+        prompt: console.prompt,
+        bars: false,
+    };
+    match format {
+        Format::Json => catch_up::complete(false, Format::Table, services.backups, &mut reporting).await,
+        Format::Table => catch_up::complete(false, format, services.backups, console).await,
+    }
+}
+
+/// Describes what the backup has beyond the survivors. Fails if the other site still writes there.
+async fn ask_backup(
+    snapshot: &ClusterSnapshot,
+    plan: &TakeoverPlan,
+    backups: &dyn Backups,
+    is_forced: bool,
+) -> Result<String, CliError> {
+    let others = snapshot
+        .topology
+        .nodes
+        .iter()
+        .filter(|(_, node)| node.site != plan.site);
+    let groups = plan.voters.keys().chain(&plan.lost).copied().collect();
+    let observed = match backups
+        .observe_destination(others.map(|(id, _)| *id).collect(), groups)
+        .await
+    {
+        Ok(observed) => observed,
+        Err(StoreError::Unavailable(Outage::NoBackups)) => return Ok(String::new()),
+        Err(error) => {
+            return Ok(format!(
+                "\nThe backup could not be asked whether the other site still writes there, or has saved later changes: {error}."
+            ));
+        }
+    };
+    if observed.is_in_use && !is_forced {
+        return Err(CliError::InvalidState(
+            "the other site is not lost: it still uses the backup, so only the link may be down; nothing was changed. Repair the link, or \
+             add --force, which stops that site permanently",
+        ));
+    }
+    let ahead = observed.ends.iter().filter(|(group, saved)| {
+        let survivor = plan
+            .voters
+            .get(group)
+            .and_then(|(replica, node)| snapshot.replica(*node, *replica));
+        survivor.is_some_and(|survivor| survivor.last_index < Some(*saved))
+    });
+    let remedy = match snapshot.topology.feature_level >= FeatureLevel::REMEDIES {
+        true if plan.lost.is_empty() => "The site catches up from it while it serves",
+        true => "Run `facteur backup catch-up` once all groups are restored",
+        false => "Afterwards, `facteur restore` gets that mail back",
+    };
+    let ahead = format_groups(&Vec::from_iter(ahead.map(|(group, _)| *group)));
+    Ok(ahead
+        .map(|groups| format!("\nThe backup is ahead of the standbys in {groups}. {remedy}."))
+        .unwrap_or_default())
 }
 
 /// Names the accounts of the groups that are to be restored.
@@ -169,9 +272,8 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
     let removed = Vec::from_iter(removed.map(|(_, node)| node.name.as_str())).join(", ");
     let loss = match plan.recovery_point {
         Some(point) => format!("Changes since {} may be lost", time(point)),
-        None => {
-            "The last changes may be lost; how many is unknown, because a switchover was under way".to_owned()
-        }
+        None => "The last changes may be lost; how many is unknown, because some group has no recovery point"
+            .to_owned(),
     };
     let mut text = format!(
         "Site {site} will continue without {removed}, which can only return empty.\n\
@@ -179,6 +281,16 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
          Every session ends, and every mailbox gets a new UIDVALIDITY, so clients download their mail again.\n\
          If the other site may still run, first cut off its clients and MTAs."
     );
+    if let Some(groups) = format_groups(&Vec::from_iter(plan.kept.keys().copied())) {
+        text +=
+            &format!("\nThe voters of {groups} are in this site, so those mailboxes keep their UIDVALIDITY.");
+    }
+    if let Some(groups) = format_groups(&plan.minorities) {
+        text += &format!(
+            "\nNo majority of the standbys of {groups} survives. {}",
+            Refusal::MINORITY_RISK
+        );
+    }
     let tokens = topology.taken_over(plan, topology.takeover).api_tokens;
     let tokens = Vec::from_iter(tokens.values().map(|token| token.name.as_str())).join(", ");
     if !tokens.is_empty() {

@@ -98,6 +98,23 @@ impl Backups for FakeBackups {
         Ok(stream::iter([Ok(begun), Ok(ended)]).boxed())
     }
 
+    async fn observe_destination(
+        &self,
+        _: Vec<mailstore::NodeId>,
+        _: Vec<mailstore::GroupId>,
+    ) -> Result<mailstore::ports::backup::ObservedDestination, StoreError> {
+        Ok(Default::default())
+    }
+
+    async fn queue_salvaged(
+        &self,
+        _: mailstore::AccountId,
+        _: bytes::Bytes,
+        message: bytes::Bytes,
+    ) -> Result<bool, StoreError> {
+        Ok(!message.is_empty())
+    }
+
     async fn saved_accounts(
         &self,
         _: GroupId,

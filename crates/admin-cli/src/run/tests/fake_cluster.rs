@@ -251,6 +251,7 @@ impl ClusterService for FakeCluster {
                 let added = topology.groups[&group].change.and_then(|change| change.add) == Some(replica);
                 ReplicaReport {
                     recovery_point: None,
+                    fitness: None,
                     group,
                     replica,
                     leads: leaders.get(&group) == Some(node),

@@ -13,7 +13,7 @@ use mailstore::name::MailboxName;
 use mailstore::ports::{AccountExtras, MessageWithContent, StoredBlob};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, ModSeq};
+use mailstore::{AccountId, ModSeq, StoreError};
 use storage_node::{Node, StoredMailbox};
 
 /// Size of a write batch, in bytes.
@@ -27,6 +27,7 @@ pub(super) async fn salvage(
     info: &AccountInfo,
     root: &Path,
     (mode, since): (Mode, Option<Timestamp>),
+    may_lack_bodies: bool,
 ) -> Option<(PathBuf, Report)> {
     let account = &info.account;
     let mut stored = node.stored_mailboxes(account.id).await;
@@ -62,6 +63,7 @@ pub(super) async fn salvage(
                 (account.id, &stored),
                 &target(&directory),
                 (mode, since.is_none()),
+                may_lack_bodies,
             )
             .await
         }
@@ -77,6 +79,7 @@ async fn write(
     (account, stored): (AccountId, &[StoredMailbox]),
     target: &FileTarget,
     (mode, has_extras): (Mode, bool),
+    may_lack_bodies: bool,
 ) -> Report {
     let mut report = Report {
         mailboxes: stored.len(),
@@ -108,6 +111,7 @@ async fn write(
             node,
             account,
             stored,
+            may_lack_bodies,
             report: Report::default(),
         };
         if let Err(error) = copy.run(found, target, mode).await {
@@ -159,6 +163,8 @@ struct MailboxCopy<'a> {
     node: &'a Node,
     account: AccountId,
     stored: &'a StoredMailbox,
+    /// Whether the replica is a standby, whose voters have the bodies that it lacks.
+    may_lack_bodies: bool,
     report: Report,
 }
 
@@ -205,6 +211,13 @@ impl MailboxCopy<'_> {
                     uid: Some(record.uid),
                     uidl: None,
                 }),
+                Err(StoreError::ContentUnavailable) if self.may_lack_bodies => {
+                    let subject = format!("{} UID {}", mailbox.name, record.uid.get());
+                    self.report.record([Finding::notice(
+                        subject,
+                        "its body is in the other site, which has the group's voters",
+                    )]);
+                }
                 Err(error) => self.fail(record.uid, &error),
             }
             bytes += u64::from(record.size);

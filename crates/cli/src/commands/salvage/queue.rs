@@ -1,11 +1,14 @@
-//! Writes the messages that an account has yet to pass on. No import can queue them again, so each counts as skipped.
+//! Writes the messages that an account has yet to pass on. Each counts as skipped, since only `queue import` sends it.
 
 use std::io;
 use std::path::Path;
 
 use import::Finding;
-use mailstore::AccountId;
+use mailstore::account::{Account, AccountState};
+use mailstore::command::Command;
+use mailstore::outgoing::{OutgoingCommand, OutgoingNumber, SalvageOrigin};
 use mailstore::ports::DeliveryContent;
+use mailstore::script::TrackingKey;
 use storage_node::{Node, QueuedMessage};
 
 use crate::arguments::SalvageArguments;
@@ -14,7 +17,8 @@ use crate::arguments::SalvageArguments;
 pub(super) const DIRECTORY: &str = ".queued";
 
 /// Writes each message to a file, and returns where it was going.
-pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageArguments) -> Vec<Finding> {
+pub(super) async fn salvage(node: &Node, owner: &Account, salvage: &SalvageArguments) -> Vec<Finding> {
+    let account = owner.id;
     let mut queued = match node.queued_messages(account).await {
         Ok(queued) => queued,
         Err(error) => return vec![Finding::failed("queued mail", &error)],
@@ -26,10 +30,13 @@ pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageAr
             .to
             .join(DIRECTORY)
             .join(format!("{account}-{}.eml", message.number));
-        let finding = match write(node, (account, &message), (!salvage.dry_run).then_some(&*file)).await {
+        let finding = match write(node, (owner, &message), (!salvage.dry_run).then_some(&*file)).await {
             Ok(()) => Finding::skipped(
                 file.display(),
-                format!("it was queued for {}; send it there again", message.destination),
+                format!(
+                    "it was queued for {}; send it there again, after a takeover with `facteur queue import`",
+                    message.destination
+                ),
             ),
             Err(error) => Finding::failed(
                 format!("mail that was queued for {}", message.destination),
@@ -43,17 +50,37 @@ pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageAr
 
 async fn write(
     node: &Node,
-    (account, message): (AccountId, &QueuedMessage),
+    (account, message): (&Account, &QueuedMessage),
     file: Option<&Path>,
 ) -> io::Result<()> {
     let content = match &message.content {
         DeliveryContent::Inline(bytes) => bytes.to_vec(),
         DeliveryContent::Stored(stored) => node
-            .stored_content(account, *stored)
+            .stored_content(account.id, *stored)
             .await
             .map_err(io::Error::other)?,
     };
     let Some(file) = file else { return Ok(()) };
     file.parent().map_or(Ok(()), import::make_private)?;
+    if let Some(mail) = message
+        .mail
+        .clone()
+        .filter(|_| account.state == AccountState::Active)
+    {
+        let origin = SalvageOrigin {
+            number: OutgoingNumber(message.number),
+            created: message.created,
+            credentials: TrackingKey::of(&[&account.credentials.0]),
+            has_survived: false,
+        };
+        let command = Command::Outgoing(OutgoingCommand::Salvage {
+            origin,
+            mail: Box::new(mail),
+        });
+        host::durable_file::replace(
+            &file.with_extension("envelope"),
+            &mailstore::codec::encode_command(&command),
+        )?;
+    }
     host::durable_file::replace(file, &[&message.head[..], &content].concat())
 }

@@ -40,6 +40,24 @@ impl Group<MailMachine> {
     /// [`Error::Log`], and [`Error::Failed`] for an entry that cannot be decoded.
     pub async fn applied_after(&self, after: LogPosition, bytes_max: usize) -> Result<Option<MailEntries>> {
         let end = self.applied().map_or(0, |applied| applied.index + 1);
+        self.entries_between(after, end, bytes_max).await
+    }
+
+    /// As [`applied_after`](Self::applied_after), but up to the end of the log, which may not be committed.
+    ///
+    /// # Errors
+    /// Likewise.
+    pub async fn logged_after(&self, after: LogPosition, bytes_max: usize) -> Result<Option<MailEntries>> {
+        let end = self.status().last_index.map_or(0, |last| last + 1);
+        self.entries_between(after, end, bytes_max).await
+    }
+
+    async fn entries_between(
+        &self,
+        after: LogPosition,
+        end: u64,
+        bytes_max: usize,
+    ) -> Result<Option<MailEntries>> {
         let (log, machine) = (self.log.clone(), self.share_machine());
         let read = move || -> Result<Option<MailEntries>> {
             let Some(records) = read_after(&log, after, LogIndex(end), bytes_max)? else {

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_state::Standby;
 use mailstore::GroupId;
-use topology::Topology;
+use topology::{Duplicate, Topology};
 
 use crate::fix::{Fix, word};
 use crate::format_groups;
@@ -22,19 +22,19 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let (primary, Some(site)) = (&topology.sites.primary, &topology.sites.standby) else {
         return Vec::new();
     };
-    if state.is_primary_silent() {
+    if let Some((silent, site)) = state.silent_site() {
         let advice = "Start its nodes, or repair the link. If it is lost, the command shows what a takeover would lose.";
         let fix = Fix::new(advice, format!("facteur site takeover {} --dry-run", word(site)));
         return vec![Problem::new(
             Check::Site,
-            &format!("site {primary} does not respond"),
+            &format!("site {silent} does not respond"),
             fix,
         )];
     }
     let switching = topology.switching_groups();
     let groups = |is_wanted: fn(Standby) -> bool| {
         let mut groups = state.groups_with_standby(is_wanted);
-        groups.retain(|group| !switching.contains(group));
+        groups.retain(|group| topology.sites.is_preparing || !switching.contains(group));
         format_groups(&groups)
     };
     let unfilled = groups(|standby| standby.recovery_point().is_none());
@@ -45,9 +45,10 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let stalled = format_groups(&switching).zip(obstacle.as_ref()).map(|(groups, cause)| {
         let advice = format!(
             "Remove the cause; it then continues by itself. To turn back, run `facteur site switchover {}`.",
-            word(site)
+            word(if topology.sites.is_preparing { primary } else { site })
         );
-        (format!("the switchover to {primary} may have to wait in {groups}, because {cause}"), advice)
+        let destination = topology.sites.destination();
+        (format!("the switchover to {destination} may have to wait in {groups}, because {cause}"), advice)
     });
     let unfilled = unfilled.map(|groups| {
         let text =
@@ -72,7 +73,21 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
         let text = format!("site {site} has {count} of the {wanted} storage nodes that a switchover needs");
         (text, "Add nodes with its `cluster.site`.".to_owned())
     });
-    let found = [stalled, behind, unfilled, small].into_iter().flatten();
+    let mut short = state.groups_short_of_standbys();
+    short.retain(|group| switching.is_empty() && state.standby(*group).is_current());
+    let short = format_groups(&short).map(|groups| {
+        let cause = state
+            .obstacle_to_sites()
+            .map(|cause| format!(": {cause}"))
+            .unwrap_or_default();
+        let text = format!("site {site} has too few current standbys of {groups}{cause}");
+        (
+            text,
+            "They fill by themselves while the site's nodes run, have room, and reach the other site."
+                .to_owned(),
+        )
+    });
+    let found = [stalled, behind, unfilled, short, small].into_iter().flatten();
     found
         .map(|(text, advice)| Problem::new(Check::Site, &text, Fix::new(advice, STATUS)))
         .collect()
@@ -129,6 +144,16 @@ pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
         Problem::new(Check::Site, &text, Fix::new(advice, STATUS))
     });
     problem.into_iter().collect()
+}
+
+pub(super) fn duplicates(cluster: &Diagnosis) -> Vec<Problem> {
+    let duplicates = cluster.state.topology.sites.reconciliation.duplicates.iter();
+    let problems = duplicates.map(|(account, Duplicate { address, holder })| {
+        let text = format!("accounts {holder} and {account} both have the address {address} since the takeover; only the first gets its mail");
+        let advice = "Take the address away from one of them: rename that account by its ID, or remove its alias.";
+        Problem::new(Check::Site, &text, Fix::new(advice, format!("facteur account show {account}")))
+    });
+    problems.collect()
 }
 
 /// Describes what is left to do after a takeover.

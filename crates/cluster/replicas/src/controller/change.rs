@@ -149,14 +149,19 @@ fn next_step(
         return Step::AddLearner(*replica, *node);
     }
     if let Some(change) = group.change.filter(|change| !change.abandoned) {
-        let added_on = change.add.and_then(|replica| group.replicas.get(&replica));
+        let added = Vec::from_iter(change.add.iter().chain(&group.incoming));
+        let added_on = added.iter().filter_map(|replica| group.replicas.get(replica));
         let gone = wanted.values().filter(|node| prospect(**node) == Prospect::Gone);
-        let is_doomed = added_on.is_some_and(|node| prospect(*node) != Prospect::Stays)
+        let is_doomed = added_on
+            .filter(|node| prospect(**node) != Prospect::Stays)
+            .count()
+            * 2
+            > added.len()
             || gone.count() * 2 >= wanted.len();
         // What Raft has begun is completed: the old replica may no longer be there to go back to.
-        let has_begun = match change.add {
-            Some(added) => voters.contains_key(&added),
-            None => view.changing || voters == wanted,
+        let has_begun = match added.is_empty() {
+            false => added.iter().any(|added| voters.contains_key(added)),
+            true => view.changing || voters == wanted,
         };
         if is_doomed && !has_begun {
             // Without the learner, a delayed promotion fails.
@@ -192,7 +197,12 @@ fn next_step(
         return Step::ChangeVoters(wanted);
     }
     let mut learners = view.members.iter().filter(|member| !member.votes);
-    let learner = learners.find(|member| !group.standbys.contains_key(&ReplicaId(member.replica)));
+    // Those that leave in a swap become standbys.
+    let stays = |replica| {
+        group.standbys.contains_key(&replica)
+            || (group.is_swapping() && group.replicas.contains_key(&replica))
+    };
+    let learner = learners.find(|member| !stays(ReplicaId(member.replica)));
     learner.map_or(Step::Finish, |learner| {
         Step::RemoveLearner(ReplicaId(learner.replica))
     })

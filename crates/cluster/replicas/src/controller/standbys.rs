@@ -1,19 +1,36 @@
 //! Records the planned changes of standbys in the topology. Raft's learners then follow it like any other difference.
 
-use mailstore::StoreError;
-use topology::{Command, NodeLiveness, Topology, plan_standbys};
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use mailstore::{GroupId, NodeId, StoreError};
+use tokio::time::timeout;
+use topology::{Command, NodeLiveness, NodeState, StandbyChange, Topology, plan_standbys};
 
 use super::{Controller, FAST_ROUNDS, unchanged};
 
+/// Timeout of a check, and the maximum at once. The repair of voters waits for them.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
+const CHECKS_MAX: usize = 64;
+
 impl Controller {
     pub(super) async fn place_standbys(&mut self, observed: &NodeLiveness) -> Result<(), StoreError> {
-        if !self.replicas.has_second_site() {
+        let known = self.replicas.topology_cache().get();
+        if known.is_none_or(|known| plan_standbys(&known, observed, &self.limits()).is_empty()) {
             return Ok(());
         }
         let Some(topology) = self.replicas.read_topology().await? else {
             return Ok(());
         };
-        for (id, change) in plan_standbys(&topology, observed, &self.limits()) {
+        let (this, topology) = (&*self, &topology);
+        let checks =
+            stream::iter(plan_standbys(topology, observed, &self.limits())).map(|(id, change)| async move {
+                let checked =
+                    timeout(CHECK_TIMEOUT, this.check_standbys(topology, observed, id, change)).await;
+                (checked == Ok(Ok(()))).then_some((id, change))
+            });
+        let checked: Vec<_> = checks.buffered(CHECKS_MAX).collect().await;
+        for (id, change) in checked.into_iter().flatten() {
             tracing::info!(group = id.0, ?change, "changing the standbys of a group");
             let is_current = |now: &Topology| {
                 let is_same_group = now.groups.get(&id) == topology.groups.get(&id);
@@ -25,5 +42,46 @@ impl Controller {
             self.fast_rounds_left = FAST_ROUNDS;
         }
         Ok(())
+    }
+
+    /// Fails unless a majority of the filled standbys after a change has all that a barrier may have confirmed before it.
+    async fn check_standbys(
+        &self,
+        topology: &Topology,
+        observed: &NodeLiveness,
+        id: GroupId,
+        change: StandbyChange,
+    ) -> Result<(), StoreError> {
+        let Some(group) = topology.groups.get(&id) else {
+            return Ok(());
+        };
+        let mut filled = group.filled_standbys();
+        let is_lost = |node: NodeId| {
+            topology
+                .nodes
+                .get(&node)
+                .is_none_or(|node| node.state == NodeState::Lost)
+        };
+        match change {
+            StandbyChange::Promote => {}
+            // The first has nothing to keep, and another only has to catch up itself.
+            StandbyChange::MarkFilled(replica) if !filled.is_empty() => {
+                filled.clear();
+                filled.extend(group.standbys.get_key_value(&replica));
+            }
+            StandbyChange::Drop(replica)
+                if filled.len() > 1
+                    && filled
+                        .get(&replica)
+                        .is_some_and(|node| !is_lost(*node) && !observed.unreachable.contains_key(node)) =>
+            {
+                filled.remove(&replica);
+            }
+            StandbyChange::Add(_) | StandbyChange::Drop(_) | StandbyChange::MarkFilled(_) => return Ok(()),
+        }
+        let leader = self.replicas.find_leader(id, &group.replicas).await?;
+        self.replicas
+            .check_quorum_complete(id, &filled, leader.view.committed_index.unwrap_or_default())
+            .await
     }
 }

@@ -8,6 +8,7 @@
 mod fetch;
 mod positions;
 mod scan;
+mod siblings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -49,6 +50,8 @@ pub(super) struct Backfills {
     seen: Mutex<BTreeMap<GroupId, BackfillResult>>,
     positions: Positions,
     batches: BatchPermits,
+    /// Ends the running fetches, which may be waiting for a lost site.
+    interruption: tokio::sync::Notify,
 }
 
 #[derive(Clone, Copy)]
@@ -209,6 +212,7 @@ impl Replicas {
         let mut fill = fill.lock().await;
         let group = self.group(id)?;
         self.count(&group, &mut fill).await?;
+        self.await_supplier(id, &fill).await;
         self.fetch(id, &mut fill).await;
         self.inner.fills.publish(id, &fill);
         Ok(fill.filled())

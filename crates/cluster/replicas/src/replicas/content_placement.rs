@@ -118,8 +118,8 @@ impl ContentPlacement for ReplicaPlacement {
 fn followers(peers: &Peers, this: NodeId, status: &GroupStatus, known: Option<&Topology>) -> Followers {
     let mut followers = Followers::default();
     for (replica, node) in status.members.iter().filter(|(_, node)| **node != this) {
-        let is_standby =
-            !status.voters.contains(replica) && known.is_some_and(|known| known.is_remote(*node));
+        let is_standby = !status.voters.contains(replica)
+            && known.is_some_and(|known| known.site_of(*node) != known.site_of(this));
         if !is_standby && let Some(link) = peers.link(*node) {
             followers.add(*replica, link.content);
         }

@@ -64,9 +64,11 @@ impl Replicas {
             return Err(StoreError::unavailable("the new voter is not a member yet"));
         }
         let upto = status.committed.map_or(0, |committed| committed.index);
+        // A swap must not depend on every node of its site.
+        let is_swap = !status.voters.iter().any(|voter| voters.contains(voter));
         for (replica, node) in members
             .iter()
-            .filter(|(replica, _)| !status.voters.contains(replica))
+            .filter(|(replica, _)| !is_swap && !status.voters.contains(replica))
         {
             self.check_complete(id, (*replica, *node), upto).await?;
         }
@@ -111,6 +113,7 @@ impl GroupControl for Replicas {
             certificate: self.inner.certificates.get().and_then(|first| first()),
             backup: self.inner.backup_health.lock().clone(),
             recovery_point: self.recovery_point(id),
+            fitness: Some(self.fitness(group.replica())),
         })
     }
 
@@ -170,6 +173,11 @@ impl GroupControl for Replicas {
             )),
             Err(error) => Err(StoreError::Unavailable(error.to_string().into())),
         }
+    }
+
+    async fn gather_bodies(&self, id: GroupId, nodes: Vec<NodeId>) -> Result<bool, StoreError> {
+        let gathered = tokio::time::timeout(FETCH_TIME_MAX, self.gather(id, &nodes)).await;
+        Ok(gathered.ok().transpose()?.is_some())
     }
 
     async fn shared_settings(&self) -> Result<Vec<rpc::SettingDigest>, StoreError> {

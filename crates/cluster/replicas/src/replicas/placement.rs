@@ -148,6 +148,8 @@ impl Placement {
             let group = Group {
                 replicas: group.replicas.clone(),
                 standbys: Default::default(),
+                filling: Default::default(),
+                incoming: Default::default(),
                 founder: group.founder.filter(|_| !begun),
                 change: None,
             };

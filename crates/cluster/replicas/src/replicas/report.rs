@@ -198,6 +198,7 @@ fn replica_report(group: GroupId, view: &GroupView) -> ReplicaReport {
         content_bytes: view.content_bytes,
         members: view.members.clone(),
         recovery_point: view.recovery_point,
+        fitness: view.fitness,
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Every second, a standby asks its voters where their logs end. A majority of them holds everything that was acknowledged before the
 //! question, so the time of the question becomes the standby's recovery point once it has all entries and bodies up to there.
+//! During a switchover, the voters do the same, so that every replica has a recovery point in either role.
 
 mod barrier;
 mod points;
@@ -82,7 +83,7 @@ impl Replicas {
     /// Asks the voters of all local standbys, with one call for each node. Returns the standbys that one has answered.
     async fn poll_primary(&self) -> Vec<Polled> {
         let time = self.inner.content.steady_now();
-        let standbys = self.local_standbys().into_iter().filter_map(|(id, _)| {
+        let standbys = self.polling_replicas().into_iter().filter_map(|(id, _)| {
             let group = self.any_group(id).ok()?;
             Some((id, group.status(), group))
         });
@@ -103,10 +104,12 @@ impl Replicas {
             }
         }
         let answers = polls.into_iter().map(|(node, polls)| async move {
-            timeout(POLL_INTERVAL, self.control_of(node)?.poll_voters(polls))
+            let ends = timeout(POLL_INTERVAL, self.control_of(node)?.poll_voters(polls))
                 .await
                 .ok()?
-                .ok()
+                .ok()?;
+            self.note_contact(node);
+            Some(ends)
         });
         let mut ends: BTreeMap<GroupId, BTreeMap<ReplicaId, u64>> = BTreeMap::new();
         for end in join_all(answers).await.into_iter().flatten().flatten() {
@@ -128,10 +131,13 @@ impl Replicas {
         targets: &Targets,
         refills: &Semaphore,
     ) -> Result<(), StoreError> {
-        if self.disk_at_reserve() {
+        if self.disk_at_reserve() && self.is_standby(id) {
             return Err(StoreError::NoSpace);
         }
-        let _permit = match self.recovery_point(id).is_some_and(RecoveryPoint::is_current) {
+        let _permit = match self
+            .own_point(group.replica())
+            .is_some_and(RecoveryPoint::is_current)
+        {
             true => None,
             false => Some(refills.acquire().await),
         };
@@ -165,10 +171,11 @@ impl Replicas {
                 self.inner.recovery_points.advance(poll.standby, time);
             }
             let group = self.any_group(poll.group).ok()?;
-            let last_index = group
-                .status()
-                .last_index
-                .filter(|_| group.replica() == poll.voter)?;
+            let status = group.status();
+            if let Some(node) = status.members.get(&poll.standby) {
+                self.note_contact(*node);
+            }
+            let last_index = status.last_index.filter(|_| group.replica() == poll.voter)?;
             Some(LogEnd {
                 group: poll.group,
                 voter: poll.voter,
@@ -200,11 +207,14 @@ impl Replicas {
         self.standbys_of(id).into_values().any(|node| node == this)
     }
 
-    pub(super) fn local_standbys(&self) -> Vec<(GroupId, ReplicaId)> {
-        let (known, this) = (self.inner.known.get(), self.inner.groups.node());
-        let groups = known.iter().flat_map(|known| &known.groups);
-        groups
-            .filter_map(|(id, group)| Some((*id, group.standby_on(this)?)))
+    /// Returns the local replicas that renew their recovery points.
+    fn polling_replicas(&self) -> Vec<(GroupId, ReplicaId)> {
+        let Some(known) = self.inner.known.get() else {
+            return Vec::new();
+        };
+        let is_switching = !known.switching_groups().is_empty();
+        let here = known.replicas_on(self.inner.groups.node());
+        here.filter(|(id, _)| is_switching || self.is_standby(*id))
             .collect()
     }
 

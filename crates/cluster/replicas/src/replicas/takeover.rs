@@ -1,6 +1,7 @@
 //! A takeover: the surviving site continues without the other, although no group has a quorum.
 //!
-//! 1. The node that the operator has asked plans the new topology, and *prepares* every survivor with it. That changes nothing yet.
+//! 1. The node that the operator has asked plans the new topology, has each group's best survivor *gather* the bodies of the others,
+//!    and *prepares* every survivor with that topology. That changes nothing yet.
 //! 2. It *commits* the takeover on each. A node that it misses does so when it meets the new number, which only a commit spreads.
 //! 3. Each node restarts, and executes the takeover before it serves anything. An interrupted execution is repeated at the next start.
 
@@ -8,16 +9,18 @@ mod execution;
 mod lost_group;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster_state::ClusterState;
 use disk::Disk;
 use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::{StoreError, Takeover};
 use parking_lot::Mutex;
 use prost::Message;
 use rpc::{NodeReport, TakeoverRequest};
-use topology::{Epoch, Topology, codec};
+use topology::{Epoch, FeatureLevel, TakeoverPlan, Topology, codec};
 
 use super::checksummed_file::ChecksummedFile;
 use super::report::within;
@@ -26,6 +29,9 @@ use super::{Contradiction, Replicas, StartError};
 const FILE: ChecksummedFile = ChecksummedFile::new("takeover", b"ftakeo-1");
 /// For this many seconds, a prepared takeover may still be committed, so no other replaces it. Its number is its time.
 const COMMIT_SECONDS_MAX: u64 = 15;
+/// Below the timeout of the operator's call.
+const GATHERING_TIME_MAX: Duration = Duration::from_secs(18);
+const GATHERING_GROUPS_MAX: usize = 32;
 
 #[derive(Clone, PartialEq, Message)]
 struct Saved {
@@ -86,11 +92,21 @@ impl Replicas {
             .flat_map(|report| &report.replicas)
             .map(|replica| replica.term);
         let highest = terms.fold(self.highest_number(), u64::max);
-        let number = Takeover::after(highest, self.inner.content.steady_now());
-        let controls = loop {
+        let mut number = None;
+        let (number, controls) = loop {
             let known = self.newest_topology().await?;
             let plan = ClusterState::new(known.clone(), reports.clone()).plan_takeover(request);
             let plan = plan.map_err(|refusal| StoreError::Unavailable(refusal.to_string().into()))?;
+            match self.gather_for(&known, &plan).await {
+                Err(error) if request.accepts_risk => tracing::warn!(%error, "failed to gather the bodies of all survivors; taking over nevertheless"),
+                Ok(true) => {}
+                Ok(false) => return Err(StoreError::unavailable("the survivors are still exchanging message bodies; nothing was changed. Repeat the command")),
+                Err(error) => return Err(StoreError::Unavailable(format!(
+                    "failed to gather the message bodies of all survivors: {error}; nothing was changed. Repeat the command, or add --accept-risk to do without them"
+                ).into())),
+            }
+            let number =
+                *number.get_or_insert_with(|| Takeover::after(highest, self.inner.content.steady_now()));
             let order = codec::encode_topology(&known.taken_over(&plan, number));
             let controls: Option<Vec<_>> = plan.nodes.iter().map(|node| self.control_of(*node)).collect();
             let controls = controls.ok_or(StoreError::unavailable("a node has no address"))?;
@@ -105,7 +121,7 @@ impl Replicas {
                 .map_err(|error| StoreError::Unavailable(format!("{error}; nothing was changed").into()))?;
             match answers.into_iter().find(|newer| !newer.is_empty()) {
                 Some(newer) => self.inner.known.learn(decode(newer)?),
-                None => break controls,
+                None => break (number, controls),
             }
         };
         tracing::warn!(
@@ -124,6 +140,26 @@ impl Replicas {
             .reduce(Result::or)
             .unwrap_or(Ok(()))
             .map_err(|_| StoreError::OutcomeUnknown)
+    }
+
+    /// Has each future voter copy the bodies that only other survivors have. Returns whether that has finished in time.
+    async fn gather_for(&self, known: &Topology, plan: &TakeoverPlan) -> Result<bool, StoreError> {
+        let groups = stream::iter(plan.voters.clone()).map(Ok);
+        let gathered = groups.try_for_each_concurrent(GATHERING_GROUPS_MAX, |(id, (_, node))| async move {
+            let others = known.other_survivors(plan, id);
+            if !others.is_empty() && known.feature_level >= FeatureLevel::STANDBY_SETS {
+                let control = self
+                    .control_of(node)
+                    .ok_or(StoreError::unavailable("a node has no address"))?;
+                while !control.gather_bodies(id, others.clone()).await? {}
+            }
+            Ok::<_, StoreError>(())
+        });
+        Ok(tokio::time::timeout(GATHERING_TIME_MAX, gathered)
+            .await
+            .ok()
+            .transpose()?
+            .is_some())
     }
 
     /// The cache may be behind the local replica of group 0.

@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use futures::future::{join_all, ready};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::future::join_all;
 use rpc::SlotMove;
 use tokio::time::{sleep, timeout};
 
@@ -37,7 +36,7 @@ impl Replicas {
         if !self.has_second_site() {
             return true;
         }
-        let fetches = self.standbys_of(slots.to).into_values().map(|node| async move {
+        let fetched = self.confirmed_by_standbys(slots.to, |_, node| async move {
             let Some(control) = self.slots_of(node) else {
                 return false;
             };
@@ -49,7 +48,6 @@ impl Replicas {
             }
             false
         });
-        let fetched = fetches.collect::<FuturesUnordered<_>>().any(ready);
         let has_copy = async { fetched.await && self.standbys_have_steps(slots).await };
         timeout(time_max, has_copy).await.unwrap_or(false)
     }

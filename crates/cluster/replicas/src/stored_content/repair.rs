@@ -92,7 +92,7 @@ impl StoredContent {
         Err(failure)
     }
 
-    async fn fetch_from(
+    pub(crate) async fn fetch_from(
         &self,
         holder: &dyn ContentPeer,
         group: GroupId,

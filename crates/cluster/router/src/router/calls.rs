@@ -208,6 +208,10 @@ impl Router {
                     Err(error) => return Err(final_error(error, uncertain)),
                 }
             }
+            // Its restore takes longer than any caller waits.
+            if self.routes().layout.lost.contains(&group) {
+                return Err(final_error(group_unavailable(group, &failures), uncertain));
+            }
             let paused = attempts.pause(self.jitter()).await;
             paused.map_err(|_| final_error(group_unavailable(group, &failures), uncertain))?;
         }

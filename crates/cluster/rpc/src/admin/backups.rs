@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use mailstore::address::Address;
 use mailstore::ports::backup::{
     BackedUpAccount, BackedUpMailbox, BackedUpMessage, BackupFault, BackupList, BackupProgress, BackupQuery,
-    Backups, ClusterBackups, GroupBackups, RestoreDestination, RestoreOutlook, RestoreProgress,
-    RestoreRequest, RestoreSelection, RestoreStage, SavedAccounts, VerifyStep,
+    Backups, ClusterBackups, GroupBackups, ObservedDestination, RestoreDestination, RestoreOutlook,
+    RestoreProgress, RestoreRequest, RestoreSelection, RestoreStage, SavedAccounts, VerifyStep,
 };
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
-use mailstore::{ClusterId, DecodeError, GroupId, Outage, StoreError};
+use mailstore::{AccountId, ClusterId, DecodeError, GroupId, NodeId, Outage, StoreError};
 use tokio::time::Instant;
 
 use super::AdminClient;
@@ -25,6 +26,8 @@ use crate::wire::{Format, Seconds, Wire, decode, encode, messages};
 /// How long to wait for a starting node, and how often to poll it.
 const STARTUP_WAIT: Duration = Duration::from_mins(1);
 const STARTUP_POLL: Duration = Duration::from_millis(100);
+/// Maximum size of a salvaged message.
+const SALVAGED_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 calls! {
     impl Backups for AdminClient, served by routes from PerActor;
@@ -35,6 +38,8 @@ calls! {
         = backup::LIST_BACKUPS(ListBackupsRequest { cluster, account }) for Admin via inspections;
     fn saved_accounts(group: GroupId) -> SavedAccounts
         = backup::LIST_SAVED_ACCOUNTS(ListSavedAccountsRequest { group }) for Admin via inspections;
+    fn observe_destination(nodes: Vec<NodeId>, groups: Vec<GroupId>) -> ObservedDestination
+        = backup::OBSERVE_DESTINATION(ObserveDestinationRequest { nodes, groups }) for Admin via inspections;
     fn backup_show(query: &BackupQuery) -> BackedUpAccount
         = backup::SHOW_BACKUP(query) for Admin via inspections;
     fn backup_verify(cluster: Option<ClusterId>, groups: Option<u32>)
@@ -46,6 +51,11 @@ calls! {
     fn backup_claim() -> () = backup::CLAIM(ClaimRequest {}) for Admin via backups;
 
     client {
+        async fn queue_salvaged(&self, account: AccountId, envelope: Bytes, message: Bytes) -> Result<bool, StoreError> {
+            let request = (account, envelope, message).into_wire();
+            Ok(self.inspections.call(proto::backup::QUEUE_SALVAGED, request).await?.is_queued)
+        }
+
         async fn restore(
             &self,
             request: RestoreRequest,
@@ -79,6 +89,16 @@ pub(super) fn serve(services: &mut Services, backups: PerActor<dyn Backups>) {
                     ..Wire::from_wire(request)?
                 };
                 Ok(Items::encode(backups.restore(request).await?))
+            },
+        )
+        .request_bytes_max(SALVAGED_BYTES_MAX)
+        .route(
+            proto::backup::QUEUE_SALVAGED,
+            Access::Admin,
+            |backups, _, request| async move {
+                let (account, envelope, message) = Wire::from_wire(request)?;
+                let is_queued = backups.queue_salvaged(account, envelope, message).await?;
+                Ok(proto::QueueSalvagedResponse { is_queued })
             },
         );
 }
@@ -125,6 +145,9 @@ messages! {
     BackupProgress => BackUpStep { is_done => done, accounts, bytes, failure };
     BackupList => ListBackupsResponse { cluster, others, groups };
     SavedAccounts => ListSavedAccountsResponse { addresses, as_of };
+    ObservedDestination => ObserveDestinationResponse { is_in_use, ends };
+    (GroupId, u64) [(group, index)] => SavedLogEnd { group, index };
+    (AccountId, Bytes, Bytes) [(account, envelope, message)] => QueueSalvagedRequest { account, envelope, message };
     ClusterBackups => SavedCluster { cluster, saved };
     GroupBackups => SavedGroup { group, pitr_windows => moments, states, accounts, messages, bytes };
     (Timestamp, Timestamp) [(since, upto)] => TimeSpan { since, upto };

@@ -83,6 +83,7 @@ fn empty_counters(time: Timestamp) -> Counters {
         outgoing_released: None,
         has_imapsieve_script: false,
         imapsieve_events: 0,
+        outgoing_at_takeover: 0,
     }
 }
 

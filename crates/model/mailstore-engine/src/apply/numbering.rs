@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::messages::Incoming;
 use super::{Abort, expunge, import, mailbox, offload, outgoing, transfer, uidls};
+use crate::layout::fixed::Removed;
 use crate::layout::key;
 use crate::layout::row::Counters;
 use crate::read;
@@ -77,6 +78,10 @@ fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
 
 fn take_over(work: &mut Workspace<'_>) -> Result<(), Abort> {
     skip_ahead(work)?;
+    if work.has_remedies {
+        work.counters.outgoing_at_takeover = work.counters.transfer_newest.0;
+        work.keeps_expunged = true;
+    }
     let has_known_uids = work.counters.usage.messages > 0 && !is_being_restored(work);
     work.profile
         .marks
@@ -148,12 +153,47 @@ fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<Bl
     work.delete_range(key::all_expunged());
     work.delete_range(key::all_expiries());
     (work.counters.expunged_records, work.counters.expunged_oldest) = (0, None);
+    let mut times = BTreeSet::new();
     for (mailbox, uids) in found {
+        for uid in uids.iter() {
+            times.insert(work.record(mailbox.id, uid)?.saved);
+        }
         expunge::remove_messages(work, mailbox.id, &uids)?;
+    }
+    if work.has_remedies {
+        revive_replaced(work, times, blobs)?;
     }
     offload::retire_without_summaries(work, blobs)?;
     for queued in read::incomplete_outgoing(work.stored(), saved_since, blobs)? {
-        outgoing::remove(work, &queued);
+        outgoing::discard(work, &queued)?;
+    }
+    Ok(())
+}
+
+/// Puts back the messages that were removed by the entries which saved discarded messages at these times, as REPLACE does.
+fn revive_replaced(
+    work: &mut Workspace<'_>,
+    mut times: BTreeSet<Timestamp>,
+    missing: &BTreeSet<BlobId>,
+) -> Result<(), Abort> {
+    work.entry_limits = Some(QuotaLimits::default());
+    for (time, mailbox, Removed { state, record }) in read::single_removals(work.stored())?.into_iter().rev()
+    {
+        if !times.contains(&time)
+            || mailbox == MailboxId::DELETED
+            || work.stored().get(&key::mailbox(mailbox))?.is_none()
+        {
+            continue;
+        }
+        if missing.contains(&record.blob) {
+            // It may have replaced a still older version.
+            times.insert(record.saved);
+        } else if work.mailbox(mailbox)?.mailbox.uid_next.is_some()
+            && work.charge(1, record.size.into()).is_ok()
+        {
+            let modseq = work.next_modseq()?;
+            work.add(mailbox, vec![Incoming::from_record(&record, state.flags)], modseq)?;
+        }
     }
     Ok(())
 }

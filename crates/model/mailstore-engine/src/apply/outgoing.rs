@@ -1,13 +1,17 @@
 //! Commands on the outgoing queue.
 
-use super::Abort;
 use super::transfer::next_number;
 use super::workspace::{WorkEvent, Workspace};
+use super::{Abort, tracking};
 use crate::layout::{key, outgoing as rows_of_mail, raw_value};
+use mailstore::account::AccountState;
 use mailstore::error::{Rejection, TableError};
 use mailstore::limits::{OUTGOING_BYTES_MAX, OUTGOING_MAX};
-use mailstore::outgoing::{Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber};
+use mailstore::outgoing::{
+    Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, REQUEUED_RETENTION, SalvageOrigin, requeued_key,
+};
 use mailstore::reply::Reply;
+use mailstore::script::{TrackingKey, TrackingRecord};
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result<Reply, Abort> {
     match command {
@@ -31,6 +35,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result
             }
         }
         OutgoingCommand::Retry(number) => retry(work, *number)?,
+        OutgoingCommand::Salvage { origin, mail } => salvage(work, origin, mail)?,
         OutgoingCommand::Settle {
             number,
             recipients,
@@ -50,6 +55,46 @@ pub(super) fn add(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), A
         true => Err(Rejection::OutgoingQueueFull.into()),
         false => enqueue(work, mail),
     }
+}
+
+fn salvage(work: &mut Workspace<'_>, origin: &SalvageOrigin, mail: &OutgoingMail) -> Result<(), Abort> {
+    // Of the mail from before the takeover, only what it has discarded is missing.
+    if origin.has_survived || origin.number.0 <= work.counters.outgoing_at_takeover {
+        tracking::end(work, discarded_key(origin.number))?;
+    }
+    remember(work, requeued_key(work.profile.id, origin.number, origin.created))?;
+    if work.profile.state != AccountState::Active
+        || TrackingKey::of(&[&work.profile.credentials.0]) != origin.credentials
+    {
+        return Err(Rejection::NotPermitted.into());
+    }
+    add(work, mail)
+}
+
+/// Removes mail whose body a takeover has lost.
+pub(super) fn discard(work: &mut Workspace<'_>, outgoing: &Outgoing) -> Result<(), Abort> {
+    remove(work, outgoing);
+    match work.has_remedies {
+        true => remember(work, discarded_key(outgoing.number)),
+        false => Ok(()),
+    }
+}
+
+fn discarded_key(number: OutgoingNumber) -> TrackingKey {
+    TrackingKey::of(&[b"discarded mail", &number.0.to_be_bytes()])
+}
+
+/// Rejects the command if the key is known.
+fn remember(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abort> {
+    let until = work.counters.log_time.after(REQUEUED_RETENTION);
+    tracking::record(
+        work,
+        &[TrackingRecord {
+            key,
+            until,
+            was_known: false,
+        }],
+    )
 }
 
 fn enqueue(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), Abort> {

@@ -21,6 +21,7 @@ pub(super) fn follow_clock(work: &mut Workspace<'_>, entry: &Entry) {
     if entry.time > *time || (clock.is_some() && entry.time.after(CLOCK_ERROR_MAX) < *time) {
         *time = entry.time;
     }
+    work.has_remedies = clock.is_some();
     work.is_clock_doubted = clock == Some(ClockTrust::Doubted);
 }
 
@@ -36,7 +37,9 @@ pub(super) fn prune(work: &mut Workspace<'_>, time: Timestamp) -> Result<(), Tab
     if !work.is_clock_doubted {
         prune_requests(work, time)?;
     }
-    prune_expunged(work)?;
+    if !work.keeps_expunged {
+        prune_expunged(work)?;
+    }
     prune_tracking_records(work)
 }
 

@@ -19,6 +19,7 @@ mod quota;
 mod rights;
 mod script;
 mod slots;
+mod takeover;
 mod tracking;
 mod transfer;
 mod undelete;

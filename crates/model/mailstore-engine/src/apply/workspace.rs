@@ -61,6 +61,10 @@ pub(super) struct Workspace<'a> {
     pub(super) records_release: bool,
     /// Whether the entry's time may be wrong, so that nothing expires.
     pub(super) is_clock_doubted: bool,
+    /// Whether the entry is of feature level 13, where a takeover keeps what its remedies need.
+    pub(super) has_remedies: bool,
+    /// Whether the entry prunes no expunged records, because the next one may need them.
+    pub(super) keeps_expunged: bool,
     /// Who caused the entry, if its policy says so.
     pub(super) origin: Option<Origin>,
     /// Whether a keyword that does not fit is dropped instead of failing the command.
@@ -167,6 +171,8 @@ impl<'a> Workspace<'a> {
             is_discarding: false,
             records_release: false,
             is_clock_doubted: false,
+            has_remedies: false,
+            keeps_expunged: false,
             origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),

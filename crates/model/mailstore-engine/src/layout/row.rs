@@ -83,6 +83,8 @@ pub(crate) struct Counters {
     pub(crate) has_imapsieve_script: bool,
     /// The number of pending IMAPSIEVE events.
     pub(crate) imapsieve_events: u32,
+    /// The highest number of outgoing mail at the last takeover, from feature level 13 on.
+    pub(crate) outgoing_at_takeover: u64,
 }
 
 impl Counters {
@@ -117,6 +119,7 @@ impl Counters {
             quota_warned: u32::from(self.quota_warned),
             has_occasion_script: self.has_imapsieve_script,
             occasions: self.imapsieve_events,
+            outgoing_at_takeover: self.outgoing_at_takeover,
         })
     }
 
@@ -154,6 +157,7 @@ impl Counters {
             quota_warned: codec::field::percent(row.quota_warned)?,
             has_imapsieve_script: row.has_occasion_script,
             imapsieve_events: row.occasions,
+            outgoing_at_takeover: row.outgoing_at_takeover,
         })
     }
 }

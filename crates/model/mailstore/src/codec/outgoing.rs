@@ -5,9 +5,10 @@ use super::proto;
 use crate::error::DecodeError;
 use crate::outgoing::{
     DeliverBy, DsnNotify, DsnReturn, Expansion, OutgoingCommand, OutgoingMail, OutgoingNumber,
-    OutgoingRecipient, QueuedMail,
+    OutgoingRecipient, QueuedMail, SalvageOrigin,
 };
 use crate::ports::{DeliveryContent, MessageKey};
+use crate::script::TrackingKey;
 use crate::time::Timestamp;
 use proto::command::Kind;
 
@@ -34,12 +35,24 @@ pub(super) fn outgoing_kind(command: &OutgoingCommand) -> Kind {
             recipients: recipients.clone(),
             report: report.as_deref().map(proto::OutgoingMail::from),
             is_requeue: false,
+            salvaged: None,
         }),
         OutgoingCommand::Requeue { number, mail } => Kind::SettleOutgoing(proto::SettleOutgoing {
             number: number.0,
             recipients: mail.recipients.iter().map(|to| to.address.clone()).collect(),
             report: Some(mail.as_ref().into()),
             is_requeue: true,
+            salvaged: None,
+        }),
+        OutgoingCommand::Salvage { origin, mail } => Kind::SettleOutgoing(proto::SettleOutgoing {
+            number: origin.number.0,
+            report: Some(mail.as_ref().into()),
+            salvaged: Some(proto::SalvageOrigin {
+                created: origin.created.0,
+                credentials: bytes_of(&origin.credentials.0),
+                has_survived: origin.has_survived,
+            }),
+            ..Default::default()
         }),
     }
 }
@@ -60,9 +73,18 @@ impl TryFrom<proto::SettleOutgoing> for OutgoingCommand {
 
     fn try_from(settle: proto::SettleOutgoing) -> Result<Self, DecodeError> {
         let number = OutgoingNumber(settle.number);
-        Ok(match optional(settle.report)?.map(Box::new) {
-            Some(mail) if settle.is_requeue => Self::Requeue { number, mail },
-            report => Self::Settle {
+        Ok(match (optional(settle.report)?.map(Box::new), settle.salvaged) {
+            (Some(mail), Some(origin)) => {
+                let origin = SalvageOrigin {
+                    number,
+                    created: Timestamp(origin.created),
+                    credentials: TrackingKey(fixed(&origin.credentials, "credentials")?),
+                    has_survived: origin.has_survived,
+                };
+                Self::Salvage { origin, mail }
+            }
+            (Some(mail), None) if settle.is_requeue => Self::Requeue { number, mail },
+            (report, _) => Self::Settle {
                 number,
                 recipients: settle.recipients,
                 report,

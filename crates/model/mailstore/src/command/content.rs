@@ -202,7 +202,9 @@ fn of_edits(command: &mut EditCommand) -> Vec<&mut BlobId> {
 
 fn of_outgoing(command: &mut OutgoingCommand) -> Vec<&mut BlobId> {
     match command {
-        OutgoingCommand::Requeue { mail, .. } => of_mail(mail).collect(),
+        OutgoingCommand::Requeue { mail, .. } | OutgoingCommand::Salvage { mail, .. } => {
+            of_mail(mail).collect()
+        }
         OutgoingCommand::Settle { report, .. } => report.iter_mut().flat_map(|mail| of_mail(mail)).collect(),
         OutgoingCommand::RecordAttempt { .. } | OutgoingCommand::Retry(_) => Vec::new(),
     }

@@ -3,18 +3,29 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use bytes::Bytes;
+
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
 use crate::address::Address;
 use crate::domain::DomainName;
 pub use crate::error::StoreError;
-use crate::ids::{AccountId, Uid};
-pub use crate::ids::{ClusterId, GroupId};
+use crate::ids::Uid;
+pub use crate::ids::{AccountId, ClusterId, GroupId, NodeId};
 use crate::name::MailboxName;
 use crate::slots::SlotSet;
 use crate::time::{InternalDate, Timestamp};
 use crate::uid_set::UidSet;
 use crate::undelete::PointInTime;
+
+/// What the destination shows before a takeover.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ObservedDestination {
+    /// Whether the site that is believed to be lost writes there.
+    pub is_in_use: bool,
+    /// The last saved log index of each group.
+    pub ends: Vec<(GroupId, u64)>,
+}
 
 /// A request to back up one or all accounts of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -351,6 +362,18 @@ port! {
         /// # Errors
         /// As [`back_up`](Self::back_up).
         async fn saved_accounts(&self, group: GroupId) -> Result<SavedAccounts, StoreError>;
+
+        /// Watches for up to ten seconds whether one of these nodes answers at the destination, or one of these groups grows there.
+        ///
+        /// # Errors
+        /// As [`back_up`](Self::back_up).
+        async fn observe_destination(&self, nodes: Vec<NodeId>, groups: Vec<GroupId>) -> Result<ObservedDestination, StoreError>;
+
+        /// Queues outgoing mail from the two files that a salvage has written. Returns `false` if this cluster has had it.
+        ///
+        /// # Errors
+        /// [`Rejection::NotPermitted`](crate::Rejection::NotPermitted) if the account is suspended or has another password.
+        async fn queue_salvaged(&self, account: AccountId, envelope: Bytes, message: Bytes) -> Result<bool, StoreError>;
 
         /// Returns the backed-up state of an account.
         ///

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::time::Timestamp;
+use mailstore::{AccountId, GroupId};
 
-use super::{DecodeError, proto};
+use super::{DecodeError, fixed, proto};
 use crate::command::Command;
-use crate::reconciliation::{Reconciliation, ReconciliationStep};
-use crate::sites::{DEFAULT_SITE, SiteChange, Sites, StandbyChange};
+use crate::reconciliation::{Duplicate, Reconciliation, ReconciliationStep};
+use crate::sites::{DEFAULT_SITE, SiteChange, Sites};
+use crate::standbys::StandbyChange;
 
 pub(super) fn write_name(site: &str) -> Option<String> {
     (site != DEFAULT_SITE).then(|| site.to_owned())
@@ -29,13 +30,51 @@ pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
         lost_groups: numbers(&sites.reconciliation.lost),
         incomplete_groups: numbers(&sites.reconciliation.incomplete),
         unchecked_groups: numbers(&sites.reconciliation.unchecked),
+        kept: sites.reconciliation.kept.as_ref().map(|slots| proto::KeptSlots {
+            slots: super::numbers(slots),
+        }),
+        standbys: (sites.standbys != 1).then_some(sites.standbys),
+        is_preparing: sites.is_preparing,
+        duplicates: sites
+            .reconciliation
+            .duplicates
+            .iter()
+            .map(|(account, duplicate)| write_duplicate(*account, Some(duplicate)))
+            .collect(),
     })
 }
 
-impl From<proto::Sites> for Sites {
-    fn from(wire: proto::Sites) -> Self {
+fn write_duplicate(account: AccountId, duplicate: Option<&Duplicate>) -> proto::Duplicate {
+    proto::Duplicate {
+        account: account.0.to_vec().into(),
+        holder: duplicate.map(|duplicate| duplicate.holder.0.to_vec().into()),
+        address: duplicate
+            .map(|duplicate| duplicate.address.clone())
+            .unwrap_or_default(),
+    }
+}
+
+fn read_duplicate(wire: proto::Duplicate) -> Result<(AccountId, Option<Duplicate>), DecodeError> {
+    let holder = wire.holder.map(|holder| fixed(&holder, "holder")).transpose()?;
+    let duplicate = holder.map(|holder| Duplicate {
+        address: wire.address,
+        holder: AccountId(holder),
+    });
+    Ok((AccountId(fixed(&wire.account, "account")?), duplicate))
+}
+
+impl TryFrom<proto::Sites> for Sites {
+    type Error = DecodeError;
+
+    fn try_from(wire: proto::Sites) -> Result<Self, DecodeError> {
         let groups = |numbers: Vec<u32>| numbers.into_iter().map(GroupId).collect();
-        Self {
+        let duplicates = wire.duplicates.into_iter().map(|wire| {
+            let (account, duplicate) = read_duplicate(wire)?;
+            Ok((account, duplicate.ok_or(DecodeError::Field("holder"))?))
+        });
+        Ok(Self {
+            standbys: wire.standbys.unwrap_or(1),
+            is_preparing: wire.is_preparing,
             primary: wire.primary,
             standby: wire.standby,
             former: wire.former,
@@ -44,8 +83,10 @@ impl From<proto::Sites> for Sites {
                 lost: groups(wire.lost_groups),
                 incomplete: groups(wire.incomplete_groups),
                 unchecked: groups(wire.unchecked_groups),
+                kept: wire.kept.map(|kept| super::slots(&kept.slots)).transpose()?,
+                duplicates: duplicates.collect::<Result<_, DecodeError>>()?,
             },
-        }
+        })
     }
 }
 
@@ -53,12 +94,20 @@ impl From<&SiteChange> for proto::SiteChange {
     fn from(change: &SiteChange) -> Self {
         use proto::site_change::Kind;
         let kind = match change.clone() {
-            SiteChange::Add(site) => Kind::Add(site),
+            SiteChange::Add(site) | SiteChange::AddWith(site, _) => Kind::Add(site),
             SiteChange::Remove(site) => Kind::Remove(site),
             SiteChange::SwitchOver(site) => Kind::SwitchOver(site),
             SiteChange::Finish(site) => Kind::Finish(site),
         };
-        Self { kind: Some(kind) }
+        let standbys = if let SiteChange::AddWith(_, count) = change {
+            Some(*count)
+        } else {
+            None
+        };
+        Self {
+            kind: Some(kind),
+            standbys,
+        }
     }
 }
 
@@ -69,7 +118,10 @@ impl TryFrom<proto::SiteChange> for Command {
         use proto::site_change::Kind;
         Ok(Self::ChangeSites(
             match wire.kind.ok_or(DecodeError::Field("site change"))? {
-                Kind::Add(site) => SiteChange::Add(site),
+                Kind::Add(site) => match wire.standbys {
+                    Some(count) => SiteChange::AddWith(site, count),
+                    None => SiteChange::Add(site),
+                },
                 Kind::Remove(site) => SiteChange::Remove(site),
                 Kind::SwitchOver(site) => SiteChange::SwitchOver(site),
                 Kind::Finish(site) => SiteChange::Finish(site),
@@ -84,6 +136,8 @@ impl From<(GroupId, StandbyChange)> for proto::StandbyChange {
         let kind = match change {
             StandbyChange::Add(node) => Kind::AddOn(node.0),
             StandbyChange::Drop(replica) => Kind::Drop(replica.0),
+            StandbyChange::MarkFilled(replica) => Kind::MarkFilled(replica.0),
+            StandbyChange::Promote => Kind::Promote(true),
         };
         Self {
             group: group.0,
@@ -100,17 +154,22 @@ impl TryFrom<proto::StandbyChange> for Command {
         let change = match wire.kind.ok_or(DecodeError::Field("standby change"))? {
             Kind::AddOn(node) => StandbyChange::Add(NodeId(node)),
             Kind::Drop(replica) => StandbyChange::Drop(ReplicaId(replica)),
+            Kind::MarkFilled(replica) => StandbyChange::MarkFilled(ReplicaId(replica)),
+            Kind::Promote(_) => StandbyChange::Promote,
         };
         Ok(Self::ChangeStandbys(GroupId(wire.group), change))
     }
 }
 
-impl From<(GroupId, ReconciliationStep)> for proto::ReconciliationStep {
-    fn from((group, step): (GroupId, ReconciliationStep)) -> Self {
+impl From<(GroupId, &ReconciliationStep)> for proto::ReconciliationStep {
+    fn from((group, step): (GroupId, &ReconciliationStep)) -> Self {
         use proto::reconciliation_step::Kind;
         let kind = match step {
             ReconciliationStep::Restored(as_of) => Kind::RestoredAsOf(as_of.0),
-            ReconciliationStep::Checked(lost) => Kind::CheckedWithout(lost),
+            ReconciliationStep::Checked(lost) => Kind::CheckedWithout(*lost),
+            ReconciliationStep::Duplicate(account, duplicate) => {
+                Kind::Duplicate(write_duplicate(*account, duplicate.as_ref()))
+            }
         };
         Self {
             group: group.0,
@@ -127,6 +186,10 @@ impl TryFrom<proto::ReconciliationStep> for Command {
         let step = match wire.kind.ok_or(DecodeError::Field("reconciliation step"))? {
             Kind::RestoredAsOf(time) => ReconciliationStep::Restored(Timestamp(time)),
             Kind::CheckedWithout(lost) => ReconciliationStep::Checked(lost),
+            Kind::Duplicate(wire) => {
+                let (account, duplicate) = read_duplicate(wire)?;
+                ReconciliationStep::Duplicate(account, duplicate)
+            }
         };
         Ok(Self::Reconcile(GroupId(wire.group), step))
     }

@@ -2,7 +2,9 @@ use std::time::Duration;
 
 use super::*;
 use crate::testing::{announcement, apply_ok, bootstrapped};
-use crate::{Announcement, Command, DiskSpace, NodeLiveness, PlanLimits, apply, plan, plan_standbys};
+use crate::{
+    Announcement, Command, DiskSpace, NodeLiveness, PlanLimits, StandbyChange, apply, plan, plan_standbys,
+};
 
 const LIMITS: PlanLimits = PlanLimits {
     gone_after: Duration::from_secs(600),
@@ -31,7 +33,7 @@ fn step(topology: &mut Option<Topology>, observed: &NodeLiveness) -> bool {
     let standbys = known(topology)
         .groups
         .values()
-        .flat_map(|group| group.standbys.keys());
+        .flat_map(|group| group.standbys.keys().chain(group.replicas.keys()));
     let observed = NodeLiveness {
         current_standbys: standbys.copied().collect(),
         ..observed.clone()
@@ -44,6 +46,9 @@ fn step(topology: &mut Option<Topology>, observed: &NodeLiveness) -> bool {
     }
     for (group, change) in plan_standbys(known(topology), &observed, &LIMITS) {
         apply_ok(topology, Command::ChangeStandbys(group, change));
+        if change == StandbyChange::Promote {
+            apply_ok(topology, Command::FinishChange(group));
+        }
     }
     known(topology).epoch != before
 }
@@ -55,9 +60,10 @@ fn converge(topology: &mut Option<Topology>, observed: &NodeLiveness) {
     );
 }
 
-/// Returns twelve groups on nodes 1 to 3. Nodes 4 to 6 are in a site that has not been added.
+/// Returns twelve groups on nodes 1 to 3. Nodes 4 to 6 are in a site that has not been added. The feature level is 12.
 fn six_nodes() -> Option<Topology> {
     let mut topology = bootstrapped(11);
+    topology.as_mut().expect("founded").feature_level = FeatureLevel::IDENTITIES;
     for number in 2..=6 {
         apply_ok(
             &mut topology,
@@ -270,4 +276,72 @@ fn the_only_site_is_named_once_by_any_of_its_nodes() {
         apply(&mut topology, announce(3, "lyon")),
         Err(Rejection::OtherSite)
     );
+}
+
+fn finalize(topology: &mut Option<Topology>) {
+    topology.as_mut().expect("founded").feature_level = FeatureLevel::STANDBY_SETS;
+}
+
+fn with_standbys(count: u32) -> Option<Topology> {
+    let mut topology = two_sites();
+    finalize(&mut topology);
+    apply_ok(
+        &mut topology,
+        Command::ChangeSites(SiteChange::AddWith(SECOND.to_owned(), count)),
+    );
+    converge(&mut topology, &NodeLiveness::default());
+    topology
+}
+
+fn standby_counts(topology: &Option<Topology>) -> Vec<usize> {
+    known(topology)
+        .groups
+        .values()
+        .map(|group| group.filled_standbys().len())
+        .collect()
+}
+
+#[test]
+fn an_existing_site_gets_more_standbys_of_group_0_and_of_the_others_on_request() {
+    assert_eq!(standby_counts(&with_standbys(1)), [&[3][..], &[1; 11]].concat());
+    let mut topology = with_standbys(3);
+    assert_eq!(standby_counts(&topology), [3; 12]);
+    apply_ok(&mut topology, announce(7, SECOND));
+    apply_ok(&mut topology, Command::SetBalancing(true));
+    converge(&mut topology, &NodeLiveness::default());
+    assert_eq!(loads(&topology)[3..], [(0, 9); 4]);
+}
+
+#[test]
+fn no_voter_moves_until_all_standbys_are_filled_and_every_step_can_be_reversed() {
+    for (steps, end) in (0..12).flat_map(|steps| [(steps, DEFAULT_SITE), (steps, SECOND)]) {
+        let mut topology = with_standbys(1);
+        let before = standby_counts(&topology);
+        apply_ok(&mut topology, change(SiteChange::SwitchOver, SECOND));
+        for _ in 0..steps {
+            step(&mut topology, &NodeLiveness::default());
+            let now = known(&topology);
+            if now.sites.is_preparing {
+                assert!(loads(&topology)[..3] == [(12, 0); 3] && now.sites.primary == DEFAULT_SITE);
+            } else if !now.switching_groups().is_empty() {
+                assert!(standby_counts(&topology) == [3; 12] && now.switching_groups().contains(&GroupId(0)));
+            }
+        }
+        apply_ok(&mut topology, change(SiteChange::SwitchOver, end));
+        converge(&mut topology, &NodeLiveness::default());
+        assert!(known(&topology).sites.primary == end && known(&topology).switching_groups().is_empty());
+        assert_eq!(standby_counts(&topology), before, "after {steps} steps");
+    }
+}
+
+#[test]
+fn a_switchover_ends_if_the_upgrade_is_finalized_during_it() {
+    for steps in 0..12 {
+        let mut topology = two_sites();
+        apply_ok(&mut topology, change(SiteChange::SwitchOver, SECOND));
+        (0..steps).for_each(|_| _ = step(&mut topology, &NodeLiveness::default()));
+        finalize(&mut topology);
+        converge(&mut topology, &NodeLiveness::default());
+        assert_eq!(loads(&topology)[3..], [(12, 0); 3], "after {steps} steps");
+    }
 }

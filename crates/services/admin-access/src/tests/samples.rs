@@ -85,6 +85,9 @@ samples! {
     MailboxId = Self(1);
     SpecialUse = Self(0);
     GroupId = Self(1);
+    mailstore::NodeId = Self(1);
+    AccountId = Self([1; 16]);
+    mailstore::ports::backup::Bytes = Self::new();
     TransferNumber = Self(1);
     OutgoingNumber = Self(1);
     TransferRequest = Self {

@@ -1,12 +1,10 @@
 //! Restores the messages that an account had accepted and still had to pass on. Its queue may have their only copy.
 
-use std::time::Duration;
-
 use mailstore::command::{Command, MessageCommand, NewDelivery};
-use mailstore::outgoing::{Outgoing, OutgoingMail};
+use mailstore::outgoing::{Outgoing, OutgoingMail, REQUEUED_RETENTION, requeued_key};
 use mailstore::plural::counted;
 use mailstore::ports::DeliveryContent;
-use mailstore::script::{TrackingKey, TrackingRecord};
+use mailstore::script::TrackingRecord;
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
@@ -18,8 +16,6 @@ use crate::error::store_error;
 
 /// Entries that are read at once.
 const PAGE_ENTRIES: usize = 64;
-/// How long an interrupted restore can be repeated without queueing an entry twice.
-const REPEAT_TIME_MAX: Duration = Duration::from_hours(7 * 24);
 
 impl Restorer {
     /// Queues the saved copies of team addresses, forwards and redirects again, and lists the other entries. Those that an `earlier`
@@ -101,13 +97,8 @@ impl Restorer {
                 ..outgoing.mail
             }],
             tracking_records: vec![TrackingRecord {
-                key: TrackingKey::of(&[
-                    b"restored mail",
-                    &saved.id.0,
-                    &number.to_be_bytes(),
-                    &outgoing.created.0.to_be_bytes(),
-                ]),
-                until: self.began.after(REPEAT_TIME_MAX),
+                key: requeued_key(saved.id, outgoing.number, outgoing.created),
+                until: self.began.after(REQUEUED_RETENTION),
                 was_known: false,
             }],
             ..NewDelivery::default()

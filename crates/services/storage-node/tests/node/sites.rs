@@ -70,12 +70,20 @@ impl ClusterFixture {
 
     /// Makes a second site of the spares, and waits until it is filled.
     pub(crate) async fn add_second_site(&mut self) {
+        self.add_second_site_with(1).await;
+    }
+
+    async fn add_second_site_with(&mut self, standbys: u32) {
         for node in 4..=6 {
             self.join_second_site(node).await;
         }
         self.at_rest().await;
         assert_eq!(
-            self.submit(&change(SiteChange::Add, SECOND_SITE), false).await,
+            self.submit(
+                &Command::ChangeSites(SiteChange::AddWith(SECOND_SITE.to_owned(), standbys)),
+                false
+            )
+            .await,
             Ok(())
         );
         self.at_rest().await;

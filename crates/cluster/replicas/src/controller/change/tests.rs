@@ -57,6 +57,8 @@ fn group(text: &str) -> Group {
         abandoned: text.ends_with("abandoned"),
     };
     Group {
+        filling: Default::default(),
+        incoming: Default::default(),
         replicas: members(text),
         standbys: Default::default(),
         founder: None,

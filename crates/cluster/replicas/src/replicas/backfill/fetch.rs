@@ -41,7 +41,11 @@ impl Replicas {
         let (wanted, mut bodies, mut lost) = (missing.len(), 0_u64, BTreeSet::new());
         let batches = stream::iter(missing).chunks(BATCH_BLOBS);
         let batches = batches.map(|blobs| self.fetch_all(group, blobs));
-        let mut batches = std::pin::pin!(batches.buffer_unordered(BATCHES_MAX));
+        let mut batches = std::pin::pin!(
+            batches
+                .buffer_unordered(BATCHES_MAX)
+                .take_until(self.inner.fills.interruption.notified())
+        );
         while let Some(outcomes) = batches.next().await {
             for (blob, fetched) in outcomes {
                 match fetched {

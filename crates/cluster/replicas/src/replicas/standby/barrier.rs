@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use consensus::{NodeId, ReplicaId};
 use futures::StreamExt;
-use futures::future::ready;
 use futures::stream::FuturesUnordered;
 use mailstore::{GroupId, StoreError};
 use tokio::time::{sleep, timeout};
@@ -50,12 +50,7 @@ impl Replicas {
         if self.recovery_point(id).is_none_or(|point| point.age() > LAG_MAX) {
             return Ok(false);
         }
-        let dead = self.inner.groups.dead_nodes();
-        let standbys = self
-            .standbys_of(id)
-            .into_iter()
-            .filter(|(_, node)| !dead.contains(node));
-        let waits = standbys.map(|(standby, node)| async move {
+        let confirmed = self.confirmed_by_standbys(id, |standby, node| async move {
             let Some(control) = self.control_of(node) else {
                 return false;
             };
@@ -67,7 +62,32 @@ impl Replicas {
             }
             false
         });
-        let any = waits.collect::<FuturesUnordered<_>>().any(ready);
-        Ok(timeout(BARRIER_TIMEOUT, any).await.unwrap_or(false))
+        Ok(timeout(BARRIER_TIMEOUT, confirmed).await.unwrap_or(false))
+    }
+
+    /// Returns whether a majority of a group's filled standbys confirms something. Any two majorities share a standby.
+    pub(crate) async fn confirmed_by_standbys<F: Future<Output = bool>>(
+        &self,
+        id: GroupId,
+        ask: impl Fn(ReplicaId, NodeId) -> F,
+    ) -> bool {
+        let known = self.inner.known.get();
+        let Some((known, group)) = known
+            .as_ref()
+            .and_then(|known| Some((known, known.groups.get(&id)?)))
+        else {
+            return false;
+        };
+        let dead = self.inner.groups.dead_nodes();
+        let alive = group
+            .filled_standbys()
+            .into_iter()
+            .filter(|(_, node)| !dead.contains(node));
+        let mut answers = FuturesUnordered::from_iter(alive.map(|(standby, node)| ask(standby, node)));
+        let mut needed = known.standby_quorum(group);
+        while (1..=answers.len()).contains(&needed) {
+            needed -= usize::from(answers.next().await == Some(true));
+        }
+        needed == 0
     }
 }

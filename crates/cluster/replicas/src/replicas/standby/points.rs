@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus::ReplicaId;
+use consensus::{NodeId, ReplicaId};
 use disk::Disk;
 use mailstore::GroupId;
 use mailstore::time::Timestamp;
 use parking_lot::Mutex;
 use prost::Message;
-use rpc::RecoveryPoint;
+use rpc::{RecoveryPoint, TakeoverFitness};
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::replicas::Replicas;
 use crate::replicas::checksummed_file::ChecksummedFile;
@@ -19,6 +21,8 @@ use crate::replicas::checksummed_file::ChecksummedFile;
 const FILE: ChecksummedFile = ChecksummedFile::new("recovery-points", b"frecov-1");
 /// A restart makes a recovery point appear older by at most this.
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+/// The other site counts as silent after this time.
+const SILENCE_MIN: Duration = Duration::from_secs(3);
 
 #[derive(Clone, PartialEq, Message)]
 struct Saved {
@@ -27,7 +31,13 @@ struct Saved {
     points: BTreeMap<u64, u64>,
 }
 
-pub(in crate::replicas) struct RecoveryPoints(Mutex<Saved>);
+pub(in crate::replicas) struct RecoveryPoints {
+    saved: Mutex<Saved>,
+    /// Signals a replica's first point, without which it could not take over after a restart.
+    first: Notify,
+    /// When a node of the other site last asked or answered.
+    contact: Mutex<Option<Instant>>,
+}
 
 impl RecoveryPoints {
     /// Blocks. Without the file, a standby counts as not filled until it has caught up again.
@@ -36,35 +46,78 @@ impl RecoveryPoints {
             tracing::warn!(%error, "failed to read the recovery points; they are unknown until the standbys have caught up");
             None
         });
-        Self(Mutex::new(saved.unwrap_or_default()))
+        Self {
+            saved: Mutex::new(saved.unwrap_or_default()),
+            first: Notify::new(),
+            contact: Mutex::default(),
+        }
     }
 
     pub(super) fn of(&self, standby: ReplicaId) -> Option<Timestamp> {
-        self.0.lock().points.get(&standby.0).copied().map(Timestamp)
+        self.saved.lock().points.get(&standby.0).copied().map(Timestamp)
     }
 
     pub(super) fn advance(&self, standby: ReplicaId, time: Timestamp) {
-        let mut saved = self.0.lock();
+        let mut saved = self.saved.lock();
         let point = saved.points.entry(standby.0).or_default();
+        if *point == 0 {
+            self.first.notify_one();
+        }
         *point = time.0.max(*point);
     }
 }
 
 impl Replicas {
-    /// Returns the recovery point of the group's standby on this node, or else the newest that a standby has reported.
+    /// Returns the recovery point of the group's standby on this node, or else that which a majority of its standbys has reported.
     #[must_use]
     pub fn recovery_point(&self, id: GroupId) -> Option<RecoveryPoint> {
-        let mut standbys = self.standbys_of(id);
-        if self.is_standby(id) {
-            standbys.retain(|_, node| *node == self.inner.groups.node());
+        let known = self.inner.known.get()?;
+        let group = known.groups.get(&id)?;
+        match group.standby_on(self.inner.groups.node()) {
+            Some(standby) => self.own_point(standby),
+            None => known.quorum_point(group, |standby, _| self.own_point(standby)),
         }
-        let times = standbys
-            .into_keys()
-            .filter_map(|standby| self.inner.recovery_points.of(standby));
+    }
+
+    /// Returns the last recovery point of one replica that this node knows.
+    pub(in crate::replicas) fn own_point(&self, replica: ReplicaId) -> Option<RecoveryPoint> {
         Some(RecoveryPoint {
-            time: times.max()?,
+            time: self.inner.recovery_points.of(replica)?,
             now: self.inner.content.steady_now(),
         })
+    }
+
+    pub(in crate::replicas) fn fitness(&self, replica: ReplicaId) -> TakeoverFitness {
+        TakeoverFitness {
+            last_term: self.inner.groups.logged_position(replica).term,
+            own_point: self.own_point(replica),
+            hears_other_site: self.hears_other_site(),
+        }
+    }
+
+    fn hears_other_site(&self) -> bool {
+        self.inner
+            .recovery_points
+            .contact
+            .lock()
+            .is_some_and(|at| at.elapsed() < SILENCE_MIN)
+    }
+
+    /// Returns whether there is another site, from which this node has not heard in the last seconds.
+    #[must_use]
+    pub fn is_other_site_silent(&self) -> bool {
+        self.has_second_site() && !self.hears_other_site()
+    }
+
+    pub(super) fn note_contact(&self, node: NodeId) {
+        if self
+            .inner
+            .known
+            .get()
+            .is_some_and(|known| known.site_of(node) != known.site_of(self.inner.groups.node()))
+        {
+            *self.inner.recovery_points.contact.lock() = Some(Instant::now());
+        }
     }
 
     /// Returns the recovery point of each group with a replica here; nothing without a second site.
@@ -72,31 +125,39 @@ impl Replicas {
     pub fn recovery_points(&self) -> Vec<Option<RecoveryPoint>> {
         let (known, this) = (self.inner.known.get(), self.inner.groups.node());
         let known = known.iter().filter(|known| known.sites.standby.is_some());
-        let here = known.flat_map(|known| known.replicas_on(this));
+        let here = known.flat_map(|known| {
+            // A further standby that is being filled says nothing about its group.
+            let counts = |(id, replica): &(GroupId, ReplicaId)| {
+                known.groups.get(id).is_some_and(|group| {
+                    !group.filling.contains(replica) || group.filled_standbys().is_empty()
+                })
+            };
+            known.replicas_on(this).filter(counts)
+        });
         here.map(|(id, _)| self.recovery_point(id)).collect()
     }
 
-    /// Returns the local standbys that are filled and keep up.
+    /// See [`topology::NodeLiveness::current_standbys`].
     pub(in crate::replicas) fn current_standbys(&self) -> Vec<ReplicaId> {
-        let current = self.local_standbys().into_iter().filter(|(id, _)| {
-            self.any_group(*id).is_ok() && self.recovery_point(*id).is_some_and(RecoveryPoint::is_current)
+        let current = self.polling_replicas().into_iter().filter(|(id, replica)| {
+            self.any_group(*id).is_ok() && self.own_point(*replica).is_some_and(RecoveryPoint::is_current)
         });
         current.map(|(_, standby)| standby).collect()
     }
 
     /// Never returns. A cluster with one site writes nothing.
     pub(super) async fn keep_recovery_points_saved(&self) {
-        let mut written = self.inner.recovery_points.0.lock().clone();
+        let mut written = self.inner.recovery_points.saved.lock().clone();
         loop {
-            tokio::time::sleep(SAVE_INTERVAL).await;
+            let _ = tokio::time::timeout(SAVE_INTERVAL, self.inner.recovery_points.first.notified()).await;
             let Some(known) = self.inner.known.get() else {
                 continue;
             };
-            let standbys = known.groups.values().flat_map(|group| group.standbys.keys());
-            let standbys: BTreeSet<u64> = standbys.map(|standby| standby.0).collect();
+            let members = known.groups.values().flat_map(topology::Group::members);
+            let members = BTreeSet::from_iter(members.map(|(replica, _)| replica.0));
             let current = {
-                let mut saved = self.inner.recovery_points.0.lock();
-                saved.points.retain(|standby, _| standbys.contains(standby));
+                let mut saved = self.inner.recovery_points.saved.lock();
+                saved.points.retain(|replica, _| members.contains(replica));
                 saved.clone()
             };
             if current != written {

@@ -30,13 +30,15 @@ impl Replicas {
                 return Ok(Vec::new());
             };
             let mut placement = Placement::of(&order, self.placement().this);
-            let is_alone = |id: &GroupId| {
+            let is_alone = |id: &GroupId, replica: &ReplicaId| {
                 order
                     .groups
                     .get(id)
-                    .is_some_and(|group| group.replicas.len() == 1)
+                    .is_some_and(|group| group.replicas.keys().eq([replica]))
             };
-            let alone = placement.here().filter(|(id, _)| *id != TOPOLOGY && is_alone(id));
+            let alone = placement
+                .here()
+                .filter(|(id, replica)| *id != TOPOLOGY && is_alone(id, replica));
             let (lost, forced): (Vec<_>, Vec<_>) =
                 alone.partition(|(id, _)| order.sites.reconciliation.lost.contains(id));
             for (group, replica) in forced.iter().copied() {

@@ -128,6 +128,23 @@ impl Backups for Recorder {
         Ok(stream::iter(progress()).boxed())
     }
 
+    async fn observe_destination(
+        &self,
+        _: Vec<mailstore::NodeId>,
+        _: Vec<mailstore::GroupId>,
+    ) -> Result<mailstore::ports::backup::ObservedDestination, StoreError> {
+        Ok(Default::default())
+    }
+
+    async fn queue_salvaged(
+        &self,
+        _: mailstore::AccountId,
+        _: bytes::Bytes,
+        message: bytes::Bytes,
+    ) -> Result<bool, StoreError> {
+        Ok(!message.is_empty())
+    }
+
     async fn saved_accounts(&self, group: mailstore::GroupId) -> Result<SavedAccounts, StoreError> {
         Ok(SavedAccounts {
             addresses: vec![saved().address],
@@ -202,6 +219,12 @@ async fn backup_calls_round_trip() {
         at: Some(PointInTime::At(Timestamp(5))),
         mailbox: Some(name("a/b")),
     };
+    let large = client.queue_salvaged(
+        mailstore::AccountId([1; 16]),
+        Default::default(),
+        vec![0; 5 << 20].into(),
+    );
+    assert_eq!(large.await, Ok(true));
     let group = mailstore::GroupId(3);
     let listed = client.saved_accounts(group).await.expect("a list");
     assert_eq!(

@@ -157,6 +157,17 @@ pub fn outgoing_command() -> impl Strategy<Value = OutgoingCommand> {
             }
         }),
         number().prop_map(OutgoingCommand::Retry),
+        (number(), time(), any::<bool>(), outgoing_mail()).prop_map(
+            |(number, created, has_survived, mail)| OutgoingCommand::Salvage {
+                origin: crate::outgoing::SalvageOrigin {
+                    number,
+                    created,
+                    credentials: crate::script::TrackingKey([7; 16]),
+                    has_survived
+                },
+                mail: Box::new(mail)
+            }
+        ),
         (number(), outgoing_mail()).prop_map(|(number, mail)| OutgoingCommand::Requeue {
             number,
             mail: Box::new(mail)

@@ -1,5 +1,8 @@
 //! The second site continues alone, wherever each of its groups has stopped.
 
+mod majority;
+mod switchover;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -48,16 +51,17 @@ impl ClusterFixture {
         ordered.map_err(|error| error.to_string())
     }
 
-    /// Restarts the second site, whose nodes each lose power once after this many disk operations.
+    /// Restarts the surviving site, whose nodes each lose power once after this many disk operations.
     async fn execute_takeover(&mut self, mut crash_after: impl FnMut() -> u64) {
-        for node in 4..=6 {
+        let survivors = Vec::from_iter((1..=6).filter(|node| self.world.running(&name(*node)).is_some()));
+        for &node in &survivors {
             assert_eq!(
                 self.replicas(node).await_contradiction().await,
                 Contradiction::TakingOver
             );
             self.world.cut_power(&name(node)).await;
         }
-        for name in (4..=6).map(name) {
+        for name in survivors.into_iter().map(name) {
             self.world.machine(&name).disk.cut_power_after(crash_after());
             drop(self.world.boot(&name).await);
             self.world.cut_power(&name).await;
@@ -73,6 +77,13 @@ impl ClusterFixture {
             bodies.extend(session.content(found.mailbox.id, state.uid).await.expect("read"));
         }
         assert!(bodies == self.written);
+    }
+
+    /// Returns the recovery point that the takeover has reported.
+    fn reported_point(&self) -> Timestamp {
+        let since = self.topology().sites.salvage_since.expect("a takeover");
+        assert!(since.0 > 0, "the recovery point is unknown");
+        since.after(300 * SECOND)
     }
 
     fn now(&self) -> Timestamp {
@@ -99,7 +110,7 @@ struct Disaster {
 }
 
 impl Disaster {
-    async fn new(seed: u64, mutation: Option<Mutation>) -> Self {
+    async fn new(seed: u64, standbys: u32, mutation: Option<Mutation>) -> Self {
         let mut world = World::new(&WorldOptions {
             seed,
             has_slot_blocks: true,
@@ -131,7 +142,7 @@ impl Disaster {
             world,
             written: Vec::new(),
         };
-        cluster.add_second_site().await;
+        cluster.add_second_site_with(standbys).await;
         Self {
             cluster,
             random: Random::new(seed),
@@ -283,17 +294,23 @@ impl Disaster {
 
 /// Returns how many acknowledged messages were lost, all of them after the recovery point.
 async fn check_disaster(seed: u64, mutation: Option<Mutation>) -> usize {
-    let mut disaster = Disaster::new(seed, mutation).await;
+    let mut disaster = Disaster::new(
+        seed,
+        if seed % 2 == 1 && mutation.is_none() { 3 } else { 1 },
+        mutation,
+    )
+    .await;
     disaster.run_into_it().await;
     let Disaster { cluster, random, .. } = &mut disaster;
-    let points = (4..=6).flat_map(|node| cluster.replicas(node).recovery_points());
-    let point = points
-        .map(|point| point.expect("filled").time)
-        .min()
-        .expect("a standby");
     assert_eq!(cluster.order_takeover().await, Ok(()));
     cluster.execute_takeover(|| random.below(120)).await;
     cluster.at_rest().await;
+    let point = cluster.reported_point();
+    count_losses(&mut disaster, point).await
+}
+
+/// Fails if a message that was acknowledged before the recovery point is missing.
+async fn count_losses(disaster: &mut Disaster, point: Timestamp) -> usize {
     let mut found = disaster.read_everything().await;
     // A move whose barrier has timed out keeps its originals as deleted mail.
     for (address, _) in &disaster.accounts {
@@ -316,22 +333,25 @@ async fn check_disaster(seed: u64, mutation: Option<Mutation>) -> usize {
     );
     assert!(
         lost.iter().all(|at| *at >= point),
-        "seed {seed}: lost {lost:?}, before {point:?}"
+        "messages: lost {lost:?}, before {point:?}"
     );
     lost.len()
 }
 
 /// Returns the result of [`check_disaster`], or the text of the check that has failed.
 fn run_disaster(seed: u64, mutation: Option<Mutation>) -> Result<usize, String> {
+    run_seed(seed, move || check_disaster(seed, mutation))
+}
+
+fn run_seed<T: Send + 'static, F: Future<Output = T>>(
+    seed: u64,
+    check: impl FnOnce() -> F + Send + 'static,
+) -> Result<T, String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build();
-    let run = move || {
-        runtime
-            .expect("a runtime")
-            .block_on(Box::pin(check_disaster(seed, mutation)))
-    };
+    let run = move || runtime.expect("a runtime").block_on(Box::pin(check()));
     let thread = std::thread::Builder::new()
         .name(format!("seed {seed}"))
         .spawn(run);
@@ -457,12 +477,15 @@ async fn the_address_of_an_account_that_was_lost_is_free() {
 }
 
 /// `TAKEOVER_SEEDS=FIRST..END` runs a campaign.
+fn seeds(usual: &str) -> std::ops::Range<u64> {
+    let seeds = std::env::var("TAKEOVER_SEEDS").unwrap_or_else(|_| usual.to_owned());
+    let (first, end) = seeds.split_once("..").expect("a range");
+    first.parse().expect("a number")..end.parse().expect("a number")
+}
+
 #[test]
 fn a_takeover_keeps_everything_before_the_recovery_point_and_reuses_no_number() {
-    let seeds = std::env::var("TAKEOVER_SEEDS").unwrap_or_else(|_| "0..6".to_owned());
-    let (first, end) = seeds.split_once("..").expect("a range");
-    let seeds = first.parse().expect("a number")..end.parse().expect("a number");
-    let outcomes = Vec::from_iter(seeds.map(|seed| (seed, run_disaster(seed, None).ok())));
+    let outcomes = Vec::from_iter(seeds("0..6").map(|seed| (seed, run_disaster(seed, None).ok())));
     let failed = Vec::from_iter(
         outcomes
             .iter()
@@ -492,30 +515,8 @@ async fn a_takeover_is_refused_while_the_other_site_answers_or_a_group_has_no_st
     assert_refused(&fixture, "has heard from it").await;
     fixture.lose_primary_site().await;
     fixture.world.cut_power("node-4").await;
+    fixture.world.cut_power("node-6").await;
     assert_refused(&fixture, "has no filled standby of group").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_takeover_completes_a_switchover_at_any_stage() {
-    for millis in [0, 700, 1500, 2500, 4000] {
-        let mut fixture = ClusterFixture::with_two_sites().await;
-        assert_eq!(
-            fixture
-                .submit(&change(SiteChange::SwitchOver, SECOND_SITE), false)
-                .await,
-            Ok(())
-        );
-        sleep(Duration::from_millis(millis)).await;
-        fixture.lose_primary_site().await;
-        if fixture.topology().sites.primary == SECOND_SITE && fixture.topology().switching_groups().is_empty()
-        {
-            continue;
-        }
-        assert_eq!(fixture.order_takeover().await, Ok(()), "after {millis} ms");
-        fixture.execute_takeover(|| u64::MAX).await;
-        fixture.at_rest().await;
-        fixture.assert_all_survived().await;
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -532,9 +533,7 @@ async fn a_node_that_missed_the_commit_takes_over_when_it_meets_the_number() {
         site: SECOND_SITE.to_owned(),
         nodes: known.nodes_in(SECOND_SITE).collect(),
         voters: standbys.collect(),
-        recovery_point: None,
-        lost: BTreeSet::new(),
-        revoked_tokens: Vec::new(),
+        ..TakeoverPlan::default()
     };
     let order = codec::encode_topology(&known.taken_over(&plan, number));
     for replicas in (4..=6).map(|node| fixture.replicas(node)) {
@@ -557,4 +556,52 @@ async fn a_node_that_missed_the_commit_takes_over_when_it_meets_the_number() {
     fixture.execute_takeover(|| u64::MAX).await;
     fixture.at_rest().await;
     fixture.assert_all_survived().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_address_that_two_accounts_have_is_recorded_until_one_gives_it_up() {
+    let mut fixture = ClusterFixture::with_two_sites().await;
+    let (router, first) = (fixture.world.router(), fixture.account().await);
+    let mut others = (0..).map(|number| format!("other-{number}@example.org"));
+    let other = until("an account in the other group", async || {
+        let address = others.next()?;
+        let account = fixture.world.add_account(&address, PASSWORD).await.ok()?;
+        (fixture.group_of(account) != fixture.group_of(first)).then_some(address)
+    })
+    .await;
+    let alias = address("alias@example.org");
+    router
+        .alias_add(&by_address(DEMO), alias.clone())
+        .await
+        .expect("added");
+    sleep(2 * SECOND).await;
+    let standby = name(fixture.standby_node(fixture.group_of(first)));
+    (1..=3).for_each(|primary| fixture.world.network.cut(&name(primary), &standby));
+    router.alias_remove(&alias).await.expect("removed");
+    router
+        .alias_add(&by_address(&other), alias.clone())
+        .await
+        .expect("added");
+    sleep(2 * SECOND).await;
+    fixture.lose_primary_site().await;
+    assert_eq!(fixture.order_takeover().await, Ok(()));
+    fixture.execute_takeover(|| u64::MAX).await;
+    let recorded = || {
+        fixture
+            .topology()
+            .sites
+            .reconciliation
+            .duplicates
+            .clone()
+            .pop_first()
+    };
+    let (account, duplicate) = until("the conflict", async || recorded()).await;
+    assert_eq!(duplicate.address, alias.as_str());
+    let router = fixture.world.router();
+    router.alias_remove(&alias).await.expect("removed");
+    until("its end", async || recorded().is_none().then_some(())).await;
+    assert_eq!(
+        router.resolve(&alias.into(), 0).await.expect("known").account,
+        account
+    );
 }
