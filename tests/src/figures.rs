@@ -9,11 +9,13 @@
 //! [`offload`] measures the disk use and the reads of a node whose old mail is in a bucket.
 //! [`webhooks`] measures the delay and the cost of webhooks, and [`portal`] how a domain's page depends on the size of the site.
 //! [`stalls`] measures mail checks beside stalled downloads, and [`overload`] at three times the capacity.
+//! [`backlog`] measures them beside busy deliveries.
 //! [`large`] takes a cluster of many nodes through the loss of a zone and a rolling restart.
 //! [`jmap`] measures JMAP on a large account.
 //! [`sites`] measures the lag of a second site, and APPEND while its link is stalled.
 
 pub mod appends;
+pub mod backlog;
 pub mod capacity;
 mod cgroup;
 mod checks;

@@ -70,8 +70,8 @@ const USAGE: &str = "usage: cargo xtask <task>
                     --accounts N[,N..], --memory-mib N, --set SECTION.KEY=VALUE; --help lists all options
   figures repair|scaling [options..]
                     measure the refill of a replaced node, or the throughput of 3, 6 and 9 nodes (as root)
-  figures stalls|overload [options..]
-                    measure mail checks beside stalled downloads, or at three times the capacity (as root):
+  figures stalls|backlog|overload [options..]
+                    measure mail checks beside stalled downloads or deliveries, or at three times the capacity (as root):
                     --seconds N, --baseline BINARY; --help lists all options
   figures growth [events..]
                     measure the cost of routine node events with 1, 10 and 100 times as much data: start, segments,

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use clap::Parser;
 use cluster_tests::figures::leader_change::Change;
 use cluster_tests::figures::{
-    BenchmarkResult, appends, capacity, fairness, idle, import_and_backup, jmap, large, leader_change,
-    offload, overload, portal, recovery, repair, scaling, sites, stalls, telemetry, webhooks,
+    BenchmarkResult, appends, backlog, capacity, fairness, idle, import_and_backup, jmap, large,
+    leader_change, offload, overload, portal, recovery, repair, scaling, sites, stalls, telemetry, webhooks,
 };
 
 /// Number of leader changes to measure.
@@ -23,6 +23,7 @@ fn main() -> ExitCode {
     let outcome = match names.first().map(String::as_str) {
         Some("capacity") => capacity::measure(&Parser::parse_from(names), &report),
         Some("jmap") => jmap::measure(&Parser::parse_from(names), &report),
+        Some("backlog") => backlog::measure(&Parser::parse_from(names), &say),
         Some("large") => large::measure(&Parser::parse_from(names), &report),
         Some("offload") => offload::measure(&Parser::parse_from(names), &load(), &report),
         Some("overload") => overload::measure(&Parser::parse_from(names), &say),
@@ -63,7 +64,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures capacity|jmap|large|offload|overload|portal|repair|scaling|sites|stalls|webhooks [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures backlog|capacity|jmap|large|offload|overload|portal|repair|scaling|sites|stalls|webhooks [options]",
             all.join("|")
         ));
     }

@@ -179,7 +179,7 @@ fn measure_one(
 }
 
 /// Returns the checks per second that a few clients without pauses complete.
-fn capacity(access: &Access, end: Instant) -> Result<f64, String> {
+pub(super) fn capacity(access: &Access, end: Instant) -> Result<f64, String> {
     let start = Instant::now();
     let served = checks::open_loop(&[start; CAPACITY_CLIENTS], |first, _| {
         let numbers = (first..)

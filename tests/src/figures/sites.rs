@@ -72,7 +72,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let link = cluster.network().separate(&MAIN, &SECOND, ROUND_TRIP);
     cluster.start_second_site(adjust);
     let (node, time) = (&cluster.nodes[0], Duration::from_secs(options.seconds));
-    node.admin_ok(&["site", "add", SECOND_SITE]);
+    node.admin_ok(&["site", "add", SECOND_SITE, "--standbys", "1"]);
     add_accounts(node, CONNECTIONS);
 
     let rate = append(&cluster, time, Duration::ZERO).appends.len() as f64 / time.as_secs_f64();
@@ -143,7 +143,10 @@ fn take_over(accounts: usize) -> [Duration; 2] {
     let mut cluster = Cluster::start_with(3, adjust);
     add_accounts(&cluster.nodes[0], accounts);
     cluster.start_second_site(adjust);
-    patiently(&cluster.nodes[0], &["site", "add", SECOND_SITE]);
+    patiently(
+        &cluster.nodes[0],
+        &["site", "add", SECOND_SITE, "--standbys", "1"],
+    );
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     let node = &cluster.nodes[3];
     wait::until("a plan", || {
