@@ -350,15 +350,19 @@ fn a_dry_run_that_finds_late_files_defers_nothing() {
         )
     };
     let mut server = start(&scratch);
-    let snapshot = take_snapshot(&mut server);
     server.stop();
+    let snapshot = super::takeover::copy_of(&server);
     copy(&scratch, &later);
     server.reconfigure(|options| saving_to(options, &later));
     server.restart();
     add(&server, NEW);
     back_up(&server);
+    restore(&mut server, &snapshot);
     server.reconfigure(|options| saving_to(options, &scratch));
-    revert(&mut server, &snapshot);
+    server.restart();
+    server.stop();
+    run(&server, "recover --yes --force");
+    server.restart();
     back_up(&server);
     wait::until("the first comparison", || {
         server
@@ -366,6 +370,7 @@ fn a_dry_run_that_finds_late_files_defers_nothing() {
             .contains("compared the last recovery")
             .then_some(())
     });
+    assert_eq!(deliver(&server, NEW, "unknown"), 550, "{}", server.output());
     copy(&later, &scratch);
     assert!(run(&server, "backup catch-up --dry-run").contains(NEW));
     assert_eq!(deliver(&server, NEW, "unknown"), 550);

@@ -107,7 +107,13 @@ pub(crate) async fn run(
     if wait {
         await_completion(&change, applied.epoch, service, console).await?;
     }
-    confirm(format, console, &outcome(&change, wait))
+    let sentence = match &change {
+        SiteChange::Finish(site) if !snapshot.topology.sites.reconciliation.lost.is_empty() => format!(
+            "The takeover is finished. Only the old data of site {site} has the accounts that were given up."
+        ),
+        _ => outcome(&change, wait),
+    };
+    confirm(format, console, &sentence)
 }
 
 fn outcome(change: &SiteChange, has_waited: bool) -> String {

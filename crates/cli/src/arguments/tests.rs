@@ -42,7 +42,7 @@ quota: show set
 status
 doctor
 session: list kick
-queue: list show retry remove*
+queue: list show import retry remove*
 token: add list revoke
 cluster: init status members finalize-upgrade
 node: add cordon uncordon drain decommission* replace*

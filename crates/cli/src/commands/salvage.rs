@@ -157,9 +157,8 @@ async fn write_all(
         }
         if let Err(error) = write_group(
             &storage.node,
-            group,
+            (group, is_standby),
             (&to, gaps.get(&group)),
-            is_standby && salvage.since.is_some(),
             salvage,
             &mut summary,
         )
@@ -174,9 +173,8 @@ async fn write_all(
 
 async fn write_group(
     node: &Node,
-    group: GroupId,
+    (group, is_standby): (GroupId, bool),
     (to, gap): (&Path, Option<&consensus::LogGap>),
-    may_lack_bodies: bool,
     salvage: &SalvageArguments,
     summary: &mut Summary,
 ) -> Result<(), StoreError> {
@@ -187,13 +185,13 @@ async fn write_group(
     };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
-        let queued = Box::pin(queue::salvage(node, &info.account, salvage)).await;
+        let queued = Box::pin(queue::salvage(node, info.account.id, salvage)).await;
         let (directory, mut report) = match Box::pin(account::salvage(
             node,
             &info,
             to,
             (mode, salvage.since),
-            may_lack_bodies,
+            is_standby && salvage.since.is_some(),
         ))
         .await
         {

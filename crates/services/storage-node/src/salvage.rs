@@ -87,6 +87,17 @@ impl Node {
         Ok(outgoing.chain(filed).collect())
     }
 
+    /// Returns an account with its credentials, which listings leave out.
+    ///
+    /// # Errors
+    /// As [`stored_mailboxes`](Self::stored_mailboxes).
+    pub async fn stored_account(
+        &self,
+        account: AccountId,
+    ) -> Result<mailstore::account::Account, StoreError> {
+        self.store.read_account(account, tables::account).await
+    }
+
     /// Lists the groups of which this node has a replica.
     #[must_use]
     pub fn groups(&self) -> Vec<GroupId> {

@@ -133,7 +133,7 @@ fn salvaged_outgoing_mail_is_queued_once() {
     let (node, scratch) = (&cluster.nodes[3], Scratch::new());
     run(node, &format!("account suspend {other}"));
     let [a, b, c] = salvage_side_by_side(&cluster, &scratch);
-    for expected in ["queued 1 ", "queued 0 "] {
+    for expected in ["found 3 = queued 1 ", "found 3 = queued 0 "] {
         let ended = node.administer(&["queue", "import", &a, &b, &c], "");
         assert!(
             ended.status.code() == Some(65)
@@ -142,6 +142,14 @@ fn salvaged_outgoing_mail_is_queued_once() {
             "{ended}"
         );
     }
-    assert_eq!(run(node, "queue list").matches("ada@example.net").count(), 2);
+    let queue = run(node, "queue list");
+    assert_eq!(
+        queue
+            .lines()
+            .filter(|line| line.contains("ada@example.net"))
+            .count(),
+        2,
+        "{queue}"
+    );
     assert_eq!(subjects(cluster.front(), ALICE, "INBOX"), ["kept", "lost"]);
 }

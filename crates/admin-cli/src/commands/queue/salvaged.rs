@@ -32,6 +32,9 @@ pub(super) async fn import(
         };
         files.extend(messages_in(directory).map_err(unreadable)?);
     }
+    // Each replica has a copy of the message.
+    files.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
+    files.dedup_by(|one, other| one.file_name() == other.file_name());
     let [mut queued, mut known, mut skipped] = [0_u64; 3];
     for file in files {
         match queue(&file, service).await? {
@@ -85,7 +88,6 @@ fn messages_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
         .map(|entry| Ok(entry?.path()))
         .collect::<io::Result<Vec<_>>>()?;
     files.retain(|file| is_message(file));
-    files.sort();
     Ok(files)
 }
 
@@ -105,7 +107,7 @@ async fn queue(file: &Path, service: &dyn Backups) -> Result<Outcome, StoreError
             Ok(true) => return Ok(Outcome::Queued),
             Ok(false) => return Ok(Outcome::Known),
             Err(StoreError::Rejected(Rejection::NotPermitted)) => {
-                "its account is suspended or removed, or has another password now".to_owned()
+                "its account is suspended or removed in either site, or has another password now".to_owned()
             }
             Err(StoreError::Rejected(rejection)) => rejection.to_string(),
             Err(StoreError::Internal(cause)) => cause,
@@ -113,8 +115,7 @@ async fn queue(file: &Path, service: &dyn Backups) -> Result<Outcome, StoreError
         },
         (None, ..) => "its name has no account ID".to_owned(),
         (_, Err(error), _) if error.kind() == io::ErrorKind::NotFound => {
-            "it has no envelope: its account was closed, or a script has filed it into another account"
-                .to_owned()
+            "it has no envelope: a script has filed it into another account".to_owned()
         }
         (_, Err(error), _) | (_, _, Err(error)) => error.to_string(),
     };

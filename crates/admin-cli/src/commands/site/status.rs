@@ -62,7 +62,13 @@ fn write_tables(
     let loss = snapshot
         .describe_loss()
         .unwrap_or_else(|| "everything that is not in the backup: there is no second site".to_owned());
-    writeln!(console.output, "A loss of site {primary} would lose {loss}.\n")?;
+    let is_swapping = topology.groups.values().any(|group| topology.is_switching(group));
+    let lost = if is_swapping {
+        "either site".to_owned()
+    } else {
+        format!("site {primary}")
+    };
+    writeln!(console.output, "A loss of {lost} would lose {loss}.\n")?;
     if let Some(salvage) = diagnosis::describe_salvage(topology) {
         writeln!(console.output, "{salvage}\n")?;
     }
@@ -108,6 +114,20 @@ fn write_tables(
     }
     writeln!(console.output)?;
     write_fields(console.output, &fields)?;
+    write_groups(snapshot, at_risk, console)
+}
+
+fn write_groups(
+    snapshot: &ClusterSnapshot,
+    at_risk: &[GroupId],
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    // A group has no standbys during its swap, although both sites have its mail.
+    let at_risk = Vec::from_iter(
+        at_risk
+            .iter()
+            .filter(|id| !snapshot.group(**id).is_ok_and(topology::Group::is_swapping)),
+    );
     if at_risk.is_empty() {
         return Ok(());
     }

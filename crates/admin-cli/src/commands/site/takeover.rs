@@ -91,6 +91,9 @@ pub(super) async fn run(
         arguments
             .consent
             .obtain(console.prompt, &description, Answer::Open(site))?;
+        if arguments.consent.yes {
+            writeln!(console.errors, "{description}")?;
+        }
         match services.cluster.take_over(request).await {
             // The node may have restarted before it answered.
             Ok(()) | Err(StoreError::OutcomeUnknown) => {}

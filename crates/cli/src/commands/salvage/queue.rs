@@ -4,7 +4,8 @@ use std::io;
 use std::path::Path;
 
 use import::Finding;
-use mailstore::account::{Account, AccountState};
+use mailstore::AccountId;
+use mailstore::account::AccountState;
 use mailstore::command::Command;
 use mailstore::outgoing::{OutgoingCommand, OutgoingNumber, SalvageOrigin};
 use mailstore::ports::DeliveryContent;
@@ -17,8 +18,7 @@ use crate::arguments::SalvageArguments;
 pub(super) const DIRECTORY: &str = ".queued";
 
 /// Writes each message to a file, and returns where it was going.
-pub(super) async fn salvage(node: &Node, owner: &Account, salvage: &SalvageArguments) -> Vec<Finding> {
-    let account = owner.id;
+pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageArguments) -> Vec<Finding> {
     let mut queued = match node.queued_messages(account).await {
         Ok(queued) => queued,
         Err(error) => return vec![Finding::failed("queued mail", &error)],
@@ -30,7 +30,7 @@ pub(super) async fn salvage(node: &Node, owner: &Account, salvage: &SalvageArgum
             .to
             .join(DIRECTORY)
             .join(format!("{account}-{}.eml", message.number));
-        let finding = match write(node, (owner, &message), (!salvage.dry_run).then_some(&*file)).await {
+        let finding = match write(node, (account, &message), (!salvage.dry_run).then_some(&*file)).await {
             Ok(()) => Finding::skipped(
                 file.display(),
                 format!(
@@ -50,27 +50,28 @@ pub(super) async fn salvage(node: &Node, owner: &Account, salvage: &SalvageArgum
 
 async fn write(
     node: &Node,
-    (account, message): (&Account, &QueuedMessage),
+    (account, message): (AccountId, &QueuedMessage),
     file: Option<&Path>,
 ) -> io::Result<()> {
     let content = match &message.content {
         DeliveryContent::Inline(bytes) => bytes.to_vec(),
         DeliveryContent::Stored(stored) => node
-            .stored_content(account.id, *stored)
+            .stored_content(account, *stored)
             .await
             .map_err(io::Error::other)?,
     };
     let Some(file) = file else { return Ok(()) };
     file.parent().map_or(Ok(()), import::make_private)?;
-    if let Some(mail) = message
-        .mail
-        .clone()
-        .filter(|_| account.state == AccountState::Active)
-    {
+    let account = node.stored_account(account).await.map_err(io::Error::other)?;
+    if let Some(mail) = message.mail.clone() {
         let origin = SalvageOrigin {
             number: OutgoingNumber(message.number),
             created: message.created,
-            credentials: TrackingKey::of(&[&account.credentials.0]),
+            // No account matches the hash of a closed one, but the cluster can still tell whether it has had the mail.
+            credentials: match account.state == AccountState::Active {
+                true => TrackingKey::of(&[&account.credentials.0]),
+                false => TrackingKey::of(&[]),
+            },
             has_survived: false,
         };
         let command = Command::Outgoing(OutgoingCommand::Salvage {

@@ -14,8 +14,8 @@ use crate::verdict::Diagnosis;
 use crate::wording::span;
 
 const STATUS: &str = "facteur site status";
-const RESTORE_ADVICE: &str = "The restore runs by itself, and the group's node logs what delays it. If there is no backup, `facteur site finish` gives those \
-                              accounts up.";
+const RESTORE_ADVICE: &str = "The restore runs by itself, and the group's node logs what delays it. If there is no backup, `facteur site finish \
+                              --give-up-groups` gives those accounts up.";
 
 pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let (state, topology) = (&cluster.state, &cluster.state.topology);
@@ -42,14 +42,9 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let obstacle = (unfilled.is_some() || !switching.is_empty())
         .then(|| state.obstacle_to_sites())
         .flatten();
-    let stalled = format_groups(&switching).zip(obstacle.as_ref()).map(|(groups, cause)| {
-        let advice = format!(
-            "Remove the cause; it then continues by itself. To turn back, run `facteur site switchover {}`.",
-            word(if topology.sites.is_preparing { primary } else { site })
-        );
-        let destination = topology.sites.destination();
-        (format!("the switchover to {destination} may have to wait in {groups}, because {cause}"), advice)
-    });
+    let stalled = obstacle
+        .as_ref()
+        .and_then(|cause| stalled_switchover(cluster, cause));
     let unfilled = unfilled.map(|groups| {
         let text =
             format!("site {site} has no filled standby of {groups}, which a loss of {primary} would lose");
@@ -91,6 +86,25 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     found
         .map(|(text, advice)| Problem::new(Check::Site, &text, Fix::new(advice, STATUS)))
         .collect()
+}
+
+/// Returns the finding and the advice, if a switchover is under way.
+fn stalled_switchover(cluster: &Diagnosis, cause: &str) -> Option<(String, String)> {
+    let topology = &cluster.state.topology;
+    let groups = format_groups(&topology.switching_groups())?;
+    let destination = topology.sites.destination();
+    let origin = match topology.sites.is_preparing {
+        true => &topology.sites.primary,
+        false => topology.sites.standby.as_ref()?,
+    };
+    let way_out = match topology.groups.keys().all(|group| cluster.state.leader(*group).is_some()) {
+        true => format!("To turn back, run `facteur site switchover {}`.", word(origin)),
+        false => "If most nodes of one site are lost, stop the rest of that site, and run `facteur site takeover` in the other.".to_owned(),
+    };
+    Some((
+        format!("the switchover to {destination} may have to wait in {groups}, because {cause}"),
+        format!("Remove the cause; it then continues by itself. {way_out}"),
+    ))
 }
 
 pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {

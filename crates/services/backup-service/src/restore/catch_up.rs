@@ -39,6 +39,9 @@ const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Accounts that are processed concurrently. Three states of each are held in memory.
 const CONCURRENT_ACCOUNTS: usize = 8;
 
+const DISCARDED_MAIL: &str = "messages that the takeover has discarded for lack of their bodies are not caught up; the nodes' logs name those \
+    accounts, and `facteur salvage` or `facteur restore --at` gets them back";
+
 /// A pass over the accounts. The domains follow the first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
@@ -193,6 +196,16 @@ impl Restorer {
             is_complete &= catch_up.run(groups, is_last, report).await?;
         }
         self.note_tokens(takeover, report).await?;
+        if self
+            .service
+            .backups
+            .store
+            .replication()
+            .known_topology()
+            .is_some_and(|known| known.sites.salvage_since.is_some())
+        {
+            report.note(DISCARDED_MAIL);
+        }
         if self.request.is_dry_run {
             return Ok(());
         }
