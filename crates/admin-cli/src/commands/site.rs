@@ -260,7 +260,7 @@ fn obtain_consent(
                 }
                 what += &format!(
                     "\nThe restore of {groups} has not finished. If there is no backup to read, those accounts are given up, and their mail bounces. So are the settings of the domains that \
-                     were stored there, such as alias domains and catch-alls: compare `facteur domain list` with your records afterwards."
+                     were stored there, such as alias domains and catch-all addresses: compare `facteur domain list` with your records afterwards."
                 );
             }
             consent.obtain(console.prompt, &what, Answer::Given(name))
