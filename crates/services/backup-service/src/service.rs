@@ -1,5 +1,6 @@
 //! The administrative backup API, which any node can serve.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use accounts::AccountRouter;
@@ -70,6 +71,15 @@ impl BackupService {
         Self { backups, router }
     }
 
+    /// Includes the groups without slots: until one is saved, a restore finds the accounts that it had in an abandoned history.
+    fn mail_groups(&self) -> Vec<GroupId> {
+        let known = self.backups.store.replication().known_topology();
+        let mut groups = BTreeSet::from_iter(self.router.groups());
+        groups.extend(known.iter().flat_map(|known| known.groups.keys()));
+        groups.remove(&replicas::TOPOLOGY);
+        groups.into_iter().collect()
+    }
+
     /// Waits until the node knows its cluster.
     async fn started(&self) -> Result<(), StoreError> {
         let known = self.backups.agent()?.replicas.topology_cache().reached(Epoch(1));
@@ -138,7 +148,7 @@ impl Backups for BackupService {
         };
         let groups = match account {
             Some(account) => vec![self.router.group_at(account)],
-            None => self.router.groups(),
+            None => self.mail_groups(),
         };
         let request = BackupRequest {
             since: self.backups.store.steady_now(),
