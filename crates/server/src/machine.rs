@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use mailstore::time::{ClockStep, Timestamp};
 use rand::RngCore;
 use rpc::Clocks;
-use storage_node::SteadyClock;
+use storage_node::{SteadyClock, UnprovenTime};
 
 /// Shared by everything in this process that creates entries, tokens and request ids, so that their timestamps agree.
 static STEADY: LazyLock<SteadyClock> =
@@ -49,8 +49,16 @@ impl Machine {
     }
 
     /// Keeps the steady time at or after `time`, unless the rest of the cluster disagrees.
-    pub fn resume_from(time: Timestamp) {
+    pub fn resume_from(time: Timestamp, unproven: Option<UnprovenTime>) {
         STEADY.resume(Self::timestamp(), time);
+        if let Some(earlier) = unproven {
+            STEADY.continue_unproven(earlier);
+        }
+    }
+
+    /// Returns the readings that may yet turn out to be slow.
+    pub fn unproven_time() -> Option<UnprovenTime> {
+        STEADY.unproven(Self::timestamp())
     }
 
     /// Returns the router's clock.
@@ -74,6 +82,10 @@ impl replicas::Environment for Machine {
 
     fn clock_doubt(&self) -> Option<Timestamp> {
         STEADY.doubt()
+    }
+
+    fn clock_unproven_since(&self) -> Option<Timestamp> {
+        Self::unproven_time().map(|time| time.since)
     }
 
     fn clock_step(&self) -> Option<ClockStep> {

@@ -109,8 +109,12 @@ pub(crate) async fn run(
     }
     let sentence = match &change {
         SiteChange::Finish(site) if !snapshot.topology.sites.reconciliation.lost.is_empty() => format!(
-            "The takeover is finished. Only the old data of site {site} has the accounts that were given up."
+            "The takeover is finished. Only the old data of site {site} has the accounts that were given up. {}",
+            diagnosis::describe_lost_domains(&snapshot.topology)
         ),
+        SiteChange::Finish(site) if !snapshot.topology.sites.reconciliation.given_up.is_empty() => {
+            format!("The loss is acknowledged. Keep the old data of site {site} until it is salvaged.")
+        }
         _ => outcome(&change, wait),
     };
     confirm(format, console, &sentence)
@@ -260,7 +264,8 @@ fn obtain_consent(
                 }
                 what += &format!(
                     "\nThe restore of {groups} has not finished. If there is no backup to read, those accounts are given up, and their mail bounces. So are the settings of the domains that \
-                     were stored there, such as alias domains and catch-all addresses: compare `facteur domain list` with your records afterwards."
+                     were stored there. {}",
+                    diagnosis::describe_lost_domains(&snapshot.topology)
                 );
             }
             consent.obtain(console.prompt, &what, Answer::Given(name))

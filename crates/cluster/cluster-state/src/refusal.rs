@@ -126,13 +126,12 @@ pub enum Refusal {
         groups: String,
     },
     /// A takeover would leave two sites that serve.
-    #[error(
-        "the other site is not lost: {sign}; nothing was changed. Use `facteur site switchover`, which loses nothing, or stop all its \
-         storage nodes first"
-    )]
+    #[error("the other site is not lost: {sign}; nothing was changed. {remedy}")]
     SiteAnswers {
         /// The evidence, as a clause.
         sign: String,
+        /// What the operator can do instead.
+        remedy: &'static str,
     },
     /// A takeover is not needed.
     #[error(

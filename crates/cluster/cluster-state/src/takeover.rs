@@ -65,6 +65,7 @@ impl ClusterState {
         let mut copies = self.copies(id, group, &plan.nodes);
         if let Some(copy) = copies.iter().find(|copy| copy.hears_other_site) {
             return Err(Refusal::SiteAnswers {
+                remedy: self.remedy_for_live_site(),
                 sign: format!("{} has heard from it in the last seconds", self.name(copy.node)),
             });
         }
@@ -112,6 +113,20 @@ impl ClusterState {
         Ok(Some(point.map(|point| point.time)))
     }
 
+    fn remedy_for_live_site(&self) -> &'static str {
+        match self
+            .topology
+            .groups
+            .keys()
+            .all(|group| self.leader(*group).is_some())
+        {
+            true => "Use `facteur site switchover`, which loses nothing, or stop all its storage nodes first",
+            false => {
+                "Some group has no quorum: start the nodes that are down, or stop all storage nodes of that site and repeat the command"
+            }
+        }
+    }
+
     /// Returns the members of a site that respond, unless one of the other site does.
     fn survivors(&self, site: &str) -> Result<BTreeSet<NodeId>, Refusal> {
         let topology = &self.topology;
@@ -122,6 +137,7 @@ impl ClusterState {
             .find(|(_, node)| topology.sites.contains(&node.site))
         {
             return Err(Refusal::SiteAnswers {
+                remedy: self.remedy_for_live_site(),
                 sign: format!("{} still answers", node.name),
             });
         }

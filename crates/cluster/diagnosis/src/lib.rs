@@ -21,7 +21,7 @@ mod wording;
 pub use checks::backups::reported as backup_problems;
 pub use checks::load::Resource;
 pub use checks::redundancy::zone_summary;
-pub use checks::sites::describe_salvage;
+pub use checks::sites::{describe_lost_domains, describe_salvage};
 pub use cluster_state::{ClusterState, format_groups};
 pub use fix::Fix;
 pub use page::status_page;

@@ -25,6 +25,11 @@ pub trait Environment: Send + Sync + 'static {
         self.clock_doubt().map_or(now, |reached| reached.min(now))
     }
 
+    /// Returns the [`ClockStep::since`] of a correction that may yet come. A restart does not change it.
+    fn clock_unproven_since(&self) -> Option<Timestamp> {
+        None
+    }
+
     /// Returns the last correction in this process of a steady time that entries may bear.
     fn clock_step(&self) -> Option<ClockStep> {
         None

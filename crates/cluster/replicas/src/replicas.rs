@@ -4,6 +4,7 @@ mod adopt;
 mod any_group;
 mod backfill;
 mod backup_health;
+mod boot_indexes;
 mod bootstrap;
 mod checksummed_file;
 mod content_handler;

@@ -33,6 +33,7 @@ mod numbering;
 mod offload;
 mod outgoing;
 mod recent;
+mod redate;
 mod replace;
 pub(crate) mod requests;
 mod retention;

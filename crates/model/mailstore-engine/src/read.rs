@@ -40,7 +40,7 @@ pub(crate) use changes::mailboxes;
 pub use changes::{changes, expunged, mailbox, mailbox_summary, mailbox_tree};
 pub use domain::{domain, domain_links, domain_members, named_domains};
 pub use email_index::{each_change_row, email_index, expunged_copy, indexed_emails, indexed_mailboxes};
-pub use expiry::{expired_mailboxes, has_misdated_mail};
+pub use expiry::{expired_mailboxes, has_misdated_mail, misdated_outgoing};
 pub(crate) use expiry::{first_messages, misdated_blocks, saved_before};
 pub use forwarding::{forwarding, team_targets, vacation_state};
 pub(crate) use imapsieve_event::has_other_imapsieve_script;

@@ -3586,7 +3586,7 @@ pub mod deleted_change {
         Redate(super::RedateDeleted),
     }
 }
-/// Replaces the dates that a wrong clock has given to deleted mail, Trash and Junk. Times are in milliseconds since 1970.
+/// Replaces the dates that a wrong clock has given to whatever expires in an account. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RedateDeleted {
     #[prost(uint64, tag = "1")]
@@ -4326,6 +4326,9 @@ pub struct CountersRow {
     /// The highest number of outgoing mail at the last takeover.
     #[prost(uint64, tag = "93")]
     pub outgoing_at_takeover: u64,
+    /// When the account was last removed, in milliseconds since 1970.
+    #[prost(uint64, optional, tag = "94")]
+    pub removed_at: ::core::option::Option<u64>,
     /// Part of the usage that was admitted by the Trash allowance and has not been freed since.
     #[prost(uint64, tag = "65")]
     pub overdraft_bytes: u64,

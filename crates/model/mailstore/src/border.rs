@@ -47,6 +47,8 @@ impl AccountMarks {
     pub const TARGET: Self = Self(64);
     /// Its messages have kept their UIDs through a takeover; see [`Renumber`](crate::numbering::NumberingCommand::Renumber).
     pub const NEEDS_RENUMBERING: Self = Self(128);
+    /// A takeover has [discarded](crate::numbering::NumberingCommand::Discard) some of its mail, which the backup may have.
+    pub const HAS_DISCARDS: Self = Self(1 << 16);
 
     /// Returns the marks which say that a customer has switched these protocols off, and may switch them on.
     #[must_use]

@@ -35,6 +35,8 @@ pub struct LogTail {
     pub term: u64,
     /// The entries that have a command, by index.
     pub entries: BTreeMap<u64, Fingerprint>,
+    /// Whether the takeover has discarded mail of this log for lack of its bodies.
+    pub has_discards: bool,
 }
 
 impl LogTail {

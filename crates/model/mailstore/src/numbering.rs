@@ -3,7 +3,10 @@
 use crate::BlobId;
 use crate::ids::{MailboxId, ModSeq};
 use crate::import::ImportedMailbox;
+use crate::message::EmailId;
 use crate::name::MailboxName;
+use crate::outgoing::OutgoingNumber;
+use crate::script::TrackingKey;
 use crate::time::Timestamp;
 
 /// How many UIDs, UIDVALIDITY values and mailbox IDs lost changes may have assigned.
@@ -94,4 +97,16 @@ pub enum NumberingCommand {
         /// Mailboxes without messages, which are then imported completely.
         empty: Vec<ImportedMailbox>,
     },
+}
+
+/// Returns the key by which an account remembers that [`NumberingCommand::Discard`] has removed a message.
+#[must_use]
+pub fn discarded_message_key(id: EmailId) -> TrackingKey {
+    TrackingKey::of(&[b"discarded message", &id.0])
+}
+
+/// Returns the same key for an entry of the outgoing queue.
+#[must_use]
+pub fn discarded_outgoing_key(number: OutgoingNumber) -> TrackingKey {
+    TrackingKey::of(&[b"discarded mail", &number.0.to_be_bytes()])
 }

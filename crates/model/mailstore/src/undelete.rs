@@ -67,7 +67,7 @@ pub enum UndeleteCommand {
     },
     /// Permanently removes all deleted mail.
     Purge,
-    /// Replaces the dates by which deleted mail, Trash and Junk expire.
+    /// Replaces the dates by which deleted mail, Trash, Junk, queued mail and a removed account expire.
     Redate {
         /// The dates that a wrong clock has given.
         wrong: RangeInclusive<Timestamp>,

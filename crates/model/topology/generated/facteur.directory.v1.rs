@@ -94,6 +94,21 @@ pub struct Sites {
     pub kept: ::core::option::Option<KeptSlots>,
     #[prost(message, repeated, tag = "11")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
+    /// The groups that have started without their accounts, until an operator has acknowledged that.
+    #[prost(uint32, repeated, tag = "12")]
+    pub given_up_groups: ::prost::alloc::vec::Vec<u32>,
+    /// The domains of surviving accounts whose settings were in a lost group.
+    #[prost(string, repeated, tag = "13")]
+    pub lost_domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The salvage_since of an earlier takeover that was unfinished at the last one.
+    #[prost(uint64, optional, tag = "14")]
+    pub earlier_salvage_since: ::core::option::Option<u64>,
+}
+/// Domains whose settings are in a lost group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostDomains {
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The slots of which the last takeover lost no entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -311,7 +326,7 @@ pub mod site_change {
 pub struct ReconciliationStep {
     #[prost(uint32, tag = "1")]
     pub group: u32,
-    #[prost(oneof = "reconciliation_step::Kind", tags = "2, 3, 4")]
+    #[prost(oneof = "reconciliation_step::Kind", tags = "2, 3, 4, 5")]
     pub kind: ::core::option::Option<reconciliation_step::Kind>,
 }
 /// Nested message and enum types in `ReconciliationStep`.
@@ -326,6 +341,8 @@ pub mod reconciliation_step {
         CheckedWithout(u32),
         #[prost(message, tag = "4")]
         Duplicate(super::Duplicate),
+        #[prost(message, tag = "5")]
+        LostDomains(super::LostDomains),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

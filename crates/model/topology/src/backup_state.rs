@@ -90,6 +90,15 @@ impl BackupState {
         !self.forks.is_empty() || !self.restores.is_empty()
     }
 
+    /// Returns whether the nodes have compared all forks with the backup.
+    #[must_use]
+    pub fn is_compared(&self) -> bool {
+        self.forks
+            .values()
+            .flat_map(Forks::values)
+            .all(|fork| fork.point().is_some())
+    }
+
     /// Ends the conflicts of the history that a takeover supersedes.
     pub(crate) fn take_over(&mut self) {
         self.claim = Timestamp(0);

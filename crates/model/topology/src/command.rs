@@ -130,7 +130,9 @@ impl Command {
             | Self::ReplaceDisk(_) => FeatureLevel::BORDERS,
             Self::ChangeSites(SiteChange::AddWith(..))
             | Self::ChangeStandbys(_, StandbyChange::MarkFilled(_) | StandbyChange::Promote)
-            | Self::Reconcile(_, ReconciliationStep::Duplicate(..)) => FeatureLevel::STANDBY_SETS,
+            | Self::Reconcile(_, ReconciliationStep::Duplicate(..) | ReconciliationStep::LostDomains(_)) => {
+                FeatureLevel::STANDBY_SETS
+            }
             Self::TakeOver(_)
             | Self::MarkRolledBack
             | Self::ChangeSites(_)

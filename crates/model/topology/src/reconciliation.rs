@@ -3,15 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mailstore::domain::DomainName;
 use mailstore::slots::SlotSet;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
 
-use crate::model::Topology;
+use crate::model::{FeatureLevel, Topology};
 use crate::takeover::COMMIT_TIME_MAX;
-
-/// Maximum recorded duplicates. Further ones are only logged.
-const DUPLICATES_MAX: usize = 1000;
 
 /// The groups that are not yet in step with the others.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -26,6 +24,12 @@ pub struct Reconciliation {
     pub kept: Option<SlotSet>,
     /// Accounts with an address that leads to another account.
     pub duplicates: BTreeMap<AccountId, Duplicate>,
+    /// Groups that have started without their accounts, until the takeover is finished once more.
+    pub given_up: BTreeSet<GroupId>,
+    /// The domains of surviving accounts whose settings are in a group that is lost or given up.
+    pub lost_domains: BTreeSet<DomainName>,
+    /// The [`salvage_since`](crate::Sites::salvage_since) of an earlier takeover that was not finished before the last one.
+    pub earlier_salvage_since: Option<Timestamp>,
 }
 
 /// An address that two accounts have.
@@ -46,9 +50,14 @@ pub enum ReconciliationStep {
     Checked(u32),
     /// One of its accounts has such an address, or no longer.
     Duplicate(AccountId, Option<Duplicate>),
+    /// Its accounts are in these domains, which a lost group has stored.
+    LostDomains(BTreeSet<DomainName>),
 }
 
 impl Reconciliation {
+    /// Maximum recorded duplicates, and lost domains.
+    pub const NAMES_MAX: usize = 1000;
+
     /// Returns whether nothing is left.
     #[must_use]
     pub fn is_done(&self) -> bool {
@@ -75,6 +84,13 @@ impl Topology {
         match step {
             ReconciliationStep::Restored(as_of) if left.lost.remove(&group) => {
                 left.incomplete.insert(group);
+                let is_given_up = as_of == Timestamp(0) && self.sites.salvage_since.is_none();
+                if is_given_up && self.feature_level >= FeatureLevel::STANDBY_SETS {
+                    left.given_up.insert(group);
+                } else {
+                    left.lost_domains
+                        .retain(|name| self.slots.group_of(name.id().slot()) != group);
+                }
                 let served = self
                     .groups
                     .keys()
@@ -92,10 +108,17 @@ impl Topology {
             }
             ReconciliationStep::Duplicate(account, duplicate) => {
                 left.duplicates.remove(&account);
-                if left.duplicates.len() < DUPLICATES_MAX {
+                if left.duplicates.len() < Reconciliation::NAMES_MAX {
                     left.duplicates
                         .extend(duplicate.map(|duplicate| (account, duplicate)));
                 }
+            }
+            ReconciliationStep::LostDomains(names) => {
+                let room = Reconciliation::NAMES_MAX.saturating_sub(left.lost_domains.len());
+                let lost = names
+                    .into_iter()
+                    .filter(|name| left.lost.contains(&self.slots.group_of(name.id().slot())));
+                left.lost_domains.extend(lost.take(room));
             }
             ReconciliationStep::Restored(_) | ReconciliationStep::Checked(_) => {}
         }

@@ -248,7 +248,13 @@ impl Topology {
                 self.groups.values_mut().for_each(Group::drop_standbys);
             }
             SiteChange::Finish(site) if self.sites.former.as_ref() == Some(&site) => {
-                self.sites.salvage_since = None
+                self.sites.salvage_since = None;
+                let left = &mut self.sites.reconciliation;
+                left.earlier_salvage_since = None;
+                if left.lost.is_empty() {
+                    left.given_up.clear();
+                    left.lost_domains.clear();
+                }
             }
             SiteChange::Add(_)
             | SiteChange::SwitchOver(_)

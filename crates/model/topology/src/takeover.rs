@@ -138,6 +138,11 @@ impl Topology {
             .keys()
             .filter(|id| id.0 != 0 && !plan.lost.contains(id));
         let survivors: BTreeSet<GroupId> = survivors.copied().collect();
+        let earlier = self
+            .sites
+            .reconciliation
+            .earlier_salvage_since
+            .or(self.sites.salvage_since);
         Sites {
             primary: plan.site.clone(),
             former: roles.find(|site| **site != plan.site).cloned(),
@@ -146,6 +151,7 @@ impl Topology {
                 lost: plan.lost.clone(),
                 incomplete: survivors.clone(),
                 unchecked: survivors,
+                earlier_salvage_since: earlier.filter(|_| self.feature_level >= FeatureLevel::STANDBY_SETS),
                 ..Reconciliation::default()
             },
             ..Sites::default()

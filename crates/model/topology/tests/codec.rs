@@ -42,6 +42,11 @@ fn sites() -> topology::Sites {
         salvage_since: Some(mailstore::time::Timestamp(7)),
         reconciliation: topology::Reconciliation {
             lost: [GroupId(1)].into(),
+            given_up: [GroupId(4)].into(),
+            lost_domains: mailstore::domain::DomainName::parse("example.org")
+                .into_iter()
+                .collect(),
+            earlier_salvage_since: Some(mailstore::time::Timestamp(5)),
             incomplete: [GroupId(2)].into(),
             unchecked: [GroupId(3)].into(),
             kept: Some([mailstore::Slot(4)].into_iter().collect()),

@@ -17,7 +17,7 @@ use super::ProcessContext;
 use crate::options::storage as options;
 
 /// Identifies the current boot; see `random(4)`.
-const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
+pub(super) const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 /// With less free space, the tables are not written.
 const FLUSH_SPACE_BYTES: u64 = 4 * 1024 * 1024;
 

@@ -16,12 +16,18 @@ use mailstore::time::Timestamp;
 use replicas::Environment;
 use router::TopologyAccess;
 use rpc::{NodeDescription, Submission, TopologyHandler};
+use storage_node::UnprovenTime;
 
+use super::tables::BOOT_ID_FILE;
 use crate::machine::Machine;
 
 /// File with the last steady time, in milliseconds since the Unix epoch. Without it, a machine that boots with a slow
 /// clock would reject changes as too old until the clock is corrected.
 const CLOCK_FILE: &str = "clock";
+/// File with an [`UnprovenTime`], and the uptime and boot ID at its reading. It is empty once the clock is trusted.
+const UNPROVEN_FILE: &str = "clock-unproven";
+/// For how long the uptime shows what a stopped process's clock would read.
+const STOP_TIME_MAX: Duration = Duration::from_hours(1);
 /// How often the file is written. Responses are retained for two hours, so it need not be exact.
 const PERSIST_INTERVAL: Duration = Duration::from_secs(600);
 /// Interval between clock synchronizations.
@@ -66,8 +72,50 @@ impl TopologyHandler for WithClocks {
 pub fn resume(data: &DataDir) {
     let kept = fs::read_to_string(data.join(CLOCK_FILE)).ok();
     if let Some(kept) = kept.and_then(|text| text.trim().parse().ok()) {
-        Machine::resume_from(Timestamp(kept));
+        Machine::resume_from(
+            Timestamp(kept),
+            read_unproven(data).filter(|time| time.shown.0 >= kept),
+        );
     }
+}
+
+fn boot_id() -> Option<String> {
+    Some(fs::read_to_string(BOOT_ID_FILE).ok()?.trim().to_owned())
+}
+
+/// Returns the last process's time, unless a gap since then may just as well be an outage.
+fn read_unproven(data: &DataDir) -> Option<UnprovenTime> {
+    let text = fs::read_to_string(data.join(UNPROVEN_FILE)).ok()?;
+    let mut fields = text.split_whitespace();
+    let earlier = UnprovenTime {
+        since: Timestamp(fields.next()?.parse().ok()?),
+        shown: Timestamp(fields.next()?.parse().ok()?),
+        is_slow: fields.next()?.parse().ok()?,
+    };
+    let stopped_for = host::uptime().saturating_sub(Duration::from_secs(fields.next()?.parse().ok()?));
+    if stopped_for < STOP_TIME_MAX && boot_id().is_some_and(|boot| fields.next() == Some(&boot)) {
+        return Some(UnprovenTime {
+            shown: earlier.shown.after(stopped_for),
+            ..earlier
+        });
+    }
+    earlier.is_slow.then_some(earlier)
+}
+
+fn encode_unproven(
+    UnprovenTime {
+        since,
+        shown,
+        is_slow,
+    }: UnprovenTime,
+) -> String {
+    format!(
+        "{} {} {is_slow} {} {}\n",
+        since.0,
+        shown.0,
+        host::uptime().as_secs(),
+        boot_id().unwrap_or_default()
+    )
 }
 
 /// Synchronizes with the storage nodes' clocks. Returns whether enough of them responded.
@@ -85,14 +133,17 @@ pub async fn agree(access: &TopologyAccess) -> bool {
 /// Periodically synchronizes the clock and persists it for the next start. Never returns; cancel-safe.
 pub async fn keep_synchronized(access: TopologyAccess, data: DataDir) {
     let mut kept_at = None;
+    let mut kept_standing = None;
     loop {
         let pause = match agree(&access).await {
             true => SYNC_INTERVAL,
             false => SYNC_RETRY_INTERVAL,
         };
         let now = host::uptime();
-        if kept_at.is_none_or(|at| now.saturating_sub(at) >= PERSIST_INTERVAL) {
+        let standing = Machine::unproven_time().map(|time| (time.since, time.is_slow));
+        if standing != kept_standing || kept_at.is_none_or(|at| now.saturating_sub(at) >= PERSIST_INTERVAL) {
             kept_at = Some(now);
+            kept_standing = standing;
             persist(&data).await;
         }
         tokio::select! {
@@ -113,10 +164,15 @@ async fn until_unsettled() {
 }
 
 async fn persist(data: &DataDir) {
-    let path = data.join(CLOCK_FILE);
-    let time = Machine.expiry_now();
-    let written =
-        tokio::task::spawn_blocking(move || durable_file::replace(&path, format!("{}\n", time.0).as_bytes()));
+    let data = data.clone();
+    let written = tokio::task::spawn_blocking(move || {
+        durable_file::replace(
+            &data.join(CLOCK_FILE),
+            format!("{}\n", Machine.expiry_now().0).as_bytes(),
+        )?;
+        let unproven = Machine::unproven_time().map(encode_unproven).unwrap_or_default();
+        durable_file::replace(&data.join(UNPROVEN_FILE), unproven.as_bytes())
+    });
     // This only matters if the wall clock is wrong at the next start.
     if let Ok(Err(error)) = written.await {
         tracing::warn!(%error, "failed to persist the clock");

@@ -79,6 +79,8 @@ pub(crate) struct BackupAgent {
     pub(crate) has_consulted: AtomicBool,
     /// Where each log ended when this process began.
     pub(crate) start_indexes: BTreeMap<GroupId, u64>,
+    /// The same at the machine's boot, if its clock may have been slow.
+    pub(crate) boot_indexes: std::sync::OnceLock<BTreeMap<GroupId, u64>>,
     /// The rank with which this node has found a copy of its cluster at the destination.
     pub(crate) yielded: Mutex<Option<Writer>>,
     pub(crate) destination_state: Mutex<DestinationState>,
@@ -156,6 +158,7 @@ impl BackupAgent {
     pub(crate) fn new(store: AccountStore, options: BackupOptions, replicas: Replicas) -> Self {
         Self {
             start_indexes: replicas.log_ends(),
+            boot_indexes: std::sync::OnceLock::new(),
             replicas: Box::new(Arc::new(replicas)),
             attached: Mutex::default(),
             attaching: tokio::sync::Mutex::default(),

@@ -64,6 +64,22 @@ impl NodeBackups {
         })
     }
 
+    /// Stores those of these bodies that the backup has.
+    pub fn recover_bodies(
+        &self,
+        group: GroupId,
+        blobs: BTreeSet<BlobId>,
+    ) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            if let Ok(agent) = self.agent()
+                && let Some(saved) = self.saved_group(group).await?
+            {
+                agent.store_bodies(group, &saved, blobs).await?;
+            }
+            Ok(())
+        })
+    }
+
     pub(crate) async fn saved_accounts(&self, group: GroupId) -> Result<SavedAccounts, StoreError> {
         let Some(saved) = self.saved_group(group).await? else {
             return Ok(SavedAccounts::default());

@@ -71,6 +71,13 @@ impl BackupService {
         else {
             return Err(damaged());
         };
+        if known.sites.reconciliation.earlier_salvage_since.is_some()
+            && Some(origin.created) < known.sites.salvage_since
+        {
+            return Err(StoreError::unavailable(
+                "the message predates a second takeover, so it is unknown whether the cluster has had it; send the file by hand",
+            ));
+        }
         let content = message.slice_ref(message.strip_prefix(&mail.head[..]).ok_or_else(damaged)?);
         if let DeliveryContent::Stored(stored) = mail.content {
             if content.len() != stored.size as usize {

@@ -58,6 +58,7 @@ impl BackupAgent {
         // Interrupted work is continued by `flush`, or by the next leader.
         let work = async {
             self.replicas.topology_cache().reached(Epoch(1)).await;
+            self.load_boot_indexes().await;
             tokio::join!(
                 self.save_entries(),
                 self.save_accounts(),
@@ -66,6 +67,20 @@ impl BackupAgent {
             )
         };
         stop.run_until_cancelled(Box::pin(work)).await;
+    }
+
+    async fn load_boot_indexes(&self) {
+        let environment = self.store.environment();
+        let unproven = environment.clock_unproven_since();
+        let Some(since) = environment.clock_step().map(|step| step.since).or(unproven) else {
+            return;
+        };
+        match self.replicas.boot_indexes(since, &self.start_indexes).await {
+            Ok(indexes) => drop(self.boot_indexes.set(indexes)),
+            Err(error) => {
+                tracing::warn!(%error, "failed to keep where the logs ended at the boot; a slow clock may leave its times in the backup")
+            }
+        }
     }
 
     /// Submits a backup request for a group that this node leads, and returns its progress.
@@ -154,7 +169,13 @@ impl BackupAgent {
         };
         archive.take(&source).await?;
         // A file that keeps its wrong time must not hold up new mail.
-        let start_index = self.start_indexes.get(&id).copied().unwrap_or_default();
+        let start_index = self
+            .boot_indexes
+            .get()
+            .unwrap_or(&self.start_indexes)
+            .get(&id)
+            .copied()
+            .unwrap_or_default();
         let corrected = archive.correct_times(
             self.store.steady_now(),
             self.store.environment().clock_step(),

@@ -54,7 +54,9 @@ impl GroupFiles {
             index = run;
         }
         // A later history is that of another recovery from the same data.
-        let is_ahead = newest.0 > tail.term || self.has_changes_after(&own, index, tail.end).await?;
+        let is_ahead = tail.has_discards
+            || newest.0 > tail.term
+            || self.has_changes_after(&own, index, tail.end).await?;
         Ok(is_ahead.then_some(Position {
             term: tail.term,
             index,

@@ -64,5 +64,5 @@ pub use membership::{LocalTopology, Membership};
 pub use node::{Node, NodeParts};
 pub use options::{NodeOptions, QuotaOptions};
 pub use salvage::{QueuedMessage, StoredMailbox};
-pub use steady_clock::SteadyClock;
+pub use steady_clock::{SteadyClock, UnprovenTime};
 pub use sweep::ContentReport;

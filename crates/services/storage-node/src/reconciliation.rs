@@ -1,17 +1,19 @@
 //! Brings the groups in step after a takeover: restores the lost ones, and then the records that lead to each account.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command as Change, Subject};
+use mailstore::domain::DomainName;
 use mailstore::numbering::NumberingCommand;
 use mailstore::ports::NodeAdmin;
 use mailstore::{AccountId, GroupId, NodeId, StoreError};
 use mailstore_engine::read;
 use replicas::Replication;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use topology::{Command, Duplicate, FeatureLevel, NodeState, ReconciliationStep, Topology};
 
 use crate::membership::Membership;
@@ -19,6 +21,8 @@ use crate::membership::Membership;
 /// Pause between searches for work, and after a failed restore.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RESTORE_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// How long a group that has kept its voters waits for the backup, before it discards mail without bodies.
+const BACKUP_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks of the addresses that two accounts have.
 const DUPLICATES_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of accounts that are checked concurrently.
@@ -94,13 +98,27 @@ impl Membership {
         let checks = accounts.map_ok(|info| async move {
             let taken = router.restore_records(&info, &left.lost).await?;
             self.record_duplicate(info.account.id, taken, topology).await?;
-            self.renumber_if_shared(info.account.id).await
+            self.renumber_if_shared(info.account.id).await?;
+            let domain = DomainName::of(&info.account.address);
+            Ok::<_, StoreError>(
+                domain.filter(|name| left.lost.contains(&topology.slots.group_of(name.id().slot()))),
+            )
         });
-        checks
+        let domains: BTreeSet<_> = checks
             .try_buffer_unordered(CONCURRENT_ACCOUNTS)
             .boxed()
-            .try_collect::<()>()
+            .try_collect()
             .await?;
+        let domains = BTreeSet::from_iter(
+            domains
+                .into_iter()
+                .flatten()
+                .take(topology::Reconciliation::NAMES_MAX),
+        );
+        if !domains.is_empty() && topology.feature_level >= FeatureLevel::STANDBY_SETS {
+            self.record(group, ReconciliationStep::LostDomains(domains))
+                .await?;
+        }
         self.record(group, left.check()).await
     }
 
@@ -124,6 +142,16 @@ impl Membership {
         self.replicas.read_barrier(group).await?;
         let absent = &self.replicas.gather(group, &nodes).await?;
         if !absent.is_empty() {
+            let recovery = self
+                .node
+                .backups
+                .recover_bodies(group, absent.iter().copied().collect());
+            if let Err(error) = timeout(BACKUP_WAIT_MAX, recovery)
+                .await
+                .unwrap_or(Err(StoreError::unavailable("timed out")))
+            {
+                tracing::warn!(group = group.0, %error, "failed to get missing bodies from the backup; `facteur restore --at` or a salvage gets those messages back");
+            }
             let commands = |account| async move {
                 let discard = self
                     .node

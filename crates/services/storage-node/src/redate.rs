@@ -1,5 +1,5 @@
-//! Corrects the dates that a wrong clock has given to deleted mail, Trash and Junk. An early date would shorten a message's retention, and
-//! a late one would delay the expiry of all that follow it.
+//! Corrects the dates that a wrong clock has given to deleted mail, Trash, Junk, queued mail and removed accounts. An early date would
+//! shorten their retention, and a late one would delay the expiry of all that follow it.
 //!
 //! A node scans each group that it leads after a step of the clock, and once after its start, since a reboot may have corrected the clock.
 
@@ -12,7 +12,7 @@ use mailstore::command::{Command, Subject};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::time::Timestamp;
 use mailstore::undelete::UndeleteCommand;
-use mailstore::{GroupId, StoreError};
+use mailstore::{AccountId, GroupId, Rejection, StoreError};
 use mailstore_engine::read;
 use tokio::time::{Instant, sleep};
 use topology::FeatureLevel;
@@ -21,6 +21,8 @@ use crate::expiry::{FIRST_SCAN_DELAY, PAGE_ACCOUNTS, PAUSE};
 use crate::node::Node;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause after a failed scan. It is well within the hour in which nothing expires.
+const RETRY_DELAY: Duration = Duration::from_mins(1);
 
 impl Node {
     /// Never returns; cancel-safe.
@@ -35,15 +37,20 @@ impl Node {
             {
                 continue;
             }
+            let mut has_failed = false;
             for group in self.store.replication().groups() {
                 if self.store.replication().leads(group) && scanned.get(&group) != Some(&step) {
                     match self.redate_group(group).await {
                         Ok(()) => drop(scanned.insert(group, step)),
                         Err(error) => {
-                            tracing::debug!(group = group.0, %error, "failed to check the dates of deleted mail; retrying")
+                            has_failed = true;
+                            tracing::info!(group = group.0, %error, "failed to check a group for dates from a wrong clock; will retry");
                         }
                     }
                 }
+            }
+            if has_failed {
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -57,7 +64,9 @@ impl Node {
         }
     }
 
+    /// Corrects every account that it can, and returns the first failure that a retry may overcome.
     async fn redate_group(&self, group: GroupId) -> Result<(), StoreError> {
+        let mut outcome = Ok(());
         let mut after = None;
         loop {
             let accounts = self
@@ -66,28 +75,46 @@ impl Node {
                 .accounts(group, after, PAGE_ACCOUNTS)
                 .await?;
             for &account in &accounts {
-                let subject = Subject::Account(account);
-                let (wrong, to) = self.wrong_dates();
-                let redate = Command::Undelete(UndeleteCommand::Redate {
-                    wrong: wrong.clone(),
-                    to,
-                });
-                let is_due = self
-                    .store
-                    .query_local(CallCost::Long, group, subject.clone(), move |rows| {
-                        Ok(read::has_misdated_mail(rows, &wrong)?)
-                    });
-                // An account that has moved away or is damaged must not hold up the others.
-                if is_due.await == Ok(true) {
-                    tracing::info!(%account, "correcting the dates that a wrong clock has given to deleted mail, Trash and Junk");
-                    self.store.propose_for(subject, None, redate).await?;
+                match self.redate_account(group, account).await {
+                    Ok(()) | Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {}
+                    Err(error @ StoreError::NotLeader { .. }) => return Err(error),
+                    Err(error) if error.is_retryable() => outcome = outcome.and(Err(error)),
+                    Err(error) => {
+                        tracing::warn!(%account, %error, "failed to check an account for dates from a wrong clock; skipping it")
+                    }
                 }
             }
             if accounts.len() < PAGE_ACCOUNTS {
-                return Ok(());
+                return outcome;
             }
             after = accounts.last().copied();
             sleep(PAUSE).await;
         }
+    }
+
+    async fn redate_account(&self, group: GroupId, account: AccountId) -> Result<(), StoreError> {
+        let subject = Subject::Account(account);
+        let (wrong, to) = self.wrong_dates();
+        let redate = Command::Undelete(UndeleteCommand::Redate {
+            wrong: wrong.clone(),
+            to,
+        });
+        // A retry in the future is no sign of a fast clock by itself.
+        let was_fast = self
+            .store
+            .environment()
+            .clock_step()
+            .is_some_and(|step| !step.is_forward());
+        let is_due = self
+            .store
+            .query_local(CallCost::Long, group, subject.clone(), move |rows| {
+                Ok(read::has_misdated_mail(rows, &wrong)?
+                    || (was_fast && !read::misdated_outgoing(rows, &wrong)?.is_empty()))
+            });
+        if is_due.await? {
+            self.store.propose_for(subject, None, redate).await?;
+            tracing::info!(%account, "corrected the dates that a wrong clock has given to an account");
+        }
+        Ok(())
     }
 }

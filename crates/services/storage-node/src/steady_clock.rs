@@ -33,6 +33,17 @@ pub struct SteadyClock {
     state: Mutex<State>,
 }
 
+/// The readings of a clock on probation. A later process corrects them, if it can tell that they were slow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UnprovenTime {
+    /// No such reading is earlier than this.
+    pub since: Timestamp,
+    /// The last reading.
+    pub shown: Timestamp,
+    /// Whether the wall clock was far behind it, and no other node knew better.
+    pub is_slow: bool,
+}
+
 struct State {
     shown: Timestamp,
     /// The uptime at that reading.
@@ -43,6 +54,12 @@ struct State {
     has_doubted_peer: bool,
     probation: Option<Probation>,
     last_step: Option<ClockStep>,
+    /// See [`UnprovenTime::since`].
+    unproven_since: Option<Timestamp>,
+    /// Whether the clock goes on with an earlier process's unproven time.
+    is_continued: bool,
+    /// Whether most of the last readings were doubted.
+    is_doubted_by_most: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -65,6 +82,9 @@ impl SteadyClock {
             has_doubted_peer: false,
             probation: None,
             last_step: None,
+            unproven_since: None,
+            is_continued: false,
+            is_doubted_by_most: false,
         };
         Self {
             uptime,
@@ -87,7 +107,8 @@ impl SteadyClock {
         let on_probation = others
             .iter()
             .filter(|clocks| clocks.standing != ClockStanding::Settled);
-        let target = match on_probation.count() * 2 > others.len() {
+        let follows_wall = on_probation.count() * 2 > others.len();
+        let target = match follows_wall {
             true => common,
             false => median(others, |clocks| clocks.steady, shown),
         };
@@ -97,7 +118,7 @@ impl SteadyClock {
                 to = target.seconds(),
                 "the local clock is wrong; stepping to the cluster's time"
             );
-            let since = state.probation(now).map(|probation| probation.reached);
+            let since = state.probation(now).and(state.unproven_since);
             let step = ClockStep {
                 since: since.unwrap_or(shown),
                 from: shown,
@@ -107,9 +128,10 @@ impl SteadyClock {
                 state.last_step = Some(step);
             } else if step.size() > GAP_MAX {
                 // Unless the cluster has shared this slow time, the entries that bear it are older ones, and right.
-                if since.is_some() && state.common.is_some() {
+                if since.is_some() && (state.common.is_some() || (state.is_continued && follows_wall)) {
                     state.last_step = Some(step);
                 }
+                state.unproven_since = Some(target);
                 let reached = state.reached(now).map_or(shown, |reached| reached.min(shown));
                 state.probation = Some(Probation {
                     began: now,
@@ -120,9 +142,12 @@ impl SteadyClock {
             (state.shown, state.at) = (target, now);
         }
         state.common = (!others.is_empty()).then_some((common, now));
-        state.has_doubted_peer = others
+        let doubted = others
             .iter()
-            .any(|clocks| clocks.standing == ClockStanding::Doubted);
+            .filter(|clocks| clocks.standing == ClockStanding::Doubted)
+            .count();
+        state.has_doubted_peer = doubted > 0;
+        state.is_doubted_by_most = doubted * 2 > others.len();
     }
 
     /// Advances the clock to at least the time that an earlier process has `reached`, and begins its probation. Synchronising with the
@@ -132,6 +157,7 @@ impl SteadyClock {
         let now = (self.uptime)();
         let shown = state.at(now, wall).max(reached);
         (state.shown, state.at) = (shown, now);
+        state.unproven_since = Some(reached);
         let is_doubted = distance(wall, reached) > GAP_MAX;
         if is_doubted {
             tracing::info!(
@@ -145,6 +171,30 @@ impl SteadyClock {
             reached,
             is_doubted,
         });
+    }
+
+    /// Goes on with the time of an earlier process, after [`resume`](Self::resume). If the wall clock has been corrected since, the next
+    /// synchronisation then records that step.
+    pub fn continue_unproven(&self, earlier: UnprovenTime) {
+        let mut state = self.state.lock();
+        state.unproven_since = Some(earlier.since);
+        if state.shown > earlier.shown.after(GAP_MAX) {
+            state.shown = earlier.shown;
+            state.is_continued = true;
+        }
+    }
+
+    /// Returns what the next process has to know, during the probation.
+    pub fn unproven(&self, wall: Timestamp) -> Option<UnprovenTime> {
+        let mut state = self.state.lock();
+        let now = (self.uptime)();
+        let shown = state.at(now, wall);
+        let is_guessed = shown < state.reached(now)?.after(GAP_MAX);
+        Some(UnprovenTime {
+            since: state.unproven_since?,
+            shown,
+            is_slow: state.is_doubted_by_most && is_guessed && wall.after(GAP_MAX) < shown,
+        })
     }
 
     /// Returns the readings by which other processes synchronise.
@@ -353,6 +403,41 @@ mod tests {
                 "a later step is only slewed"
             );
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn restart_does_not_hide_a_correction_unless_the_cluster_knew_the_time() {
+        let slow = rebooted(0);
+        alone_at(&slow, 0);
+        let earlier = slow.unproven(Timestamp(0)).expect("on probation");
+        assert!(earlier.is_slow);
+        let now = Timestamp(START + 9 * HOUR);
+        for is_alone in [true, false] {
+            let clock = rebooted(now.0);
+            clock.continue_unproven(earlier);
+            clock.synchronise(
+                now,
+                &[if is_alone {
+                    clock.readings(now)
+                } else {
+                    right(now.0)
+                }],
+            );
+            let step = ClockStep {
+                since: Timestamp(START),
+                from: Timestamp(START),
+                to: now,
+            };
+            assert_eq!(
+                (clock.at(now), clock.last_step()),
+                (now, is_alone.then_some(step))
+            );
+        }
+        slow.synchronise(
+            Timestamp(0),
+            &[slow.readings(Timestamp(0)), right(START), right(START)],
+        );
+        assert!(slow.unproven(Timestamp(0)).is_some_and(|time| !time.is_slow));
     }
 
     #[tokio::test(start_paused = true)]

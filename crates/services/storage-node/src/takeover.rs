@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::numbering::NumberingCommand;
 use mailstore::offload::{BodyName, PackContents, PackState};
@@ -32,19 +33,26 @@ impl Node {
         // Without a recovery point, a missing body may be an old one.
         let since = known.sites.salvage_since.filter(|since| since.0 > 0);
         let renewals = stream::iter(groups).map(|group| async move {
-            self.renew_group(group, since)
-                .await
-                .map_err(|error| StartError::Replica {
-                    group,
-                    source: consensus::Error::Failed {
-                        detail: error.to_string(),
-                    },
-                })
+            let renewal = async {
+                Ok((
+                    self.renew_group(group, since).await?,
+                    self.has_discards(group).await?.then_some(group),
+                ))
+            };
+            renewal.await.map_err(|error: StoreError| StartError::Replica {
+                group,
+                source: consensus::Error::Failed {
+                    detail: error.to_string(),
+                },
+            })
         });
-        let renewed: Vec<u64> = renewals
+        let (renewed, incomplete): (Vec<u64>, Vec<_>) = renewals
             .buffer_unordered(CONCURRENT_GROUPS)
             .boxed()
             .try_collect()
+            .await?;
+        replicas
+            .record_discards(&Vec::from_iter(incomplete.into_iter().flatten()))
             .await?;
         replicas.finish_takeover().await?;
         tracing::warn!(
@@ -72,6 +80,14 @@ impl Node {
             Ok(commands.map(AccountCommand::Numbering).collect())
         };
         self.change_accounts(group, commands).await
+    }
+
+    /// Asks the accounts, because an interrupted takeover may have discarded their mail already.
+    async fn has_discards(&self, group: GroupId) -> Result<bool, StoreError> {
+        let accounts = self.accounts(group).await?;
+        accounts
+            .try_any(|info| std::future::ready(info.account.marks.has(AccountMarks::HAS_DISCARDS)))
+            .await
     }
 
     /// Applies commands to each account of a group, and returns the number of accounts.

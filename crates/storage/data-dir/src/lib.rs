@@ -15,6 +15,7 @@
 //! | `issued/` | issued certificates, if the CA directory is read-only |
 //! | `tls/` | the CA, certificates and the cluster secret |
 //! | `clock` | the last steady time |
+//! | `clock-unproven` | the readings of the hour after a boot, which may yet be corrected |
 //! | `admin.sock` | the admin socket |
 
 pub mod at_rest;

@@ -220,3 +220,43 @@ fn a_group_without_a_standby_is_restored_while_the_others_serve() {
     let shown = json(node, &["backup", "show", closed[0], "--mailbox", "INBOX"]).to_string();
     assert!(shown.contains("After") && shown.contains("Saved"), "{shown}");
 }
+
+#[test]
+fn an_emptied_backup_blocks_no_takeover_and_what_is_given_up_is_named() {
+    let scratch = Scratch::new();
+    let backups = scratch.join("backups");
+    let options = |options| small(options).set("backup", "place", &format!("{backups:?}"));
+    let mut cluster = Cluster::start_with(3, options);
+    // Some account survives without its domain.
+    for number in 0..40 {
+        cluster.nodes[0].add_account(&format!("user@customer-{number}.example"), "secret", &[]);
+    }
+    cluster.nodes[0].admin_ok(&["backup"]);
+    add_second_site(&mut cluster, options);
+    let groups = status(&cluster.nodes[0])["groups"].clone();
+    let [victim, survivor] = [1, 2].map(|group| {
+        (3..6)
+            .find(|index| groups[group]["standbys"][0] == format!("node-{}", index + 1))
+            .expect("a node")
+    });
+    for index in [0, 1, 2, victim] {
+        cluster.nodes[index].kill();
+    }
+    std::fs::remove_dir_all(backup_of(&backups, 1)).expect("removed");
+    std::fs::rename(&backups, scratch.join("aside")).expect("moved");
+    std::fs::create_dir_all(&backups).expect("empty");
+    assert!(
+        take_over(&mut cluster, survivor, &["--from-backup"]).contains("the accounts that have survived")
+    );
+    std::fs::remove_dir_all(&backups).expect("removed");
+    std::fs::rename(scratch.join("aside"), &backups).expect("moved back");
+    let node = &cluster.nodes[survivor];
+    let shown = node.admin_ok(&["site", "finish", "main", "--yes", "--give-up-groups"]);
+    assert!(shown.contains("customer-"), "{shown}");
+    await_problem(node, "were given up");
+    assert!(node.administer(&["doctor"], "").text().contains("customer-"));
+    node.admin_ok(&["site", "finish", "main", "--yes"]);
+    wait::until("the acknowledgement", || {
+        (!node.administer(&["doctor"], "").text().contains("were given up")).then_some(())
+    });
+}

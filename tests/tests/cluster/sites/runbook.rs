@@ -153,3 +153,43 @@ fn salvaged_outgoing_mail_is_queued_once() {
     );
     assert_eq!(subjects(cluster.front(), ALICE, "INBOX"), ["kept", "lost"]);
 }
+
+#[test]
+fn mail_whose_bodies_are_only_in_the_backup_returns() {
+    let scratch = Scratch::new();
+    let options =
+        |options| saving_to(options, &scratch).set("storage", "repair_bytes_per_second_max", "\"1MiB\"");
+    let mut cluster = Cluster::start_with(1, options);
+    cluster.start_second_site(options);
+    run(&cluster.nodes[0], "site add second");
+    await_recovery_points(&cluster);
+    let messages = Vec::from_iter(
+        (0..12).map(|number| mail::incompressible_message(&format!("Large {number}"), 3_000_000)),
+    );
+    Imap::login(cluster.access()).append_all("INBOX", &messages);
+    back_up(&cluster.nodes[0]);
+    cluster.nodes[0].kill();
+    cluster.proxies[0].kill();
+    wait::until("the takeover", || {
+        cluster.nodes[1]
+            .administer(&TAKEOVER, "")
+            .status
+            .success()
+            .then_some(())
+    });
+    run(&cluster.nodes[1], "backup catch-up --yes");
+    let seeds = format!("[\"{}\"]", cluster.addresses[1]);
+    cluster.proxies[0].reconfigure(|options| {
+        options
+            .set("cluster", "nodes", "[]")
+            .set("cluster", "seeds", &seeds)
+    });
+    cluster.proxies[0].restart();
+    let found = inbox(&cluster);
+    assert!(found.len() == messages.len() && messages.iter().all(|message| found.contains(message)));
+    assert!(
+        cluster.nodes[1]
+            .output()
+            .contains("discarding the newest messages")
+    );
+}

@@ -146,9 +146,18 @@ fn a_wrong_clock_at_one_boot_leaves_writes_and_the_backup_right() {
     }
 }
 
+fn grace_end(server: &Server, account: &str) -> String {
+    let shown = server.admin_ok(&["account", "show", account]);
+    shown
+        .lines()
+        .find(|line| line.contains("Kept until"))
+        .expect("removed")
+        .to_owned()
+}
+
 #[test]
 fn what_happens_under_a_wrong_clock_gets_its_true_time() {
-    for wrong in ["+15d", "-9h"] {
+    for (wrong, restarts) in [("+15d", false), ("-9h", false), ("-9h", true), ("+0", true)] {
         let scratch = Scratch::new();
         let clock = scratch.file("clock", "+0");
         let options = with_clock(ServerOptions::default(), &clock).set("storage", "groups", "1");
@@ -166,11 +175,21 @@ fn what_happens_under_a_wrong_clock_gets_its_true_time() {
         std::fs::write(&clock, wrong).expect("another time");
         server.restart();
         append(&server, "Trash");
+        let removed = server.access().other_user.clone();
+        server.admin_ok(&["account", "remove", &removed, "--yes"]);
+        let wrong_end = grace_end(&server, &removed);
+        if restarts {
+            server.stop();
+        }
         // The machine was off for ten days.
         std::fs::write(&clock, "+10d").expect("another time");
+        if restarts {
+            server.restart();
+        }
         wait::until("the correction", || {
-            server.output().contains("correcting the dates").then_some(())
+            (server.output().matches("corrected the dates").count() >= 2).then_some(())
         });
+        assert_eq!(grace_end(&server, &removed) > wrong_end, wrong != "+15d");
         append(&server, "Trash");
         let mut session = Imap::login(server.access());
         session.ok("SELECT Trash");

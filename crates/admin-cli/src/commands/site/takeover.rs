@@ -8,7 +8,7 @@ use mailstore::ports::backup::{Backups, SavedAccounts};
 use mailstore::{Outage, StoreError};
 use rpc::TakeoverRequest;
 use tokio::time::Instant;
-use topology::{FeatureLevel, NodeState, TakeoverPlan, Topology};
+use topology::{FeatureLevel, NodeState, TakeoverPlan};
 
 use super::SiteArgument;
 use crate::arguments::consent::{Answer, ConsentArguments};
@@ -116,16 +116,8 @@ async fn conclude(
 ) -> Result<(), CliError> {
     let site = arguments.site.name.as_str();
     let mut served = await_service(site, services.cluster, console).await?.0.topology;
-    let is_compared = |served: &Topology| {
-        served
-            .backup
-            .forks
-            .values()
-            .flat_map(|forks| forks.values())
-            .all(|fork| fork.point().is_some())
-    };
     let began = Instant::now();
-    while !is_compared(&served) && began.elapsed() < COMPARISON_WAIT_MAX {
+    while !served.backup.is_compared() && began.elapsed() < COMPARISON_WAIT_MAX {
         tokio::time::sleep(POLL_INTERVAL).await;
         served = known(services.cluster).await?;
     }
@@ -136,7 +128,7 @@ async fn conclude(
         "the accounts that have survived"
     };
     let catches_up =
-        !served.backup.forks.is_empty() && is_compared(&served) && is_whole && !arguments.dry_run;
+        !served.backup.forks.is_empty() && served.backup.is_compared() && is_whole && !arguments.dry_run;
     let backup = match served.backup.may_lack_accounts() {
         true if catches_up => " Catching up from the backup; `facteur backup catch-up` resumes that.",
         true => " The backup may have later changes; get them back with `facteur backup catch-up`.",
@@ -226,6 +218,14 @@ async fn describe_lost(
     for group in &plan.lost {
         let SavedAccounts { addresses, as_of } = match backups.saved_accounts(*group).await {
             Err(StoreError::Unavailable(Outage::NoBackups)) => SavedAccounts::default(),
+            // The surviving groups must not wait for the destination.
+            Err(StoreError::Internal(cause)) => {
+                text += &format!(
+                    "\nGroup {} has no standby, and its accounts stay closed until the backup destination is repaired or replaced ({cause}).",
+                    group.0
+                );
+                continue;
+            }
             saved => saved?,
         };
         let Some(as_of) = as_of else {

@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_state::Standby;
 use mailstore::GroupId;
+use mailstore::time::Timestamp;
 use topology::{Duplicate, Topology};
 
 use crate::fix::{Fix, word};
@@ -152,6 +153,19 @@ pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
             ),
         )];
     }
+    if let Some((groups, site)) = groups(&left.given_up).zip(topology.sites.former.as_ref()) {
+        let text =
+            format!("the accounts and domain settings of {groups} were given up, and their mail bounces");
+        let advice = format!(
+            "{} Add them again, and then acknowledge the loss.",
+            describe_lost_domains(topology)
+        );
+        return vec![Problem::new(
+            Check::Site,
+            &text,
+            Fix::new(advice, format!("facteur site finish {}", word(site))),
+        )];
+    }
     let unfinished = topology.sites.former.as_ref().zip(describe_salvage(topology));
     let problem = unfinished.map(|(site, advice)| {
         let text = format!("the last mail of site {site} has not been salvaged since the takeover");
@@ -170,6 +184,27 @@ pub(super) fn duplicates(cluster: &Diagnosis) -> Vec<Problem> {
     problems.collect()
 }
 
+/// Describes the domains whose settings only a lost group had.
+#[must_use]
+pub fn describe_lost_domains(topology: &Topology) -> String {
+    let unknown = "Alias domains and others without a surviving account leave no trace, so compare `facteur domain list` with your records.";
+    let names = Vec::from_iter(
+        topology
+            .sites
+            .reconciliation
+            .lost_domains
+            .iter()
+            .map(ToString::to_string),
+    );
+    match names.is_empty() {
+        true => unknown.to_owned(),
+        false => format!(
+            "These domains lose their settings, such as limits and a suspension: {}. {unknown}",
+            names.join(", ")
+        ),
+    }
+}
+
 /// Describes what is left to do after a takeover.
 #[must_use]
 pub fn describe_salvage(topology: &Topology) -> Option<String> {
@@ -182,9 +217,17 @@ pub fn describe_salvage(topology: &Topology) -> Option<String> {
         ));
     }
     let (site, since) = (topology.sites.former.as_ref()?, topology.sites.salvage_since?);
-    let since = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(since.seconds()));
+    let format =
+        |time: Timestamp| humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.seconds()));
+    let since = format(since);
+    let earlier = topology.sites.reconciliation.earlier_salvage_since.map(format);
+    let earlier = earlier
+        .map(|since| {
+            format!(" The site that an earlier takeover has lost needs the same, with `--since {since}`.")
+        })
+        .unwrap_or_default();
     Some(format!(
-        "When site {site} is back, run `facteur salvage --since {since} --to DIR` on its stopped nodes, and import the result. Then run \
+        "When site {site} is back, run `facteur salvage --since {since} --to DIR` on its stopped nodes, and import the result.{earlier} Then run \
          `facteur site finish {}`.",
         word(site)
     ))

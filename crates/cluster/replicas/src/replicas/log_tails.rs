@@ -49,6 +49,8 @@ struct SavedTail {
     term: u64,
     #[prost(btree_map = "uint64, fixed64", tag = "6")]
     entries: BTreeMap<u64, u64>,
+    #[prost(bool, tag = "7")]
+    has_discards: bool,
 }
 
 impl From<SavedTail> for LogTail {
@@ -62,6 +64,7 @@ impl From<SavedTail> for LogTail {
             end: saved.end,
             term: saved.term,
             entries: entries.collect(),
+            has_discards: saved.has_discards,
         }
     }
 }
@@ -76,6 +79,22 @@ impl Replicas {
         Ok(tails
             .map(|saved| ((Takeover(saved.takeover), GroupId(saved.group)), saved.into()))
             .collect())
+    }
+
+    /// Records that the current takeover has discarded mail in these groups.
+    ///
+    /// # Errors
+    /// Disk errors.
+    pub async fn record_discards(&self, groups: &[GroupId]) -> Result<(), StartError> {
+        let mut saved = self.read_tails().await?;
+        for tail in saved
+            .tails
+            .iter_mut()
+            .filter(|tail| tail.takeover == self.takeover().0)
+        {
+            tail.has_discards |= groups.contains(&GroupId(tail.group));
+        }
+        self.write_tails(saved).await
     }
 
     /// Returns the last index of each local mail group's log.

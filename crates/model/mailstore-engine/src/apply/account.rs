@@ -84,6 +84,7 @@ fn empty_counters(time: Timestamp) -> Counters {
         has_imapsieve_script: false,
         imapsieve_events: 0,
         outgoing_at_takeover: 0,
+        removed_at: None,
     }
 }
 
@@ -264,6 +265,7 @@ pub(super) fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Reje
 }
 
 pub(super) fn remove(work: &mut Workspace<'_>, purge_after: Timestamp) -> Result<(), Abort> {
+    work.counters.removed_at = work.has_remedies.then_some(work.counters.log_time);
     let profile = &mut work.profile;
     profile.suspended = profile.is_suspended_itself();
     profile.state = AccountState::Removed { purge_after };
@@ -281,6 +283,7 @@ pub(super) fn restore(work: &mut Workspace<'_>) -> Result<(), Abort> {
     if profile.marks.has(AccountMarks::FORMER) {
         return Err(Rejection::from(BorderError::Former).into());
     }
+    work.counters.removed_at = None;
     set_state(profile, profile.suspended);
     profile.marks.set(AccountMarks::REMOVED_BY_CUSTOMER, false);
     rights::notify_all(work, true)

@@ -17,7 +17,7 @@ use mailstore::ids::{MailboxId, ModSeq, Uid, UidValidity};
 use mailstore::limits::COMMAND_MESSAGES_MAX;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
-use mailstore::numbering::{LOST_NUMBERS, Leap, NumberingCommand};
+use mailstore::numbering::{LOST_NUMBERS, Leap, NumberingCommand, discarded_message_key};
 use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 
@@ -154,14 +154,23 @@ fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<Bl
     work.delete_range(key::all_expiries());
     (work.counters.expunged_records, work.counters.expunged_oldest) = (0, None);
     let mut times = BTreeSet::new();
+    let mut keys = BTreeSet::new();
     for (mailbox, uids) in found {
         for uid in uids.iter() {
-            times.insert(work.record(mailbox.id, uid)?.saved);
+            let record = work.record(mailbox.id, uid)?;
+            times.insert(record.saved);
+            keys.insert(discarded_message_key(record.email_id));
         }
         expunge::remove_messages(work, mailbox.id, &uids)?;
     }
     if work.has_remedies {
         revive_replaced(work, times, blobs)?;
+        work.profile.marks.set(AccountMarks::HAS_DISCARDS, true);
+        for key in keys {
+            if !read::is_tracked(work.stored(), key, work.counters.log_time)? {
+                outgoing::remember(work, key)?;
+            }
+        }
     }
     offload::retire_without_summaries(work, blobs)?;
     for queued in read::incomplete_outgoing(work.stored(), saved_since, blobs)? {

@@ -7,6 +7,7 @@ use crate::layout::{key, outgoing as rows_of_mail, raw_value};
 use mailstore::account::AccountState;
 use mailstore::error::{Rejection, TableError};
 use mailstore::limits::{OUTGOING_BYTES_MAX, OUTGOING_MAX};
+use mailstore::numbering::discarded_outgoing_key;
 use mailstore::outgoing::{
     Outgoing, OutgoingCommand, OutgoingMail, OutgoingNumber, REQUEUED_RETENTION, SalvageOrigin, requeued_key,
 };
@@ -60,7 +61,7 @@ pub(super) fn add(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), A
 fn salvage(work: &mut Workspace<'_>, origin: &SalvageOrigin, mail: &OutgoingMail) -> Result<(), Abort> {
     // Of the mail from before the takeover, only what it has discarded is missing.
     if origin.has_survived || origin.number.0 <= work.counters.outgoing_at_takeover {
-        tracking::end(work, discarded_key(origin.number))?;
+        tracking::end(work, discarded_outgoing_key(origin.number))?;
     }
     remember(work, requeued_key(work.profile.id, origin.number, origin.created))?;
     if work.profile.state != AccountState::Active
@@ -75,17 +76,13 @@ fn salvage(work: &mut Workspace<'_>, origin: &SalvageOrigin, mail: &OutgoingMail
 pub(super) fn discard(work: &mut Workspace<'_>, outgoing: &Outgoing) -> Result<(), Abort> {
     remove(work, outgoing);
     match work.has_remedies {
-        true => remember(work, discarded_key(outgoing.number)),
+        true => remember(work, discarded_outgoing_key(outgoing.number)),
         false => Ok(()),
     }
 }
 
-fn discarded_key(number: OutgoingNumber) -> TrackingKey {
-    TrackingKey::of(&[b"discarded mail", &number.0.to_be_bytes()])
-}
-
 /// Rejects the command if the key is known.
-fn remember(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abort> {
+pub(super) fn remember(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abort> {
     let until = work.counters.log_time.after(REQUEUED_RETENTION);
     tracking::record(
         work,
@@ -161,7 +158,7 @@ fn stored(work: &Workspace<'_>, number: OutgoingNumber) -> Result<Option<Outgoin
     Ok(row.map(|row| rows_of_mail::decode(&row)).transpose()?)
 }
 
-fn put(work: &mut Workspace<'_>, outgoing: &Outgoing) {
+pub(super) fn put(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     work.counters.outgoing += 1;
     work.put(key::outgoing(outgoing.number), rows_of_mail::encode(outgoing));
     work.put(

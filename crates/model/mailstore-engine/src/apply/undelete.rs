@@ -4,7 +4,6 @@
 //! recorded. They can therefore be read, searched and moved like any other messages.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
 use super::messages::Incoming;
 use super::virtual_mailbox::{self, SourceRefs};
@@ -57,7 +56,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result
             mailbox,
         } => expire(work, *deleted_before, mailbox.as_ref()),
         UndeleteCommand::Purge => purge(work),
-        UndeleteCommand::Redate { wrong, to } => redate(work, wrong, *to),
+        UndeleteCommand::Redate { wrong, to } => super::redate::run(work, wrong, *to),
     }
 }
 
@@ -406,27 +405,6 @@ fn expire(
         (deleted_before, EXPIRED_MESSAGES_MAX),
     )?;
     expunge::expunge_uids(work, DELETED_MAILBOX, gone)
-}
-
-fn redate(
-    work: &mut Workspace<'_>,
-    wrong: &RangeInclusive<Timestamp>,
-    to: Timestamp,
-) -> Result<Reply, Abort> {
-    for (mailbox, block) in read::misdated_blocks(work.stored(), wrong)? {
-        let records = work.fixed_mut(mailbox, block)?.records.iter_mut();
-        records
-            .filter(|record| wrong.contains(&record.saved))
-            .for_each(|record| record.saved = to);
-    }
-    for mut row in read::deleted_mailbox_rows(work.stored())? {
-        if wrong.contains(&row.deleted) {
-            work.delete(row.key());
-            row.deleted = to;
-            work.put(row.key(), row.encode());
-        }
-    }
-    Ok(Reply::Done)
 }
 
 /// Purges all deleted mail, and the records retained for sessions that have not been notified of recent expunges.

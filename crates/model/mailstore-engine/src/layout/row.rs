@@ -85,6 +85,8 @@ pub(crate) struct Counters {
     pub(crate) imapsieve_events: u32,
     /// The highest number of outgoing mail at the last takeover, from feature level 13 on.
     pub(crate) outgoing_at_takeover: u64,
+    /// When the account was removed, from feature level 13 on.
+    pub(crate) removed_at: Option<Timestamp>,
 }
 
 impl Counters {
@@ -120,6 +122,7 @@ impl Counters {
             has_occasion_script: self.has_imapsieve_script,
             occasions: self.imapsieve_events,
             outgoing_at_takeover: self.outgoing_at_takeover,
+            removed_at: self.removed_at.map(|time| time.0),
         })
     }
 
@@ -158,6 +161,7 @@ impl Counters {
             has_imapsieve_script: row.has_occasion_script,
             imapsieve_events: row.occasions,
             outgoing_at_takeover: row.outgoing_at_takeover,
+            removed_at: row.removed_at.map(Timestamp),
         })
     }
 }

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use super::ReadError;
 use super::account::counters;
 use super::changes::scan;
+use super::outgoing::outgoing_after;
 use super::undelete::deleted_mailbox_rows;
 use crate::layout::fixed::FixedBlock;
 use crate::layout::key;
@@ -13,6 +14,7 @@ use crate::rows::ReadRows;
 use mailstore::ids::MailboxId;
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::MessageRecord;
+use mailstore::outgoing::Outgoing;
 use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 
@@ -52,15 +54,34 @@ pub fn expired_mailboxes(
     Ok(expired)
 }
 
-/// Returns whether [`UndeleteCommand::Redate`](mailstore::undelete::UndeleteCommand::Redate) would change anything.
+/// Returns whether [`UndeleteCommand::Redate`](mailstore::undelete::UndeleteCommand::Redate) would replace a date. Retries do not count.
 ///
 /// # Errors
 /// If the tables cannot be read.
 pub fn has_misdated_mail(rows: &dyn ReadRows, wrong: &RangeInclusive<Timestamp>) -> Result<bool, ReadError> {
     Ok(!misdated_blocks(rows, wrong)?.is_empty()
+        || counters(rows)?
+            .and_then(|counters| counters.removed_at)
+            .is_some_and(|time| wrong.contains(&time))
+        || misdated_outgoing(rows, wrong)?
+            .iter()
+            .any(|queued| wrong.contains(&queued.created))
         || deleted_mailbox_rows(rows)?
             .iter()
             .any(|row| wrong.contains(&row.deleted)))
+}
+
+/// Returns the outgoing mail that was queued or is due at one of these times.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn misdated_outgoing(
+    rows: &dyn ReadRows,
+    wrong: &RangeInclusive<Timestamp>,
+) -> Result<Vec<Outgoing>, ReadError> {
+    let mut queue = outgoing_after(rows, None, usize::MAX)?;
+    queue.retain(|queued| wrong.contains(&queued.created) || wrong.contains(&queued.due));
+    Ok(queue)
 }
 
 /// Returns the blocks of deleted mail, Trash and Junk that have a message with one of these save dates.

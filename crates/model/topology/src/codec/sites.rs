@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mailstore::domain::DomainName;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId};
@@ -35,6 +36,9 @@ pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
         }),
         standbys: (sites.standbys != 1).then_some(sites.standbys),
         is_preparing: sites.is_preparing,
+        given_up_groups: numbers(&sites.reconciliation.given_up),
+        lost_domains: write_domains(&sites.reconciliation.lost_domains),
+        earlier_salvage_since: sites.reconciliation.earlier_salvage_since.map(|time| time.0),
         duplicates: sites
             .reconciliation
             .duplicates
@@ -42,6 +46,17 @@ pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
             .map(|(account, duplicate)| write_duplicate(*account, Some(duplicate)))
             .collect(),
     })
+}
+
+fn write_domains(names: &BTreeSet<DomainName>) -> Vec<String> {
+    names.iter().map(|name| name.as_str().to_owned()).collect()
+}
+
+fn read_domains(names: &[String]) -> Result<BTreeSet<DomainName>, DecodeError> {
+    names
+        .iter()
+        .map(|name| DomainName::parse(name).ok_or(DecodeError::Field("domain")))
+        .collect()
 }
 
 fn write_duplicate(account: AccountId, duplicate: Option<&Duplicate>) -> proto::Duplicate {
@@ -81,6 +96,9 @@ impl TryFrom<proto::Sites> for Sites {
             salvage_since: wire.salvage_since.map(Timestamp),
             reconciliation: Reconciliation {
                 lost: groups(wire.lost_groups),
+                given_up: groups(wire.given_up_groups),
+                lost_domains: read_domains(&wire.lost_domains)?,
+                earlier_salvage_since: wire.earlier_salvage_since.map(Timestamp),
                 incomplete: groups(wire.incomplete_groups),
                 unchecked: groups(wire.unchecked_groups),
                 kept: wire.kept.map(|kept| super::slots(&kept.slots)).transpose()?,
@@ -167,6 +185,9 @@ impl From<(GroupId, &ReconciliationStep)> for proto::ReconciliationStep {
         let kind = match step {
             ReconciliationStep::Restored(as_of) => Kind::RestoredAsOf(as_of.0),
             ReconciliationStep::Checked(lost) => Kind::CheckedWithout(*lost),
+            ReconciliationStep::LostDomains(names) => Kind::LostDomains(proto::LostDomains {
+                names: write_domains(names),
+            }),
             ReconciliationStep::Duplicate(account, duplicate) => {
                 Kind::Duplicate(write_duplicate(*account, duplicate.as_ref()))
             }
@@ -186,6 +207,7 @@ impl TryFrom<proto::ReconciliationStep> for Command {
         let step = match wire.kind.ok_or(DecodeError::Field("reconciliation step"))? {
             Kind::RestoredAsOf(time) => ReconciliationStep::Restored(Timestamp(time)),
             Kind::CheckedWithout(lost) => ReconciliationStep::Checked(lost),
+            Kind::LostDomains(lost) => ReconciliationStep::LostDomains(read_domains(&lost.names)?),
             Kind::Duplicate(wire) => {
                 let (account, duplicate) = read_duplicate(wire)?;
                 ReconciliationStep::Duplicate(account, duplicate)

@@ -345,3 +345,24 @@ fn a_switchover_ends_if_the_upgrade_is_finalized_during_it() {
         assert_eq!(loads(&topology)[3..], [(12, 0); 3], "after {steps} steps");
     }
 }
+
+#[test]
+fn a_second_takeover_remembers_the_unfinished_salvage() {
+    let mut topology = known(&bootstrapped(3)).clone();
+    topology.feature_level = FeatureLevel::STANDBY_SETS;
+    topology.sites.salvage_since = Some(Timestamp(7));
+    let plan = crate::TakeoverPlan {
+        site: SECOND.to_owned(),
+        ..Default::default()
+    };
+    let mut after = topology.taken_over(&plan, mailstore::Takeover(1 << 31));
+    assert_eq!(
+        after.sites.reconciliation.earlier_salvage_since,
+        Some(Timestamp(7))
+    );
+    assert_eq!(
+        after.change_sites(SiteChange::Finish(DEFAULT_SITE.to_owned())),
+        Ok(())
+    );
+    assert_eq!(after.sites.reconciliation.earlier_salvage_since, None);
+}

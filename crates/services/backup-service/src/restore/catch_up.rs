@@ -21,6 +21,7 @@ use backup::{Position, Repository};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::address::Address;
+use mailstore::border::AccountMarks;
 use mailstore::domain::DomainName;
 use mailstore::ports::backup::{RestoreDestination, RestoreProgress, RestoreRequest, RestoreSelection};
 use mailstore::time::Timestamp;
@@ -38,9 +39,6 @@ use saved_group::SavedGroup;
 const COMPARISON_WAIT_MAX: Duration = Duration::from_secs(20);
 /// Accounts that are processed concurrently. Three states of each are held in memory.
 const CONCURRENT_ACCOUNTS: usize = 8;
-
-const DISCARDED_MAIL: &str = "messages that the takeover has discarded for lack of their bodies are not caught up; the nodes' logs name those \
-    accounts, and `facteur salvage` or `facteur restore --at` gets them back";
 
 /// A pass over the accounts. The domains follow the first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -133,13 +131,8 @@ impl Restorer {
             true => all = self.service.backups.overlooked_forks().await?,
             false => self.service.backups.compare_again().await?,
         }
-        let is_compared = |forks: &Forks| forks.values().all(|fork| fork.point().is_some());
         let mut known = agent.replicas.topology_cache().follow();
-        let compared = known.wait_for(|known| {
-            known
-                .as_ref()
-                .is_some_and(|known| known.backup.forks.values().all(is_compared))
-        });
+        let compared = known.wait_for(|known| known.as_ref().is_some_and(|known| known.backup.is_compared()));
         if tokio::time::timeout(COMPARISON_WAIT_MAX, compared).await.is_err() {
             return Err(StoreError::unavailable(
                 "a storage node has yet to compare its log with the backup; see `facteur doctor`",
@@ -196,16 +189,6 @@ impl Restorer {
             is_complete &= catch_up.run(groups, is_last, report).await?;
         }
         self.note_tokens(takeover, report).await?;
-        if self
-            .service
-            .backups
-            .store
-            .replication()
-            .known_topology()
-            .is_some_and(|known| known.sites.salvage_since.is_some())
-        {
-            report.note(DISCARDED_MAIL);
-        }
         if self.request.is_dry_run {
             return Ok(());
         }
@@ -282,13 +265,33 @@ impl CatchUp<'_> {
             self.restorer.service.backups.record(step).await?;
         }
         self.reconfigure(Stage::Settings, report).await?;
+        let incomplete = self.accounts_with_discards().await?;
         for &id in groups {
             if let Some(group) = self.load(id, report).await? {
-                self.visit_all(&group, group.changed_accounts(), Stage::Mail)
-                    .await?;
+                let mut accounts = group.changed_accounts();
+                accounts.extend(
+                    group
+                        .last
+                        .accounts()
+                        .into_iter()
+                        .filter(|id| incomplete.contains(id)),
+                );
+                self.visit_all(&group, accounts, Stage::Mail).await?;
             }
         }
         Ok(self.findings.lock().failed_groups.is_empty())
+    }
+
+    /// Returns the accounts that may lack mail from before the fork, because its bodies had not arrived.
+    async fn accounts_with_discards(&self) -> Result<BTreeSet<AccountId>, StoreError> {
+        let mut found = BTreeSet::new();
+        let mut all = self.restorer.service.router.accounts_and_teams();
+        while let Some(info) = all.try_next().await? {
+            if info.account.marks.has(AccountMarks::HAS_DISCARDS) {
+                found.insert(info.account.id);
+            }
+        }
+        Ok(found)
     }
 
     async fn reconfigure(&self, stage: Stage, report: &mut Target) -> Result<(), StoreError> {

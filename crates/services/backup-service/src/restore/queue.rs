@@ -1,6 +1,7 @@
 //! Restores the messages that an account had accepted and still had to pass on. Its queue may have their only copy.
 
 use mailstore::command::{Command, MessageCommand, NewDelivery};
+use mailstore::numbering::discarded_outgoing_key;
 use mailstore::outgoing::{Outgoing, OutgoingMail, REQUEUED_RETENTION, requeued_key};
 use mailstore::plural::counted;
 use mailstore::ports::DeliveryContent;
@@ -19,7 +20,7 @@ const PAGE_ENTRIES: usize = 64;
 
 impl Restorer {
     /// Queues the saved copies of team addresses, forwards and redirects again, and lists the other entries. Those that an `earlier`
-    /// state had are left out.
+    /// state had are left out, unless a takeover has discarded them.
     pub(super) async fn add_queue(
         &self,
         target: &mut Target,
@@ -29,7 +30,8 @@ impl Restorer {
         let known = earlier
             .map(|rows| read::outgoing_after(rows, None, usize::MAX))
             .transpose()?;
-        let mut after = known.and_then(|known| Some(known.last()?.number));
+        let last_known = known.and_then(|known| Some(known.last()?.number));
+        let mut after = None;
         let mut restored = 0;
         let mut omitted = 0;
         loop {
@@ -37,6 +39,11 @@ impl Restorer {
             let Some(last) = page.last() else { break };
             after = Some(last.number);
             for outgoing in page {
+                if Some(outgoing.number) <= last_known
+                    && !read::is_tracked(&target.rows, discarded_outgoing_key(outgoing.number), self.began)?
+                {
+                    continue;
+                }
                 let mail = &outgoing.mail;
                 let passes_on = mail.expansion.is_some() || (mail.notify_owner && mail.fallback.is_some());
                 // What was queued at an earlier time has been sent since, or is in the newest state.

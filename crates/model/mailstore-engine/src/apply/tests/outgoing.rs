@@ -228,3 +228,23 @@ fn delivery_exceeding_outgoing_limits_is_rolled_back() {
         "the report took the freed place in the queue"
     );
 }
+
+#[test]
+fn redated_mail_gets_its_whole_lifetime_and_is_due() {
+    let day = |number: u64| START.after(Duration::from_hours(24 * number));
+    for wrong in [day(1), day(400)] {
+        let mut fixture = Fixture::new();
+        fixture.time = wrong;
+        fixture.forward(&["bob@example.net"]).expect("queued");
+        assert!(read::has_misdated_mail(&fixture.rows, &(wrong..=wrong)).expect("intact rows"));
+        let redate = mailstore::undelete::UndeleteCommand::Redate {
+            wrong: wrong..=wrong,
+            to: day(10),
+        };
+        fixture.run(Command::Undelete(redate)).expect("redated");
+        let queued = read::next_outgoing(&fixture.rows, Route::Smarthost)
+            .expect("intact rows")
+            .expect("queued");
+        assert_eq!((queued.lifetime_start, queued.due), (day(10), wrong.min(day(10))));
+    }
+}

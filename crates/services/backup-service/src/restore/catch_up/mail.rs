@@ -9,8 +9,10 @@ use mailstore::command::{Command, MessageCommand};
 use mailstore::flags::{FlagBits, FlagOperation, NamedFlags, SystemFlag};
 use mailstore::mailbox::SpecialUse;
 use mailstore::message::{EmailId, MessageRecord, MessageState};
+use mailstore::numbering::discarded_message_key;
 use mailstore::plural::counted;
 use mailstore::query::MailboxRef;
+use mailstore::time::Timestamp;
 use mailstore::{MailboxId, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
@@ -157,6 +159,12 @@ impl Plan {
         let save_dates = BTreeSet::from_iter(abandoned.values().flatten().map(|saved| saved.record.saved));
         let mut present = emails(&target.rows)?;
         for (id, at_fork) in sides.at_fork.map(emails).transpose()?.unwrap_or_default() {
+            if !present.contains_key(&id)
+                && read::is_tracked(&target.rows, discarded_message_key(id), Timestamp(0))?
+            {
+                // Nobody has deleted it, so it arrives like a new message.
+                continue;
+            }
             let mut theirs = abandoned.remove(&id).unwrap_or_default();
             // If it has been deleted here, neither do its new copies return.
             let Some(mut ours) = present.remove(&id) else {

@@ -57,7 +57,14 @@ impl CatchUp<'_> {
         let fork = position(self.forks[&id]);
         let own = self.state_at_fork(id).await?;
         let was_empty = fork.index == backup::EMPTY_GROUP_INDEX;
-        if !was_empty && !own.as_ref().is_some_and(GroupState::reaches_fork) {
+        // A group that lacks only discarded mail may be ahead of its backup.
+        let is_behind = own.is_some()
+            && self.history.0 <= fork.term
+            && last
+                .accounts()
+                .into_iter()
+                .all(|id| last.is_unchanged_since(id, fork.index));
+        if !was_empty && !is_behind && !own.as_ref().is_some_and(GroupState::reaches_fork) {
             report.note(&format!("group {}: {INEXACT}", id.0));
         }
         let mut origins = BTreeSet::new();
