@@ -17,6 +17,7 @@ mod gauges;
 mod health;
 pub(crate) mod joining;
 pub mod last_node;
+mod links;
 pub(crate) mod listeners;
 mod maintenance;
 mod moved_nodes;

@@ -59,7 +59,7 @@ fn measure_one(options: &Options, program: &Path, report: Report<'_>) -> Result<
         .map_err(|error| format!("failed to move a server into its cgroup: {error}"))?;
 
     let phase = Duration::from_secs(options.seconds);
-    let rate = capacity(access, Instant::now() + phase / 3)? / 4.0;
+    let rate = capacity(access, 0, Instant::now() + phase / 3)? / 4.0;
     let alone = deliveries(access, phase);
     report.figure("deliveries alone", format!("{alone:.1}/s"), "");
     let (beside, visits) = std::thread::scope(|scope| {

@@ -14,7 +14,9 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::recovery::add_accounts;
 use crate::cluster::Cluster;
+use crate::cluster::Plan;
 use crate::comparison::variant::{account, lift_limits};
+use crate::network::Party;
 use crate::{Access, Imap, Program, Server, ServerOptions, binary, log, mail, usage, wait};
 
 /// Number of accounts whose mail is checked.
@@ -33,11 +35,30 @@ pub fn start(
     empty_accounts: usize,
     adjust: impl Fn(ServerOptions) -> ServerOptions,
 ) -> Cluster {
+    start_apart(program, empty_accounts, Duration::ZERO, adjust)
+}
+
+/// As [`start`], with this round-trip time between the proxy and the nodes.
+///
+/// # Panics
+/// Likewise.
+pub fn start_apart(
+    program: &Path,
+    empty_accounts: usize,
+    distance: Duration,
+    adjust: impl Fn(ServerOptions) -> ServerOptions,
+) -> Cluster {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).expect("a soft limit up to the hard one");
     log::timed("starting and filling a cluster", || {
-        let cluster = Cluster::start_with(3, |options| {
+        let plan = Plan {
+            nodes: 3,
+            proxies: 1,
+            namespaced: !distance.is_zero(),
+            ..Plan::default()
+        };
+        let mut cluster = Cluster::build(plan, |_, options| {
             // A throttled node is paused most of the time, which must not cause elections.
             let options = lift_limits(options).slow_elections().program(program);
             let options = options.set("limits", "trusted_preauth_connections_per_ip_max", "20000");
@@ -48,6 +69,14 @@ pub fn start(
             let message = |index| mail::message(&format!("{number}-{index}"), "Hello");
             let messages: Vec<_> = (0..MESSAGES).map(message).collect();
             Imap::login_as(cluster.access(), &account(number)).append_all("INBOX", &messages);
+        }
+        if !distance.is_zero() {
+            drop(
+                cluster
+                    .network()
+                    .separate(&[Party::Proxy(0)], &[0, 1, 2].map(Party::Node), distance),
+            );
+            cluster.proxies[0].restart();
         }
         cluster.await_health();
         cluster

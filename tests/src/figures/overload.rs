@@ -57,6 +57,9 @@ pub struct Options {
     /// CPU quota of the bottleneck, in thousandths of a core.
     #[arg(long, default_value_t = 150)]
     pub millicores: u32,
+    /// Round-trip time between the proxy and the nodes, in milliseconds.
+    #[arg(long, default_value_t = 0)]
+    pub distance: u64,
 }
 
 /// The process that has the CPU quota.
@@ -106,6 +109,13 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
     Ok(())
 }
 
+fn start_cluster(options: &Options, bottleneck: Bottleneck, program: &Path) -> crate::cluster::Cluster {
+    let groups = if bottleneck == Bottleneck::Proxy { "6" } else { "1" };
+    checks::start_apart(program, 0, Duration::from_millis(options.distance), |options| {
+        options.set("storage", "groups", groups)
+    })
+}
+
 fn measure_one(
     options: &Options,
     bottleneck: Bottleneck,
@@ -114,8 +124,7 @@ fn measure_one(
 ) -> Result<(), String> {
     // Declared before the cluster, so that it outlives its process.
     let cgroup = Cgroup::with_cpu(0, options.millicores)?;
-    let groups = if bottleneck == Bottleneck::Proxy { "6" } else { "1" };
-    let mut cluster = checks::start(program, 0, |options| options.set("storage", "groups", groups));
+    let mut cluster = start_cluster(options, bottleneck, program);
     let leader = (bottleneck == Bottleneck::Storage).then(|| cluster.leader());
     let pid = leader
         .map_or(cluster.front(), |leader| &cluster.nodes[leader])
@@ -141,7 +150,7 @@ fn measure_one(
             checks::doctor(program, unthrottled)
         });
         let cpu_before = usage::cpu_time(pid);
-        let capacity = capacity(access, start)?;
+        let capacity = capacity(access, options.distance, start)?;
         let millicores = (usage::cpu_time(pid) - cpu_before).div_duration_f64(now.elapsed()) * 1e3;
         report.figure(
             format!(
@@ -178,13 +187,12 @@ fn measure_one(
     Ok(())
 }
 
-/// Returns the checks per second that a few clients without pauses complete.
-pub(super) fn capacity(access: &Access, end: Instant) -> Result<f64, String> {
+/// Returns the checks per second that a few clients without pauses complete. A longer distance, in milliseconds, needs more of them.
+pub(super) fn capacity(access: &Access, distance: u64, end: Instant) -> Result<f64, String> {
     let start = Instant::now();
-    let served = checks::open_loop(&[start; CAPACITY_CLIENTS], |first, _| {
-        let numbers = (first..)
-            .step_by(CAPACITY_CLIENTS)
-            .take_while(|_| Instant::now() < end);
+    let clients = CAPACITY_CLIENTS + usize::try_from(distance / 2).unwrap_or(0);
+    let served = checks::open_loop(&vec![start; clients], |first, _| {
+        let numbers = (first..).step_by(clients).take_while(|_| Instant::now() < end);
         numbers
             .filter(|number| checks::check(access, *number, end).is_ok())
             .count()

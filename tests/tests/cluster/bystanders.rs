@@ -6,6 +6,7 @@
 
 mod clients;
 mod dependencies;
+mod links;
 mod peer;
 mod site;
 
@@ -45,6 +46,9 @@ rows! {
     notified_clients_stall: clients::notified_clients,
     export_stalls: clients::export,
     import_stalls: clients::import,
+    mta_has_a_backlog: clients::backlog,
+    link_is_long: links::delayed,
+    link_is_cut: links::cut,
 }
 
 /// The second account logs in, lists, appends, receives mail and fetches. Its messages are too large for the log and for the

@@ -7,6 +7,7 @@ mod consistency;
 mod disks;
 mod domains;
 mod isolation;
+mod links;
 pub(crate) mod load;
 mod nodes;
 mod offload;
@@ -21,9 +22,10 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 26] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 27] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
+        links::broken,
         consistency::disagreements,
         nodes::leaderless_groups,
         consistency::diverged_replicas,

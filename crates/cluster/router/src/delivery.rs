@@ -14,6 +14,7 @@ use mailstore::ports::{
 };
 use mailstore::{AccountId, GroupId, Rejection, StoreError};
 
+use crate::lanes::Work;
 use crate::router::Router;
 use crate::upload::{SpooledUpload, Target};
 
@@ -239,8 +240,9 @@ async fn deliver_one(
         Err(error) => return DeliveryOutcome::Deferred(error.clone()),
     };
     let (account, detail) = (recipient.account, recipient.detail.as_deref());
+    let mut attempts = router.attempts().in_lane(Work::Delivery, account);
     let delivered = router
-        .at_leader(account, |node| async move {
+        .at_leader_within(&mut attempts, account, |node| async move {
             node.deliver(account, detail, content.clone(), envelope).await
         })
         .await;

@@ -18,6 +18,7 @@ mod destination;
 mod durations;
 mod emails;
 mod hedge;
+mod lanes;
 mod layout;
 mod leader_check;
 mod lookups;

@@ -30,6 +30,7 @@ impl Router {
         address: &Address,
     ) -> Result<Option<AddressRecord>, StoreError> {
         let read = |node: Arc<dyn StorageNode>| async move { node.address_record(address).await };
+        attempts.is_light = true;
         let was_in_doubt = self.may_lack_records(address.slot());
         let record = self.at_leader_within(attempts, address.slot(), read).await?;
         // The record of a source key, which has no domain, stays reserved.

@@ -89,7 +89,7 @@ impl Mail for Router {
         caller: &Caller,
         mailbox: &MailboxRef,
     ) -> Result<Option<MailboxSummary>, StoreError> {
-        self.for_session(caller, |node| async move {
+        self.for_light_read(caller, |node| async move {
             node.mailbox_summary(caller, mailbox).await
         })
         .await
@@ -134,7 +134,7 @@ impl Mail for Router {
         mailbox: &MailboxRef,
         since: ModSeq,
     ) -> Result<MailboxChanges, StoreError> {
-        self.for_session(caller, |node| async move {
+        self.for_light_read(caller, |node| async move {
             node.changes(caller, mailbox, since).await
         })
         .await

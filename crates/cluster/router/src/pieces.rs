@@ -10,7 +10,8 @@ use mailstore::query::{ContentChunk, ContentRange, FetchedMessage, MessageParts}
 use mailstore::{Rejection, StoreError, UidSet};
 
 use crate::hedge::{TicketRead, hedged_content};
-use crate::read_ahead::{Items, Pieces};
+use crate::lanes::Work;
+use crate::read_ahead::{Items, PIECE_BYTES_MIN, Pieces};
 use crate::resume::{RemainingRanges, resumed_content, resumed_messages, uids_after};
 use crate::router::Router;
 
@@ -28,6 +29,41 @@ pub(crate) struct Origin {
     pub(crate) router: Router,
     pub(crate) caller: Caller,
     pub(crate) mailbox: MailboxId,
+}
+
+impl Origin {
+    /// Returns the size of the next piece. A busy node gets small ones, so that a turn is short.
+    fn piece_bytes(&self, wanted: u64) -> u64 {
+        match wanted > PIECE_BYTES_MIN && self.router.lanes_of(self.caller.owner).is_busy() {
+            true => PIECE_BYTES_MIN,
+            false => wanted,
+        }
+    }
+
+    /// Opens a piece of a response with this many remaining bytes in the account's turn, which lasts until the piece is dropped.
+    fn in_turn<T: Send + 'static>(
+        &self,
+        remaining_bytes: u64,
+        open: BoxFuture<'static, Result<Items<T>, StoreError>>,
+    ) -> BoxFuture<'static, Result<Items<T>, StoreError>> {
+        let work = if remaining_bytes > PIECE_BYTES_MIN {
+            Work::Download
+        } else {
+            Work::ShortRead
+        };
+        let lanes = self.router.lanes_of(self.caller.owner);
+        let account = self.caller.actor;
+        let deadline = self.router.attempts().deadline();
+        Box::pin(async move {
+            let place = lanes.enter(work, account, deadline).await?;
+            Ok(open
+                .await?
+                .inspect(move |_| {
+                    let _held = &place;
+                })
+                .boxed())
+        })
+    }
 }
 
 /// A request for message records.
@@ -69,11 +105,18 @@ impl Pieces for MessagePieces {
     }
 
     fn open_piece(&mut self, bytes: u64) -> BoxFuture<'static, Result<Items<Self::Item>, StoreError>> {
-        let count = bytes.div_ceil(self.message_bytes).saturating_mul(self.spread);
+        let count = self
+            .origin
+            .piece_bytes(bytes)
+            .div_ceil(self.message_bytes)
+            .saturating_mul(self.spread);
         let uids = first_uids(&self.uids, count);
         self.piece_end = uids.last();
         self.spread = self.spread.saturating_mul(GAP_GROWTH);
-        resumed_messages(self.origin.clone(), uids, self.parts).boxed()
+        self.origin.in_turn(
+            self.remaining_bytes(),
+            resumed_messages(self.origin.clone(), uids, self.parts).boxed(),
+        )
     }
 
     fn advance(&mut self, batch: &Self::Item) {
@@ -136,13 +179,13 @@ impl Pieces for ContentPieces {
     }
 
     fn open_piece(&mut self, bytes: u64) -> BoxFuture<'static, Result<Items<ContentChunk>, StoreError>> {
-        let (piece, cut) = first_ranges(&self.remaining, bytes);
+        let (piece, cut) = first_ranges(&self.remaining, self.origin.piece_bytes(bytes));
         let mut seams = Seams {
             continued: self.is_within_range.then_some(piece.first),
             cut,
         };
         let (origin, ticket) = (self.origin.clone(), self.ticket.clone());
-        Box::pin(async move {
+        let open = Box::pin(async move {
             let chunks = match ticket {
                 Some(ticket) => hedged_content(origin, ticket, piece),
                 None => resumed_content(origin, piece).await?,
@@ -150,7 +193,8 @@ impl Pieces for ContentPieces {
             Ok(chunks
                 .and_then(move |chunk| future::ready(seams.join(chunk)))
                 .boxed())
-        })
+        });
+        self.origin.in_turn(self.remaining_bytes(), open)
     }
 
     fn advance(&mut self, chunk: &ContentChunk) {

@@ -1,4 +1,5 @@
-//! Limits concurrent requests to one storage node, with fair queueing across sessions. Logins yield to all others.
+//! Limits concurrent requests to one storage node, with fair queueing across sessions. Logins and bulk work
+//! first wait in queues of their own.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -7,11 +8,13 @@ use std::time::Duration;
 use mailstore::StoreError;
 use mailstore::ids::SessionId;
 use parking_lot::Mutex;
+use rpc::Link;
 use throttle::{AdmissionQueue, Place, Wait, WaitLog};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::durations::{NodeDurations, RequestTimer};
+use crate::lanes::{self, Lanes};
 use crate::retry::Attempts;
 
 /// A login's request that hangs gives up its place in the admission queue after this time.
@@ -51,6 +54,7 @@ pub(crate) struct RequestLimiter {
     durations: Option<Arc<NodeDurations>>,
     lookups: AdmissionQueue,
     exchanges: AdmissionQueue,
+    pub(crate) lanes: Arc<Lanes>,
     pub(crate) waits: WaitLog,
 }
 
@@ -58,6 +62,9 @@ pub(crate) struct RequestLimiter {
 pub(crate) struct Admitted {
     permit: RequestPermit,
     place: Option<Place>,
+    _turn: lanes::Place,
+    /// Set if the duration of the request shows how busy the node is.
+    gauged: Option<Link>,
     began: Instant,
 }
 
@@ -92,6 +99,7 @@ impl RequestLimiter {
             durations: None,
             lookups: AdmissionQueue::adaptive(waits.clone()),
             exchanges: AdmissionQueue::adaptive(waits.clone()),
+            lanes: Arc::default(),
             waits,
         }
     }
@@ -110,14 +118,31 @@ impl RequestLimiter {
     ///
     /// # Errors
     /// [`StoreError::Overloaded`] if it is shed, or another error at the deadline.
-    pub(crate) async fn admit(&self, attempts: &Attempts) -> Result<Admitted, StoreError> {
+    pub(crate) async fn admit(
+        &self,
+        attempts: &Attempts,
+        link: impl FnOnce() -> Link,
+    ) -> Result<Admitted, StoreError> {
         let queue = attempts.login_step.map(|step| match step {
             LoginStep::LookUp => &self.lookups,
             LoginStep::BeginExchange => &self.exchanges,
         });
+        let gauged = (attempts.is_light || queue.is_some()).then(link);
         let admit = async {
-            let place = match queue {
-                Some(queue) => Some(queue.enter().await.map_err(|_| StoreError::Overloaded)?),
+            let turn = match attempts.work {
+                Some((work, account)) => Box::pin(self.lanes.enter(work, account, attempts.deadline()))
+                    .await
+                    .inspect_err(|_| self.waits.record(Wait::Shed))?,
+                None => None,
+            };
+            let place = match queue.zip(gauged) {
+                Some((queue, link)) => Some(
+                    queue
+                        .enter()
+                        .await
+                        .map_err(|_| StoreError::Overloaded)?
+                        .at_distance(lanes::allowance(link)),
+                ),
                 None => None,
             };
             let began = Instant::now();
@@ -126,7 +151,13 @@ impl RequestLimiter {
                 tokio::task::yield_now().await;
             }
             let permit = self.waits.watch(self.acquire(attempts.session())).await?;
-            Ok(Admitted { permit, place, began })
+            Ok(Admitted {
+                permit,
+                place,
+                _turn: turn,
+                gauged,
+                began,
+            })
         };
         timeout_at(attempts.deadline(), admit).await.unwrap_or_else(|_| {
             self.waits.record(Wait::TimedOut);
@@ -197,6 +228,11 @@ impl Admitted {
 
     /// Ends the attempt, and counts a failure that load may have caused.
     pub(crate) fn finish(self, error: Option<&StoreError>) {
+        if let Some(link) = self.gauged
+            && error.is_none()
+        {
+            self.permit.limiter.lanes.observe(self.began.elapsed(), link);
+        }
         let waits = &self.permit.limiter.waits;
         if error == Some(&StoreError::Overloaded) {
             waits.record(Wait::Shed);

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use mailstore::ids::SessionId;
-use mailstore::{GroupId, Outage, StoreError};
+use mailstore::{AccountId, GroupId, Outage, StoreError};
 use throttle::{Backoff, Wait, WaitLog};
 use tokio::time::Instant;
 
+use crate::lanes::Work;
 use crate::request_limiter::LoginStep;
 
 /// How long a call is retried before it fails as unavailable.
@@ -77,6 +78,10 @@ pub struct Attempts {
     session: Option<SessionId>,
     /// Set if the caller is a newcomer, whose requests can be shed.
     pub(crate) login_step: Option<LoginStep>,
+    /// The lane in which the call waits at a busy node, and whose turn it takes.
+    pub(crate) work: Option<(Work, AccountId)>,
+    /// Whether the node responds quickly unless it is busy.
+    pub(crate) is_light: bool,
     /// Counts the call if its retries take long or fail.
     waits: WaitLog,
     is_long: bool,
@@ -91,6 +96,8 @@ impl Attempts {
             retry_policy,
             session: None,
             login_step: None,
+            work: None,
+            is_light: false,
             waits,
             is_long: false,
         }
@@ -100,6 +107,13 @@ impl Attempts {
     pub(crate) fn of_session(self, session: SessionId) -> Self {
         Self {
             session: Some(session),
+            ..self
+        }
+    }
+
+    pub(crate) fn in_lane(self, work: Work, account: AccountId) -> Self {
+        Self {
+            work: Some((work, account)),
             ..self
         }
     }

@@ -14,12 +14,14 @@ use mailstore::{AccountId, GroupId, StoreError};
 use opentelemetry::metrics::Meter;
 use parking_lot::{Mutex, RwLock};
 use rand::RngCore;
+use rpc::Links;
 use throttle::WaitLog;
 
 use crate::account_turns::AccountTurns;
 use crate::destination::Destination;
 use crate::durations::{Durations, RequestTimer};
 use crate::hedge::HedgeBudget;
+use crate::lanes::Lanes;
 use crate::layout::Layout;
 use crate::leader_check::LeaderChecks;
 use crate::passthrough::Backends;
@@ -81,6 +83,7 @@ struct Inner {
     /// Preferred nodes for reads, nearest first.
     near: Vec<String>,
     request_limits: RequestLimits,
+    links: Links,
     durations: Option<Durations>,
     spool: Arc<Spool>,
     read_ahead: ReadAhead,
@@ -120,6 +123,7 @@ impl Router {
             silent: RwLock::default(),
             retry_policy: options.retry_policy,
             near: Vec::new(),
+            links: Links::default(),
             request_limits: RequestLimits::default(),
             durations: None,
             spool: Arc::new(Spool::new(options.spool)),
@@ -176,6 +180,15 @@ impl Router {
     pub fn with_read_ahead(mut self, bytes: u64) -> Self {
         if let Some(inner) = Arc::get_mut(&mut self.inner) {
             inner.read_ahead = ReadAhead::new(bytes);
+        }
+        self
+    }
+
+    /// Sets the links whose length is not taken for overload. Call before cloning the router.
+    #[must_use]
+    pub fn with_links(mut self, links: Links) -> Self {
+        if let Some(inner) = Arc::get_mut(&mut self.inner) {
+            inner.links = links;
         }
         self
     }
@@ -421,6 +434,17 @@ impl Router {
     pub(crate) fn waits_for(&self, name: &str) -> WaitLog {
         self.limiter(name)
             .map(|limiter| limiter.waits.clone())
+            .unwrap_or_default()
+    }
+
+    /// Returns the lanes to the likeliest leader of an account's group.
+    pub(crate) fn lanes_of(&self, account: AccountId) -> Arc<Lanes> {
+        let limiter = self
+            .candidates(self.group_at(account))
+            .pop()
+            .and_then(|name| self.limiter(&name));
+        limiter
+            .map(|limiter| Arc::clone(&limiter.lanes))
             .unwrap_or_default()
     }
 

@@ -19,8 +19,8 @@ use crate::spool_budget::SpoolOwner;
 
 /// Timeout for a node to make the upload durable on a quorum.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a node's upload, which takes memory on every replica, waits for the client. Each byte earns a microsecond back, so a
-/// client that sends 1 MB/s keeps it.
+/// How long a node's upload, which takes memory on every replica, waits for the client. Each megabyte received restores a
+/// second, so a client that sends 1 MB/s keeps it.
 const PATIENCE_MAX: Duration = Duration::from_secs(2);
 
 /// The target of an upload.

@@ -1728,6 +1728,9 @@ pub struct ProcessReport {
     /// How far its machine's clock is ahead of the cluster's time.
     #[prost(sint64, tag = "22")]
     pub clock_offset_seconds: i64,
+    /// The storage nodes that it reaches only through another one.
+    #[prost(string, repeated, tag = "23")]
+    pub broken_links: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The requests that have recently waited too long for one resource.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2570,6 +2573,42 @@ pub mod emails {
     pub const EDIT_EMAILS: Method<super::EditEmailsRequest, super::EditEmailsResponse> = Method::new(
         "/facteur.node.v1.Emails/EditEmails",
     );
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PingRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PingResponse {
+    /// No tasks were waiting for the node's CPU.
+    #[prost(bool, tag = "1")]
+    pub is_idle: bool,
+    /// The number of its worker threads.
+    #[prost(uint32, tag = "2")]
+    pub workers: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayRequest {
+    /// The name of the other node. The first message has only this.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayResponse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub data: ::prost::bytes::Bytes,
+}
+/// Measures the link to a storage node, and bypasses a broken one.
+pub mod links {
+    use crate::call::Method;
+    pub const PING: Method<super::PingRequest, super::PingResponse> = Method::new(
+        "/facteur.node.v1.Links/Ping",
+    );
+    /// Carries one connection to another storage node. Its TLS session is between the caller and that node.
+    pub const RELAY: Method<
+        crate::call::Streamed<super::RelayRequest>,
+        crate::call::Streamed<super::RelayResponse>,
+    > = Method::new("/facteur.node.v1.Links/Relay");
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddressRequest {

@@ -23,6 +23,7 @@ mod cluster_admin;
 mod content;
 mod control;
 mod generated;
+mod links;
 mod multiplexer;
 mod node;
 mod process_checks;
@@ -46,6 +47,7 @@ pub use control::{
     CertificateView, ControlClient, DiskView, Generation, GroupControl, GroupView, MemberView, MembershipId,
     ReplicaProgress,
 };
+pub use links::{Link, Links, NodeAddresses};
 pub use node::{NodeClient, serve_node};
 pub use process_checks::{
     Absence, LastBackup, OffloadReport, ProcessChecks, ProcessChecksClient, ProcessReport, ServiceReport,

@@ -64,6 +64,8 @@ pub struct ProcessReport {
     pub foreign_callers: Vec<String>,
     /// The resources for which its clients have recently waited too long.
     pub waits: Vec<WaitReport>,
+    /// The storage nodes that it reaches only through another one.
+    pub broken_links: Vec<String>,
 }
 
 /// The requests that have recently waited too long for one resource.
@@ -204,7 +206,7 @@ messages! {
     ProcessReport => ProcessReport {
         name, instance, pod, version, roles, silent => silent_seconds as Seconds, certificate, listener_problem,
         disk_free_bytes, last_backup, services, leftover_domains, offload, settings_file, settings, metrics, absences,
-        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds,
+        foreign_callers, waits, orphaned_targets, namespace, clock_offset_seconds, broken_links,
     };
     WaitReport => WaitReport { resource, node, long, timed_out, shed };
     OffloadReport => OffloadReport { bytes, backlog_bytes, is_complete, problem };

@@ -68,7 +68,7 @@ pub use rights::{
 };
 pub use script::{active_script, is_tracked, script, scripts, tracking_records};
 pub use slots::{arrival, check_slot, exists, slot_state, slot_states};
-pub use transfer::{has_transfers, next_transfer, transfer_state, transfers};
+pub use transfer::{has_transfers, next_transfer, transfer_count, transfer_state, transfers};
 pub use undelete::{deleted, deleted_maintenance_status};
 pub(crate) use undelete::{deleted_mailbox_rows, origins};
 pub use urlauth::{access_key_of, urlauth_target};

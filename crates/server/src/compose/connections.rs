@@ -76,7 +76,7 @@ pub fn dial_storage(
 pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Result<AccountRouter, Failure> {
     let mut nodes: BTreeMap<String, Arc<dyn StorageNode>> = BTreeMap::new();
     for (name, dialer) in dialers(context, role)? {
-        nodes.insert(name, Arc::new(NodeClient::new(&dialer)));
+        nodes.insert(name, Arc::new(NodeClient::new(&dialer.with_detours())));
     }
     if let Some((name, node)) = context.topology.this.clone().zip(local) {
         nodes.insert(name, Arc::new(node.clone()));
@@ -88,6 +88,7 @@ pub fn router(context: &ProcessContext, role: Role, local: Option<&Node>) -> Res
         .with_default_backends(options::passthrough::default_backends(settings))
         .with_request_limits(options::accounts::requests(settings))
         .with_read_ahead(options::accounts::shared_memory_bytes(settings))
+        .with_links(context.address_book.links().clone())
         .with_near(near.into_iter().collect());
     let defaults = options::accounts::defaults(settings)
         .map_err(|error| Failure::new(Exit::Config, format!("settings: `account.mailboxes`: {error}")))?;
@@ -172,7 +173,9 @@ impl NodeConnections {
             name.parse().ok()?,
             Arc::clone(self.cluster.as_ref()?),
         );
-        let node: Arc<dyn StorageNode> = Arc::new(NodeClient::new(&dialer.with_address_book(&self.book)));
+        let node: Arc<dyn StorageNode> = Arc::new(NodeClient::new(
+            &dialer.with_address_book(&self.book).with_detours(),
+        ));
         self.cache.insert(key, Arc::clone(&node));
         Some(node)
     }

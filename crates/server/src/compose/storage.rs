@@ -169,6 +169,7 @@ impl Storage {
         let mut services = Services::default();
         services.add_process_checks(checks);
         services.add_addresses(book.clone());
+        services.add_links(super::links::addresses(self.replicas.topology_cache().clone()));
         rpc::serve_node(&mut services, Arc::new(self.node.clone()));
         services.add_raft(self.replicas.raft_service());
         services.add_control(Arc::new(self.replicas.clone()));

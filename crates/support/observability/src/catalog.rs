@@ -223,6 +223,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Requests to storage nodes rejected because the queue was full.",
     ),
+    gauge(
+        "facteur_link_broken",
+        &[PEER],
+        "1 while this process reaches a storage node only through another one. Absent for a node that does not respond at all.",
+    ),
     counter(
         "facteur_waits",
         &[RESOURCE, WAIT],

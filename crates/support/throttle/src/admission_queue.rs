@@ -20,7 +20,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 /// The longest wait while the queue is shedding: its backlog is then known to be more than a burst.
 const WAIT_WHILE_SHEDDING_MAX: Duration = Duration::from_millis(500);
 
-/// An adaptive queue widens with each trip that is quicker than this, and narrows with each slower one.
+/// An adaptive queue widens with each trip that is quicker than this, without its distance, and narrows with each slower one.
 const QUICK_TRIP: Duration = Duration::from_millis(50);
 /// The number of places of an adaptive queue.
 const ADAPTIVE_PLACES_MIN: usize = 4;
@@ -38,6 +38,7 @@ pub struct AdmissionQueue(Arc<Shared>);
 pub struct Place {
     queue: Arc<Shared>,
     taken: Instant,
+    distance: Duration,
 }
 
 struct Shared {
@@ -76,6 +77,7 @@ impl AdmissionQueue {
         Ok(Place {
             queue: Arc::clone(&self.0),
             taken: Instant::now(),
+            distance: Duration::ZERO,
         })
     }
 
@@ -142,9 +144,19 @@ impl Shared {
     }
 }
 
+impl Place {
+    /// Sets the time that the trip takes even if the resource is idle.
+    #[must_use]
+    pub fn at_distance(mut self, distance: Duration) -> Self {
+        self.distance = distance;
+        self
+    }
+}
+
 impl Drop for Place {
     fn drop(&mut self) {
-        let (queue, is_quick) = (&self.queue, self.taken.elapsed() < QUICK_TRIP);
+        let queue = &self.queue;
+        let is_quick = self.taken.elapsed() < QUICK_TRIP + self.distance;
         let places = match is_quick {
             true if queue.free.available_permits() == 0 && queue.resize(1) => 2,
             false if queue.resize(-1) => 0,

@@ -5,19 +5,21 @@
 //! with its quota.
 //!
 //! [`AdmissionQueue`] sheds overload by waiting time, and [`WaitLog`] counts the waits that users have noticed.
-//! [`Backoff`] spaces retries.
+//! [`Lane`] slows bulk work down while other requests queue behind it. [`Backoff`] spaces retries.
 //!
 //! Not here: what is limited, and the throttle of log lines, which is in `tls`.
 #![deny(missing_docs)]
 
 mod admission_queue;
 mod backoff;
+mod lane;
 mod pacer;
 mod token_bucket;
 mod wait_log;
 
 pub use admission_queue::{AdmissionQueue, Place, Shed};
 pub use backoff::Backoff;
+pub use lane::{Lane, LanePlace};
 pub use pacer::Pacer;
 pub use token_bucket::{Cost, TokenBucket};
 pub use wait_log::{Wait, WaitCounts, WaitLog};

@@ -208,3 +208,24 @@ fn incompressible(subject: &str, bytes: usize) -> Vec<u8> {
     let part = mail::incompressible_message(subject, 100_000);
     part.repeat(bytes.div_ceil(part.len()))
 }
+
+/// An MTA delivers to one account over many connections without a pause, until the cluster stops.
+pub fn backlog() -> Site {
+    let site = Site::start(|options, _| options);
+    let (progress, delivered) = std::sync::mpsc::channel();
+    for _ in 0..CROWD {
+        let mut session = cluster_tests::lmtp::Session::connect(site.access().lmtp).expect("a connection");
+        let user = site.access().user.clone();
+        let progress = progress.clone();
+        std::thread::spawn(move || {
+            while session
+                .deliver(&user, &mail::large_message("Backlog", 8 << 10))
+                .is_ok()
+                && progress.send(()).is_ok()
+            {}
+        });
+    }
+    drop(progress);
+    assert_eq!(delivered.iter().take(2 * CROWD).count(), 2 * CROWD);
+    site.beside(delivered)
+}

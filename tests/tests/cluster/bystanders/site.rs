@@ -57,6 +57,34 @@ impl Site {
         }
     }
 
+    /// Starts three nodes with one mail group, and a proxy, each on a host of its own.
+    pub fn on_network() -> Self {
+        let plan = Plan {
+            nodes: 3,
+            proxies: 1,
+            namespaced: true,
+            ..Plan::default()
+        };
+        let cluster = Cluster::build(plan, |_, options| {
+            options.slow_elections().set("storage", "groups", "1").set(
+                "limits",
+                "connections_per_user_and_ip_max",
+                "500",
+            )
+        });
+        Self {
+            cluster,
+            held: Vec::new(),
+            scratch: Scratch::new(),
+        }
+    }
+
+    /// Keeps a party that never rests until the test ends.
+    pub fn beside(mut self, party: impl Any) -> Self {
+        self.held.push(Box::new(party));
+        self
+    }
+
     pub fn node(&self) -> &Server {
         &self.cluster.nodes[0]
     }

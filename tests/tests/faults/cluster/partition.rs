@@ -70,7 +70,7 @@ fn partial_partition_between_nodes() {
     trial.conclude(STALL_MAX);
 }
 
-/// Only the partitioned proxy's commands wait; other proxies continue.
+/// Only the partitioned proxy's commands wait, until it has found a detour; other proxies continue.
 #[test]
 fn proxy_is_partitioned_from_leader() {
     let mut trial = ScenarioRunner::begin("a proxy is partitioned from the leader");

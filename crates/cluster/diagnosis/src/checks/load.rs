@@ -121,6 +121,16 @@ fn problem(process: &ProcessReport, waits: &WaitReport) -> Option<Problem> {
         outcomes.join(", ")
     );
     let unknown = || Fix::new("Read the log of the process. Then check again.", "facteur doctor");
+    if !process.broken_links.is_empty() && matches!(resource, Some(Resource::Storage | Resource::Content)) {
+        return Some(Problem::new(
+            Check::Load,
+            &text,
+            Fix::new(
+                "Repair its broken link first. Then check again.",
+                "facteur doctor",
+            ),
+        ));
+    }
     Some(Problem::new(
         Check::Load,
         &text,

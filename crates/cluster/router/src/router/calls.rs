@@ -9,6 +9,7 @@ use mailstore::{AccountId, GroupId, Reply, StoreError};
 
 use super::{Router, Routes};
 use crate::destination::Destination;
+use crate::lanes::Work;
 use crate::retry::{Attempts, group_unavailable};
 
 /// Per-node timeout of a request that is sent to all nodes.
@@ -129,7 +130,25 @@ impl Router {
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        let mut attempts = self.attempts().of_session(caller.session);
+        let mut attempts = self
+            .attempts()
+            .of_session(caller.session)
+            .in_lane(Work::Command, caller.actor);
+        let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
+        self.log_refusal(Some(caller.owner), result)
+    }
+
+    /// Like [`for_session`](Self::for_session), for a read that is mostly quick, and so shows how busy the node is.
+    pub(crate) async fn for_light_read<T, C, F>(&self, caller: &Caller, call: C) -> Result<T, StoreError>
+    where
+        C: Fn(Arc<dyn StorageNode>) -> F,
+        F: Future<Output = Result<T, StoreError>>,
+    {
+        let mut attempts = self
+            .attempts()
+            .of_session(caller.session)
+            .in_lane(Work::Command, caller.actor);
+        attempts.is_light = true;
         let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
         self.log_refusal(Some(caller.owner), result)
     }
@@ -175,7 +194,7 @@ impl Router {
                     continue;
                 };
                 name_destination(&name, group);
-                let admitted = limiter.admit(attempts).await;
+                let admitted = limiter.admit(attempts, || self.inner.links.to(&name)).await;
                 let mut admitted = admitted.map_err(|error| final_error(error, uncertain))?;
                 let result = tokio::select! {
                     biased;

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::OwnCluster;
+use crate::links::Links;
 
 /// Maximum number of addresses kept per node; the most recently learned are kept.
 const ADDRESSES_MAX: usize = 4;
@@ -32,6 +33,7 @@ struct Inner {
     learned: Mutex<BTreeMap<String, Vec<String>>>,
     unreachable_nodes: Mutex<BTreeSet<String>>,
     has_unreachable: Notify,
+    links: Links,
 }
 
 impl AddressBook {
@@ -49,6 +51,12 @@ impl AddressBook {
     #[must_use]
     pub fn cluster(&self) -> &OwnCluster {
         &self.inner.cluster
+    }
+
+    /// Returns the state of the links to the nodes.
+    #[must_use]
+    pub fn links(&self) -> &Links {
+        &self.inner.links
     }
 
     /// Sets the local storage node's advertised address. Later calls are ignored.

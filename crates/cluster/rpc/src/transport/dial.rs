@@ -16,9 +16,10 @@ use tower::service_fn;
 
 use super::address_book::AddressBook;
 use super::attempts::Attempts;
-use super::remote::Remote;
+use super::remote::{Remote, Way};
 use super::trace::add_trace_context;
 use super::{HANDSHAKE_TIMEOUT, OwnCluster, RpcError};
+use crate::links::Detour;
 
 /// A connection whose calls carry the trace context and the caller's cluster.
 pub(crate) type Connection = InterceptedService<Channel, AddHeaders>;
@@ -71,6 +72,7 @@ impl Dialer {
             peer,
             cluster,
             book: AddressBook::default(),
+            way: Way::Direct,
         };
         Self {
             target: Target::Tcp(remote),
@@ -83,6 +85,23 @@ impl Dialer {
     pub fn with_address_book(mut self, book: &AddressBook) -> Self {
         if let Target::Tcp(remote) = &mut self.target {
             remote.book = book.clone();
+        }
+        self
+    }
+
+    /// Lets connections go through another storage node, while the address book knows the link to be broken.
+    #[must_use]
+    pub fn with_detours(self) -> Self {
+        self.with_way(Way::Any)
+    }
+
+    pub(crate) fn through(self, detour: Detour) -> Self {
+        self.with_way(Way::Through(detour))
+    }
+
+    fn with_way(mut self, way: Way) -> Self {
+        if let Target::Tcp(remote) = &mut self.target {
+            remote.way = way;
         }
         self
     }

@@ -5,16 +5,27 @@ use std::time::Duration;
 
 use tls::ExpectedPeer;
 use tokio::net::TcpStream;
+use tokio_util::either::Either;
 
 use super::address_book::AddressBook;
 use super::attempts::Attempts;
 use super::coalesce::Coalescing;
 use super::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RpcError};
+use crate::links::{Detour, Tunnel};
 
 /// TLS handshake timeout on the dialing side. It leaves the peer its full handshake timeout even if it accepts late.
 pub(super) const DIAL_HANDSHAKE_TIMEOUT: Duration = HANDSHAKE_TIMEOUT.saturating_add(CONNECT_TIMEOUT);
 
-type Stream = Coalescing<tls::TlsStream<TcpStream>>;
+type Stream = Coalescing<tls::TlsStream<Either<TcpStream, Tunnel>>>;
+
+/// How a process is reached.
+#[derive(Clone)]
+pub(super) enum Way {
+    Direct,
+    /// Through another node, while the link is known to be broken.
+    Any,
+    Through(Detour),
+}
 
 /// A process on another machine.
 #[derive(Clone)]
@@ -27,6 +38,7 @@ pub(super) struct Remote {
     pub(super) cluster: Arc<tls::ClusterTls>,
     /// Its alternative addresses.
     pub(super) book: AddressBook,
+    pub(super) way: Way,
 }
 
 impl Remote {
@@ -37,6 +49,15 @@ impl Remote {
     /// The error at the expected address.
     pub(super) async fn connect(&self, attempts: &Attempts<Stream>) -> Result<Stream, RpcError> {
         let node = self.peer.node.as_ref().map(|node| node.as_str());
+        let detour = match &self.way {
+            Way::Direct => None,
+            Way::Any => node.and_then(|node| self.book.links().detour(node)),
+            Way::Through(detour) => Some(detour.clone()),
+        };
+        if let Some((detour, node)) = detour.zip(node) {
+            let connect = |node| self.clone().connect_through(detour.clone(), node);
+            return attempts.connect(std::iter::once(node.to_owned()), connect).await;
+        }
         let elsewhere = node.map(|node| self.book.alternatives(node, &self.address));
         let addresses = std::iter::once(self.address.clone()).chain(elsewhere.into_iter().flatten());
         let connect = |address| self.clone().connect_at(address);
@@ -47,6 +68,15 @@ impl Remote {
         connected
     }
 
+    async fn connect_through(self, detour: Detour, node: String) -> Result<Stream, RpcError> {
+        let tunnel = Either::Right(detour.open(node).await?);
+        Ok(Coalescing::new(
+            self.cluster
+                .connect(tunnel, (&self.address, &self.peer), DIAL_HANDSHAKE_TIMEOUT)
+                .await?,
+        ))
+    }
+
     async fn connect_at(self, address: String) -> Result<Stream, RpcError> {
         // The name is resolved on every attempt.
         let socket = TcpStream::connect(&address).await?;
@@ -54,7 +84,11 @@ impl Remote {
         socket.set_nodelay(true)?;
         let stream = self
             .cluster
-            .connect(socket, (&address, &self.peer), DIAL_HANDSHAKE_TIMEOUT)
+            .connect(
+                Either::Left(socket),
+                (&address, &self.peer),
+                DIAL_HANDSHAKE_TIMEOUT,
+            )
             .await?;
         if let Some(identity) = stream.peer_identity() {
             self.book.record_reached(identity.node.as_str(), &address);

@@ -58,3 +58,11 @@ pub fn transfer_state(
         .transpose()?;
     Ok(known.map(|(_, outcome)| TransferState::Settled(outcome)))
 }
+
+/// Returns the length of the transfer queue.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn transfer_count(rows: &dyn ReadRows) -> Result<u32, ReadError> {
+    Ok(counters(rows)?.map_or(0, |counters| counters.transfers))
+}

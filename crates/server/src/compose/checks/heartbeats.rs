@@ -75,10 +75,14 @@ impl Checks {
             loop {
                 let report = self.own.report(PROBE_INTERVAL).await;
                 let has_told = has_waits(&report.waits);
+                let broken_links = report.broken_links.clone();
                 self.send(report, false).await;
-                // The first wait is reported at once, so that the doctor is not content until the next heartbeat.
+                // A broken link and the first wait are reported at once, so that the doctor is not content until the next heartbeat.
                 let due = Instant::now() + HEARTBEAT_INTERVAL;
-                while Instant::now() < due && (has_told || !has_waits(&self.own.waits.report())) {
+                while Instant::now() < due
+                    && broken_links == self.own.broken_links()
+                    && (has_told || !has_waits(&self.own.waits.report()))
+                {
                     tokio::time::sleep(WAITS_INTERVAL).await;
                 }
             }

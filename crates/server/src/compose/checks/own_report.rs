@@ -9,7 +9,7 @@ use host::exit::{Exit, Failure};
 use host::listener_status::ListenerStatus;
 use observability::{Metrics, State};
 use pki::Certificates;
-use rpc::{LastBackup, Members, OffloadReport, ProcessReport, ServiceReport};
+use rpc::{LastBackup, Links, Members, OffloadReport, ProcessReport, ServiceReport};
 use storage_node::{BackupAge, BackupStats, Node, Offloader};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -35,6 +35,7 @@ pub struct OwnReport {
     listeners: ListenerStatus,
     node: Option<Node>,
     members: Members,
+    links: Links,
     free_bytes: Arc<dyn Fn() -> Option<u64> + Send + Sync>,
     probes: Probes,
     restart: RestartCheck,
@@ -88,6 +89,7 @@ impl OwnReport {
             probes: Probes::new(settings, clients.clone(), context.known.clone())?,
             probed: Mutex::default(),
             waits: Waits::default(),
+            links: context.address_book.links().clone(),
             restart,
             metrics,
         })
@@ -112,6 +114,7 @@ impl OwnReport {
             offload: self.node.as_ref().and_then(Node::offloader).map(offload_report),
             foreign_callers: self.members.foreign_callers(),
             waits: self.waits.report(),
+            broken_links: self.broken_links(),
             clock_offset_seconds: Machine::clock_offset_seconds(),
             ..self.fixed.clone()
         }
@@ -132,6 +135,14 @@ impl OwnReport {
             disk_free_bytes: self.node.as_ref().and_then(|_| (self.free_bytes)()),
             ..self.without_services()
         }
+    }
+
+    pub(super) fn broken_links(&self) -> Vec<String> {
+        self.links
+            .states()
+            .into_iter()
+            .filter_map(|(node, is_broken)| is_broken.then_some(node))
+            .collect()
     }
 
     pub(super) fn metrics(&self) -> Option<String> {

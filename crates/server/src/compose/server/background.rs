@@ -13,6 +13,7 @@ use storage_node::{Membership, Node};
 use super::Server;
 use crate::compose::checks::Checks;
 use crate::compose::joining::InitialState;
+use crate::compose::links::{self, LinkWatcher};
 use crate::compose::moved_nodes::KnownPeers;
 use crate::compose::storage::{self, Storage};
 use crate::compose::topology_clients::TopologyClients;
@@ -139,12 +140,25 @@ impl Server {
         Ok(router)
     }
 
-    /// Advertises this node's address and discovers those of nodes that have moved.
+    /// Advertises this node's address, discovers those of nodes that have moved, and watches the links to all.
     pub(super) fn find_nodes(&mut self, started: Option<&InitialState>, clients: Arc<TopologyClients>) {
         let book = self.context.address_book.clone();
         if let Some(start) = started {
             book.set_own_address(self.context.name.as_str(), &start.announcement.address);
         }
+        if let Some(metrics) = &self.metrics {
+            links::measure(book.links().clone(), &metrics.meter("server"));
+        }
+        let watcher = LinkWatcher {
+            links: book.links().clone(),
+            known: self.access.known().clone(),
+            clients: Arc::clone(&clients),
+            own: self
+                .storage
+                .as_ref()
+                .map(|_| self.context.name.as_str().to_owned()),
+        };
+        self.tasks.spawn_until_stopped(watcher.run());
         let peers = KnownPeers {
             clients,
             known: self.access.known().clone(),

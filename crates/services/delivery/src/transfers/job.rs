@@ -21,7 +21,7 @@ use crate::sieve_filter::NO_ACCESS;
 
 /// Number of attempts after which a transfer fails if no replica has its content.
 const CONTENT_ATTEMPTS_MAX: u32 = 32;
-/// Likewise for offloaded content, after about 20 seconds: the account's later transfers wait meanwhile.
+/// Likewise for offloaded content, after about 20 seconds. It gets only one while later transfers of the account wait for it.
 const OFFLOADED_ATTEMPTS_MAX: u32 = 8;
 
 /// Number of blobs of one transfer that are copied concurrently.
@@ -88,14 +88,19 @@ impl Transfers {
         };
         let (fallback, mailbox) = (transfer.fallback.clone(), transfer.payload.mailbox.clone());
         let event = Box::new(describe(&transfer));
+        let copied = self.copy_contents(router, queue, transfer).await;
+        let is_in_the_way =
+            matches!(copied, Err(StoreError::OffloadUnavailable)) && self.has_later_transfers(queue).await?;
         let gives_up = |error: &StoreError| match error {
             StoreError::ContentUnavailable => failures >= CONTENT_ATTEMPTS_MAX,
             // The source keeps the messages, and a script's copy has no client that could repeat it.
-            StoreError::OffloadUnavailable => failures >= OFFLOADED_ATTEMPTS_MAX && fallback.is_none(),
+            StoreError::OffloadUnavailable => {
+                (is_in_the_way || failures >= OFFLOADED_ATTEMPTS_MAX) && fallback.is_none()
+            }
             _ => false,
         };
         // Content must always arrive before the reference to it.
-        let command = match self.copy_contents(router, queue, transfer).await {
+        let command = match copied {
             Ok(payload) => TransferCommand::Receive {
                 transfer: id,
                 payload,
@@ -146,6 +151,12 @@ impl Transfers {
             outcome.is_err() || group == queue.group || self.store.replication().is_on_standby(group).await;
         let undelete = self.store.undelete_policy().filter(|_| !is_safe).cloned();
         self.settle(queue, number, outcome, undelete).await
+    }
+
+    async fn has_later_transfers(&self, queue: AccountQueue) -> Result<bool, StoreError> {
+        self.store
+            .read_account(queue.account, |rows| Ok(read::transfer_count(rows)? > 1))
+            .await
     }
 
     /// Copies the content to the target account's group, decrypted from the source account's key. Returns the payload

@@ -47,7 +47,15 @@ impl Server {
                 sleep_until(start + due).await;
                 let (server, queue, began) = (self.clone(), queue.clone(), tokio::time::Instant::now());
                 sessions.spawn(async move {
-                    let is_served = run(&queue, server.call()).await.is_ok();
+                    let place = queue
+                        .enter()
+                        .await
+                        .map(|place| place.at_distance(server.round_trip));
+                    let is_served = place.is_ok();
+                    if is_served {
+                        server.call().await;
+                    }
+                    drop(place);
                     for _ in 0..CALLS * u32::from(is_served) {
                         server.call().await;
                     }
@@ -67,7 +75,7 @@ async fn run(queue: &AdmissionQueue, trip: impl Future<Output = ()>) -> Result<(
 
 #[tokio::test(start_paused = true)]
 async fn overload_is_shed_and_capacity_is_served_whatever_the_size() {
-    for (capacity, round_trip) in [(20, 1), (100, 30), (1000, 1)] {
+    for (capacity, round_trip) in [(20, 1), (100, 30), (100, 60), (1000, 1)] {
         let server = Server::new(capacity, Duration::from_millis(round_trip));
         let outcomes = server.offer(&[(20, 3 * capacity), (4, capacity / 2)]).await;
         let during = |seconds: std::ops::Range<u64>| {
@@ -106,6 +114,19 @@ async fn distant_server_is_not_throttled() {
     let server = Server::new(10_000, Duration::from_millis(30));
     let outcomes = server.offer(&[(8, 2000)]).await;
     assert!(outcomes.iter().all(|(_, took, _)| *took < Duration::from_secs(1)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn distance_is_no_overload() {
+    for (round_trip, rate) in [(60, 100), (300, 20), (300, 300)] {
+        let outcomes = Server::new(10_000, Duration::from_millis(round_trip))
+            .offer(&[(30, rate)])
+            .await;
+        assert!(
+            outcomes.iter().all(|(.., is_served)| *is_served),
+            "{round_trip} ms"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
