@@ -878,6 +878,31 @@ tests:
       - expr: ALERTS{alertname="NoLeader"}
         eval_time: 30m
 
+  - name: LinkBroken names both ends after two minutes, ignores a short cut and a dead node, and resolves
+    interval: 1m
+    input_series:
+      - series: facteur_link_broken{job="facteur", instance="p1", pod="proxy-1", peer="node-1"}
+        values: 0x4 1 1 0x8
+      - series: facteur_link_broken{job="facteur", instance="p1", pod="proxy-1", peer="node-2"}
+        values: 0x4 1x4 0x5
+      - series: facteur_link_broken{job="facteur", instance="p1", pod="proxy-1", peer="node-3"}
+        values: 0x4 stale
+    alert_rule_test:
+      - alertname: LinkBroken
+        eval_time: 6m
+      - alertname: LinkBroken
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: facteur, instance: p1, pod: proxy-1, peer: node-2}
+            exp_annotations:
+              summary: p1 cannot reach node-2
+              description: >-
+                p1 proxy-1 reaches node-2 of facteur only through another storage node. Requests of users are relayed,
+                but replication is not.
+              runbook_url: docs/runbooks/LinkBroken.md
+      - alertname: LinkBroken
+        eval_time: 10m
+
   - name: SiteBehind fires once in each site while the link is down, but not on a restart, and resolves
     interval: 1m
     input_series:

@@ -547,6 +547,17 @@ groups:
             Replication to {{ $labels.peer }} of {{ $labels.job }} is slow or has stopped. The node provides no
             redundancy for new mail until it catches up.
           runbook_url: docs/runbooks/FollowerLag.md
+      - alert: LinkBroken
+        expr: facteur_link_broken == 1 unless on (namespace, job, instance) instance:facteur_process:silent
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          description: >-
+            {{ $labels.instance }} {{ $labels.pod }} reaches {{ $labels.peer }} of {{ $labels.job }} only through another
+            storage node. Requests of users are relayed, but replication is not.
+          runbook_url: docs/runbooks/LinkBroken.md
       # Both sites report it. If the primary site is lost with its Prometheus, this is the standby site's first alert.
       # The wait covers the restart of a standby's node.
       - alert: SiteBehind

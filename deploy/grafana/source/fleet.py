@@ -28,6 +28,7 @@ ALERTS = (
     "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
+    "LinkBroken",
     "SiteBehind",
     "SiteUnfilled",
     "DiskFillsIn4h",
@@ -256,7 +257,6 @@ STALLS = Row(
             "Requests of clients per minute. `long`: waited 5 seconds or more. `timeout`: abandoned at the deadline. "
             "`shed`: refused temporarily, because the resource is overloaded.",
             (Query(waits("$cluster", "resource, outcome"), "{{resource}} {{outcome}}"),),
-            width=12,
             runbooks=("UsersWaiting",),
         ),
         Panel(
@@ -264,8 +264,18 @@ STALLS = Row(
             "The same requests, by the process in which they waited. For the resource `storage` that is the proxy or "
             "LMTP process; Storage request latency identifies the slow node.",
             (Query(waits("$cluster", PROCESS), PROCESS_LEGEND),),
-            width=12,
             runbooks=("UsersWaiting",),
+        ),
+        Panel(
+            "Broken links",
+            "Processes that reach a running storage node only through another one. A node that does not respond at "
+            "all is not listed.",
+            (Query(f"max by ({PROCESS}, peer) ({live('facteur_link_broken')}) == 1"),),
+            Look.TABLE,
+            rows={**PROCESS_HEADINGS, "peer": "Cannot reach"},
+            hidden=("Value",),
+            empty="none",
+            runbooks=("LinkBroken",),
         ),
         Panel(
             "Commands in progress by proxy",

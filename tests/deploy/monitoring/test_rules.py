@@ -20,6 +20,7 @@ ALERTS = {
     "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
+    "LinkBroken",
     "SiteBehind",
     "SiteUnfilled",
     "DiskFillsIn4h",
