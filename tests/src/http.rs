@@ -10,11 +10,15 @@ pub struct HttpMessage {
     pub start: String,
     /// The header fields, by their names in lower case.
     pub headers: BTreeMap<String, String>,
+    /// The content.
     pub body: String,
 }
 
 impl HttpMessage {
     /// Reads one message. Without `Content-Length`, its body is empty.
+    ///
+    /// # Errors
+    /// If it is malformed or incomplete.
     pub fn read(reader: &mut impl BufRead) -> io::Result<Self> {
         let start = read_line(reader)?;
         let mut headers = BTreeMap::new();

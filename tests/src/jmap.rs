@@ -115,7 +115,9 @@ impl Jmap {
         let mut length = 0;
         for line in self.stream.by_ref().lines() {
             match line?.split_once(": ") {
-                Some(("content-length", value)) => length = value.parse().map_err(io::Error::other)?,
+                Some((name, value)) if name.eq_ignore_ascii_case("content-length") => {
+                    length = value.parse().map_err(io::Error::other)?
+                }
                 None if length > 0 => break,
                 _ => {}
             }

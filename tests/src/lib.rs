@@ -19,7 +19,7 @@ pub mod deliveries;
 pub mod disk;
 pub mod dovecot;
 pub mod figures;
-mod http;
+pub mod http;
 pub mod imap;
 pub mod jmap;
 pub mod lmtp;

@@ -1,6 +1,7 @@
 //! The latency of JMAP on one large account, and what its use costs IMAP.
 
 mod edits;
+mod webmail;
 
 use std::io;
 use std::net::SocketAddr;
@@ -39,6 +40,12 @@ pub struct Options {
     /// Number of messages in INBOX.
     #[arg(long, default_value_t = 100_000)]
     pub messages: usize,
+    /// Number of further accounts with an idle tab each.
+    #[arg(long, default_value_t = 200)]
+    pub tabs: usize,
+    /// Number of messages in each of those.
+    #[arg(long, default_value_t = 10_000)]
+    pub tab_messages: usize,
 }
 
 /// Fills an account, and measures it.
@@ -59,9 +66,13 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         "http",
         &format!("[\"{address}\"]"),
     ));
-    log::timed("storing mail", || fill(&server, options.messages));
+    log::timed("storing mail", || {
+        fill(&server, &server.access().user, options.messages)
+    });
     let measured = run(&mut server, address, &report_time)
-        .and_then(|()| edits::measure(server.access(), address, report));
+        .and_then(|()| webmail::sorted_pages(&server, address, report))
+        .and_then(|()| edits::measure(server.access(), address, report))
+        .and_then(|()| webmail::idle_tabs(options, report));
     measured.map_err(|error| error.to_string())
 }
 
@@ -134,8 +145,8 @@ fn run(
     loaded.map(drop)
 }
 
-fn fill(server: &Server, count: usize) {
-    let mut imap = Imap::login(server.access());
+fn fill(server: &Server, user: &str, count: usize) {
+    let mut imap = Imap::login_as(server.access(), user);
     let message = |number: usize| {
         let thread = format!("References: <{}@example.net>\r\n", number / THREAD_MESSAGES);
         [

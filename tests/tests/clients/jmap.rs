@@ -1,5 +1,7 @@
 //! JMAP, mostly with the library jmapc; its scripts are in `tests/scripts`.
 
+mod nginx;
+
 use std::net::SocketAddr;
 
 use cluster_tests::jmap::Jmap;
@@ -8,7 +10,7 @@ use cluster_tests::ports::free_address;
 use cluster_tests::postfix::Postfix;
 use cluster_tests::server::PASSWORD;
 use cluster_tests::smarthost::Smarthost;
-use cluster_tests::{Scratch, Server, ServerOptions, wait};
+use cluster_tests::{Imap, Scratch, Server, ServerOptions, wait, watch};
 use serde_json::json;
 
 use crate::postfix::arrived;
@@ -91,4 +93,46 @@ fn users_who_send_large_messages_at_once_all_succeed() {
     wait::until("all messages", || {
         (smarthost.accepted().len() == USERS).then_some(())
     });
+}
+
+#[test]
+fn search_finds_what_a_reader_sees_with_and_without_the_index() {
+    let address = free_address();
+    let server =
+        Server::start_with(ServerOptions::default().set("jmap", "http", &format!("[\"{address}\"]")));
+    let long = format!("Subject: Long\r\n\r\n{}needle and\r\n thread\r\n", "x".repeat(50));
+    let html = "Subject: Invoices\r\nX-Mailer: table\r\nContent-Type: text/html; charset=utf-8\r\n\r\n<style>table {}</style><table>Cher J&eacute;rôme</table>\r\n";
+    let mut imap = Imap::login(server.access());
+    imap.append_all("INBOX", &[long.into_bytes(), html.into()]);
+    let mut client = Jmap::connect(address, &server.access().user).expect("a session");
+    for _ in 0..2 {
+        for (text, total) in [
+            ("invoice*", 1),
+            ("table", 0),
+            ("jerome", 1),
+            ("érom", 1),
+            ("\"cher* jerome\"*", 1),
+            ("\"jerome cher\"", 0),
+            ("needle", 1),
+            ("\"and thread\"", 1),
+        ] {
+            let found = client.call(
+                "Email/query",
+                json!({ "filter": { "text": text }, "calculateTotal": true }),
+            );
+            assert_eq!(found.expect("a result")["total"], total, "{text}");
+        }
+        // Only larger mailboxes are searched with the index.
+        imap.append_all("INBOX", &vec![b"Subject: Other\r\n\r\nMore\r\n".to_vec(); 500]);
+        imap.ok("SELECT INBOX");
+        wait::until("the index", || {
+            imap.ok("SEARCH BODY needle");
+            let searches = watch::metric(
+                &server,
+                "facteur_text_search_duration_seconds_count{index=\"used\"}",
+            )?;
+            (searches > 0.0 && watch::metric(&server, "facteur_text_index_waiting")? < 1.0).then_some(())
+        });
+    }
+    assert!(imap.ok("SEARCH BODY table").lines().concat().contains("SEARCH 2"));
 }

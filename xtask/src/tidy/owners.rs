@@ -41,7 +41,7 @@ const OWNERS: &[(&[&str], &[&str])] = &[
         &["rsasl", "argon2", "sha-crypt", "pbkdf2", "bcrypt", "yescrypt"],
         &["sasl"],
     ),
-    (&["hyper"], &["http-client"]),
+    (&["hyper"], &["http-client", "http-server"]),
     (&["object_store"], &["packs", "backup"]),
     (&["reqwest"], &["packs"]),
     (&["jsonwebtoken"], &["oauth"]),

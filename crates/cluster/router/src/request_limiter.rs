@@ -130,9 +130,9 @@ impl RequestLimiter {
         let gauged = (attempts.is_light || queue.is_some()).then(link);
         let admit = async {
             let turn = match attempts.work {
-                Some((work, account)) => Box::pin(self.lanes.enter(work, account, attempts.deadline()))
-                    .await
-                    .inspect_err(|_| self.waits.record(Wait::Shed))?,
+                Some((work, account)) => {
+                    Box::pin(self.lanes.enter(work, account, attempts.deadline())).await?
+                }
                 None => None,
             };
             let place = match queue.zip(gauged) {

@@ -127,7 +127,9 @@ impl Links {
             } else {
                 0
             };
-            if (relayed.is_none() || successes >= REPAIR_PINGS) && open.take().is_some() {
+            // One late response must not close all connections.
+            let has_failed = relayed.is_none() && (failures > 0 || echo.is_some());
+            if (has_failed || successes >= REPAIR_PINGS) && open.take().is_some() {
                 tracing::info!(
                     node,
                     is_repaired = echo.is_some(),
@@ -159,7 +161,9 @@ impl Links {
                 self.0.lock().insert(node.to_owned(), Known { link, detour });
             } else {
                 failures += 1;
-                self.forget(node);
+                if open.is_none() {
+                    self.forget(node);
+                }
             }
             sleep(PING_INTERVAL).await;
         }

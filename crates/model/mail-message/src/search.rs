@@ -6,6 +6,7 @@
 pub mod fuzzy;
 mod header;
 mod part;
+pub mod visible;
 
 pub use crate::text::casemap::Casemap;
 pub use header::{header_block_contains, header_block_text, header_contains};

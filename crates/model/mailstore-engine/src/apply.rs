@@ -44,6 +44,7 @@ mod special_names;
 mod store;
 #[cfg(test)]
 mod tests;
+mod threading;
 mod tracking;
 mod transfer;
 mod trash;
@@ -273,6 +274,9 @@ fn run_with_policy(
     work.records_release = policy.is_some_and(|policy| policy.records_release);
     work.origin = policy.and_then(|policy| policy.origin);
     work.journal = Journal::begin(work, command, policy);
+    if let Some(policy) = policy.filter(|policy| !policy.lineages.is_empty()) {
+        threading::join(work, command, &policy.lineages)?;
+    }
     let before = Outline::of(work);
     let assigned = work.counters.special_uses;
     let reply = match command {

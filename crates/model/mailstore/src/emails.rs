@@ -153,6 +153,8 @@ pub struct Selection {
     pub has_part_sizes: bool,
     /// Whether an Email counts whose content is only retained after its removal. Its copy is then the expunged one.
     pub includes_removed: bool,
+    /// Whether the states need only show that something has changed. They may then be unknown to the log.
+    pub is_for_push: bool,
 }
 
 /// A part of an account at one moment.

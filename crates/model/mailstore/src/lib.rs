@@ -56,6 +56,7 @@ pub mod small_read;
 pub mod source_key;
 pub mod subaddress;
 pub mod target;
+pub mod threading;
 pub mod time;
 pub mod transfer;
 pub mod uid_set;

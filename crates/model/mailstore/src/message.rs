@@ -30,6 +30,17 @@ pub struct MessageRecord {
     pub saved: Timestamp,
     /// EMAILID (RFC 8474 §5.1): kept by COPY and MOVE.
     pub email_id: EmailId,
+    /// The thread that it has [joined](crate::threading), if its own header gives another. Kept likewise.
+    pub joined_thread: Option<ThreadId>,
+}
+
+impl MessageRecord {
+    /// Returns the THREADID, given the first message that its header names.
+    #[must_use]
+    pub fn thread(&self, first: Option<&[u8]>) -> ThreadId {
+        self.joined_thread
+            .unwrap_or_else(|| ThreadId::of(first, self.email_id))
+    }
 }
 
 /// Identifies the content of a message within its account (RFC 8474 §5.1). Chosen at random on APPEND, so that
@@ -37,8 +48,7 @@ pub struct MessageRecord {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct EmailId(pub [u8; 12]);
 
-/// Identifies a thread within an account (RFC 8474 §5.2). Derived from the message alone, so a message never changes
-/// threads.
+/// Identifies a thread within an account (RFC 8474 §5.2). It is decided when a message arrives, and never changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ThreadId(pub [u8; 12]);
 

@@ -7,6 +7,7 @@ use crate::command::{Command, MailboxCommand};
 use crate::ids::{MailboxId, ModSeq};
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
+use crate::threading::Lineage;
 use crate::undelete::{Deletion, UndeleteCommand};
 use crate::webhook::EventKinds;
 
@@ -37,6 +38,8 @@ pub struct EntryPolicy {
     pub clock: Option<ClockTrust>,
     /// What must hold, or the command is rejected with `DecisionConflict`.
     pub guard: Guard,
+    /// The replies among the new messages that may join a thread. From feature level 13 on.
+    pub lineages: Vec<Lineage>,
 }
 
 /// How far a leader trusts its clock.
@@ -117,6 +120,7 @@ impl EntryPolicy {
             has_complete_events: self.has_complete_events,
             clock: self.clock,
             guard: Guard::default(),
+            lineages: Vec::new(),
         }
     }
 }

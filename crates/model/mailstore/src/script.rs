@@ -63,9 +63,30 @@ pub struct ScriptList {
     pub active: Option<ScriptName>,
     /// The last failure of each script that has failed since it was stored.
     pub failures: BTreeMap<ScriptName, ScriptFailure>,
+    /// The [IDs](Self::id) that do not follow from a script's name, because of a rename from feature level 13 on.
+    pub ids: BTreeMap<ScriptName, u64>,
 }
 
 impl ScriptList {
+    /// Returns a script's ID in JMAP.
+    #[must_use]
+    pub fn id(&self, name: &ScriptName) -> u64 {
+        self.ids.get(name).copied().unwrap_or_else(|| {
+            let mut hash = [0; 8];
+            blake3::Hasher::new()
+                .update(name.0.as_bytes())
+                .finalize_xof()
+                .fill(&mut hash);
+            u64::from_be_bytes(hash)
+        })
+    }
+
+    /// Returns the script with an ID.
+    #[must_use]
+    pub fn with_id(&self, id: u64) -> Option<&ScriptName> {
+        self.sizes.keys().find(|name| self.id(name) == id)
+    }
+
     /// Checks that a script of `size` bytes fits, replacing any with the same name (HAVESPACE, RFC 5804 §2.5).
     ///
     /// # Errors

@@ -82,6 +82,8 @@ pub enum SearchKey {
     Text(String),
     /// Every word of the text, or a similar word, occurs in any order and form (FUZZY, RFC 6203).
     Fuzzy(TextScope, String),
+    /// What a reader sees contains the text, whatever its accents and line breaks. JMAP searches in this way.
+    Visible(TextScope, String),
     /// The message changed at or after this (RFC 7162 §3.1.5).
     ModSeq(ModSeq),
     /// EMAILID (RFC 8474 §5.1).
@@ -112,6 +114,7 @@ impl SearchKey {
             | Self::Body(_)
             | Self::Text(_)
             | Self::Fuzzy(..)
+            | Self::Visible(..)
             | Self::ModSeq(_)
             | Self::EmailId(_)
             | Self::ThreadId(_) => self.clone(),
@@ -132,7 +135,12 @@ impl SearchKey {
             Self::Or(keys) => keys.0.depends_on_parser() || keys.1.depends_on_parser(),
             Self::Not(key) => key.depends_on_parser(),
             Self::Date(field, ..) => *field == DateField::Sent,
-            Self::Header { .. } | Self::Body(_) | Self::Text(_) | Self::Fuzzy(..) | Self::ThreadId(_) => true,
+            Self::Header { .. }
+            | Self::Body(_)
+            | Self::Text(_)
+            | Self::Fuzzy(..)
+            | Self::Visible(..)
+            | Self::ThreadId(_) => true,
             Self::All
             | Self::Uids(_)
             | Self::Flag(_)

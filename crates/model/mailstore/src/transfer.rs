@@ -164,6 +164,8 @@ pub struct TransferMessage {
     pub internal_date: InternalDate,
     /// EMAILID.
     pub email_id: EmailId,
+    /// The thread that it has joined.
+    pub joined_thread: Option<crate::message::ThreadId>,
 }
 
 /// The state of a transfer.

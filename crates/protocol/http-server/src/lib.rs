@@ -1,15 +1,24 @@
 //! Serves HTTP/1 to clients, with the connection limits, TLS and draining of `listener`.
+//! It also does what a reverse proxy in front of it needs.
 //!
 //! Not here: routes, and the health endpoints, which must answer whatever the limits are.
 #![deny(missing_docs)]
 
+mod forwarded;
+mod unread;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::{Extension, Router};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::{CONNECTION, CONTENT_TYPE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use futures::future::BoxFuture;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use hyper::server::conn::http1::Builder;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use listener::{
     AcceptOptions, AdmissionPermit, ByteStream, Client, ConnectionMetrics, Connections, Limit, Listener,
@@ -17,10 +26,16 @@ use listener::{
 };
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
+
+use unread::Unread;
 
 /// How long a client may take to send the head of a request, or its body.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a reverse proxy's connection may be idle. The proxy must close it first, or a request can cross the close and fail. They keep
+/// idle connections for between one and ten minutes.
+const PROXY_IDLE_MAX: Duration = Duration::from_mins(11);
+const UNREADABLE_ADDRESS: &str = r#"{"type":"about:blank","status":403,"detail":"the reverse proxy has sent an unreadable address in X-Forwarded-For"}"#;
 
 /// What differs between HTTP services.
 #[derive(Clone, Copy)]
@@ -44,8 +59,10 @@ pub struct HttpOptions {
 /// The connection that a request arrived on. Every request has it as an extension.
 #[derive(Clone)]
 pub struct Origin {
-    /// The client.
+    /// The client, behind any trusted reverse proxies.
     pub client: Client,
+    /// Whether the connection is from such a proxy, which has ended TLS.
+    pub is_proxied: bool,
     /// How the connection is secured.
     pub protection: Arc<Protection>,
     before_login: Arc<Mutex<Option<AdmissionPermit>>>,
@@ -112,29 +129,57 @@ impl HttpServer {
         else {
             return Ok(());
         };
-        let origin = Origin {
-            client: guest.client,
-            protection: Arc::new(guest.protection),
-            before_login: Arc::new(Mutex::new(Some(guest.before_login))),
+        let is_proxied = listener::contain(
+            &self.connections.admission.networks().reverse_proxies,
+            guest.client.address,
+        );
+        let connection = Arc::new(Connection {
+            origin: Origin {
+                client: guest.client,
+                is_proxied,
+                protection: Arc::new(guest.protection),
+                // A reverse proxy's connections are those of all its clients.
+                before_login: Arc::new(Mutex::new((!is_proxied).then_some(guest.before_login))),
+            },
+            all: Arc::clone(&self.connections),
+            unread: Unread::default(),
+            is_old_at: Instant::now() + options.connection_age_max,
+        });
+        let service = TowerToHyperService::new(
+            self.router
+                .clone()
+                .layer(from_fn_with_state(Arc::clone(&connection), respond)),
+        );
+        let (idle_max, age_max) = match is_proxied && options.keeps_alive {
+            true => (PROXY_IDLE_MAX, options.connection_age_max + PROXY_IDLE_MAX),
+            false => (READ_TIMEOUT, options.connection_age_max),
         };
-        let service = TowerToHyperService::new(self.router.clone().layer(Extension(origin)));
-        let mut builder = Builder::new(TokioExecutor::new()).http1_only();
-        builder
-            .http1()
-            .timer(TokioTimer::new())
-            .header_read_timeout(READ_TIMEOUT)
-            .max_buf_size(options.head_bytes_max)
-            .keep_alive(options.keeps_alive);
-        let mut served = Box::pin(builder.serve_connection(TokioIo::new(guest.stream), service));
+        let mut stream = guest.stream;
+        let mut served = Box::pin(
+            Builder::new()
+                .timer(TokioTimer::new())
+                .header_read_timeout(idle_max)
+                .max_buf_size(options.head_bytes_max)
+                .keep_alive(options.keeps_alive)
+                .serve_connection(TokioIo::new(&mut stream), service),
+        );
         let ended = tokio::select! {
             ended = &mut served => Ok(ended),
-            _ = timeout(options.connection_age_max, self.connections.drain.begun()) => {
+            _ = timeout(age_max, self.connections.drain.begun()) => {
                 served.as_mut().graceful_shutdown();
-                timeout(options.last_request_max, served).await
+                timeout(options.last_request_max, &mut served).await
             }
         };
-        if let Ok(Err(error)) = ended {
+        drop(served);
+        let error = ended.ok().and_then(Result::err);
+        if let Some(error) = &error {
             tracing::debug!(protocol = options.protocol, %error, "failed to serve an HTTP connection");
+        }
+        if connection.unread.is_left() || error.is_some_and(|error| error.is_parse()) {
+            tokio::select! {
+                () = unread::discard(&mut stream) => {}
+                () = self.connections.drain.begun() => {}
+            }
         }
         Ok(())
     }
@@ -143,4 +188,50 @@ impl HttpServer {
     pub async fn shut_down(&self) {
         self.connections.shut_down(Duration::ZERO).await;
     }
+}
+
+/// What the requests of one connection share.
+struct Connection {
+    origin: Origin,
+    all: Arc<Connections>,
+    unread: Unread,
+    is_old_at: Instant,
+}
+
+impl Connection {
+    fn origin_of(&self, request: &Request) -> Option<Origin> {
+        let mut origin = self.origin.clone();
+        if origin.is_proxied {
+            let networks = self.all.admission.networks();
+            let proxy = origin.client.address;
+            origin.client = networks.client_behind(
+                proxy,
+                forwarded::client_address(request.headers(), proxy, networks)?,
+            );
+        }
+        Some(origin)
+    }
+}
+
+/// Gives a request its [`Origin`], and announces the end of the connection in its last response.
+async fn respond(State(connection): State<Arc<Connection>>, request: Request, next: Next) -> Response {
+    let mut request = request.map(|body| connection.unread.watch(body));
+    let mut response = match connection.origin_of(&request) {
+        Some(origin) => {
+            request.extensions_mut().insert(origin);
+            next.run(request).await
+        }
+        None => (
+            StatusCode::FORBIDDEN,
+            [(CONTENT_TYPE, "application/problem+json")],
+            UNREADABLE_ADDRESS,
+        )
+            .into_response(),
+    };
+    if connection.unread.is_left() || Instant::now() >= connection.is_old_at {
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }

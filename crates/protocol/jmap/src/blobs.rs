@@ -41,6 +41,8 @@ pub(crate) struct BlobName {
 enum Root {
     Email(EmailId),
     Upload([u8; UPLOAD_ID_BYTES]),
+    /// The ID of a Sieve script, and a hash of its content.
+    Script([u8; 16]),
 }
 
 impl BlobName {
@@ -49,18 +51,25 @@ impl BlobName {
         Self { root, parts }
     }
 
+    pub(crate) fn of_script(id: u64, content: &[u8]) -> Self {
+        Self {
+            root: Root::Script(script_version(id, content)),
+            parts: Vec::new(),
+        }
+    }
+
     /// Returns the Email that is or contains the blob.
     pub(crate) fn email(&self) -> Option<EmailId> {
         match self.root {
             Root::Email(id) => Some(id),
-            Root::Upload(_) => None,
+            Root::Upload(_) | Root::Script(_) => None,
         }
     }
 
     /// Returns the size that the ID claims for the upload that is or contains the blob.
     pub(crate) fn upload_size(&self) -> Option<u32> {
         match &self.root {
-            Root::Email(_) => None,
+            Root::Email(_) | Root::Script(_) => None,
             Root::Upload(id) => Some(upload_in(id).size),
         }
     }
@@ -78,7 +87,9 @@ impl BlobName {
         let root = pieces.next()?;
         let email = ids::parse_hex("B", root).map(EmailId).map(Root::Email);
         let name = Self {
-            root: email.or_else(|| ids::parse_hex("U", root).map(Root::Upload))?,
+            root: email
+                .or_else(|| ids::parse_hex("U", root).map(Root::Upload))
+                .or_else(|| ids::parse_hex("V", root).map(Root::Script))?,
             parts: pieces
                 .take(NESTING_MAX)
                 .map(|index| index.parse().ok())
@@ -93,6 +104,7 @@ impl fmt::Display for BlobName {
         formatter.write_str(&match self.root {
             Root::Email(id) => ids::hex("B", &id.0),
             Root::Upload(id) => ids::hex("U", &id),
+            Root::Script(id) => ids::hex("V", &id),
         })?;
         self.parts
             .iter()
@@ -171,6 +183,7 @@ impl User {
         let (opened, rest) = match (name.root, name.parts.split_first()) {
             (Root::Email(id), Some((part, rest))) => (self.open_email(id, Some(*part)).await?, rest),
             (Root::Email(id), None) => (self.open_email(id, None).await?, &[][..]),
+            (Root::Script(version), _) => (self.open_script(version).await?, &name.parts[..]),
             (Root::Upload(id), _) => (self.open_upload(&id).await?, &name.parts[..]),
         };
         let Some(mut blob) = opened else { return Ok(None) };
@@ -252,12 +265,25 @@ impl User {
         // The stream keeps the session, and with it its token, alive.
         let session = Arc::clone(&self.session);
         let pieces = chunks.await?.map(move |chunk| {
-            let (_alive, chunk) = (&session, chunk?);
+            session.check_open()?;
+            let chunk = chunk?;
             (!chunk.missing)
                 .then_some((chunk.range as usize, chunk.bytes))
                 .ok_or(GONE)
         });
         Ok(pieces.boxed())
+    }
+
+    async fn open_script(&self, version: [u8; 16]) -> Result<Option<Blob>, MethodError> {
+        let scripts = self.scripts().await?;
+        let id = u64::from_be_bytes(std::array::from_fn(|index| version[index]));
+        let list = scripts.list().await?;
+        let Some(name) = list.with_id(id) else {
+            return Ok(None);
+        };
+        let content = scripts.content(name).await?;
+        Ok((script_version(id, &content) == version)
+            .then(|| Blob::exact(content.len(), stream::iter([Ok(content)]).boxed())))
     }
 
     async fn open_upload(&self, id: &[u8; UPLOAD_ID_BYTES]) -> Result<Option<Blob>, MethodError> {
@@ -278,6 +304,7 @@ impl User {
                 if offset >= upload.size {
                     return Ok(None);
                 }
+                session.check_open()?;
                 let emails = &emails;
                 let piece = session
                     .storage
@@ -320,6 +347,13 @@ impl User {
     }
 }
 
+fn script_version(id: u64, content: &[u8]) -> [u8; 16] {
+    let mut version = [0; 16];
+    version[..8].copy_from_slice(&id.to_be_bytes());
+    version[8..].copy_from_slice(&blake3::hash(content).as_bytes()[..8]);
+    version
+}
+
 fn upload_in(id: &[u8; UPLOAD_ID_BYTES]) -> StoredBlob {
     StoredBlob {
         blob: BlobId(std::array::from_fn(|index| id[index])),
@@ -348,6 +382,6 @@ fn leaf(summary: &SummaryRef<'_>, index: usize) -> Option<(Span, TransferEncodin
     let part = summary
         .parts()
         .get(index)
-        .filter(|part| part.kind() != PartKind::Multipart)?;
+        .filter(|part| part.kind() != PartKind::Multipart || part.is_undivided(index))?;
     Some((part.body(), part.encoding()))
 }

@@ -26,6 +26,8 @@ pub(crate) struct Problem {
     kind: Option<&'static str>,
     limit: Option<&'static str>,
     pub(crate) detail: Text,
+    /// Whether an access token was refused. A browser would answer a challenge for `Basic` by asking for a password.
+    pub(crate) is_of_token: bool,
 }
 
 impl Problem {
@@ -35,6 +37,7 @@ impl Problem {
             kind: None,
             limit: None,
             detail: detail.into(),
+            is_of_token: false,
         }
     }
 
@@ -79,6 +82,12 @@ impl IntoResponse for Problem {
             .into_response();
         let headers = response.headers_mut();
         match self.status {
+            StatusCode::UNAUTHORIZED if self.is_of_token => {
+                headers.append(
+                    WWW_AUTHENTICATE,
+                    HeaderValue::from_static("Bearer realm=\"mail\", error=\"invalid_token\""),
+                );
+            }
             StatusCode::UNAUTHORIZED => {
                 headers.append(
                     WWW_AUTHENTICATE,
@@ -243,6 +252,24 @@ impl SetError {
         Self::new("invalidProperties", description).with("properties", json!([name]))
     }
 
+    /// Fails with the first of these errors, which then also names the invalid properties of the others (RFC 8620 §5.3).
+    pub(crate) fn merge(errors: impl IntoIterator<Item = Self>) -> Result<(), Self> {
+        let merged = errors
+            .into_iter()
+            .take(crate::limits::PROPERTIES_MAX)
+            .reduce(|mut first, other| {
+                if let Some(Value::Array(names)) = first.0.get_mut("properties") {
+                    for name in other.0["properties"].as_array().into_iter().flatten() {
+                        if !names.contains(name) {
+                            names.push(name.clone());
+                        }
+                    }
+                }
+                first
+            });
+        merged.map_or(Ok(()), Err)
+    }
+
     pub(crate) fn with(mut self, name: &str, value: Value) -> Self {
         self.0[name] = value;
         self
@@ -293,10 +320,16 @@ impl From<StoreError> for Failure {
                 Rejection::OverQuota
                 | Rejection::ImpliedMessageLimit
                 | Rejection::TooManyMailboxes
+                | Rejection::TooManyScripts
                 | Rejection::TooManyAnnotations => SetError::new("overQuota", text),
-                Rejection::MessageTooLarge | Rejection::AnnotationTooLarge => SetError::new("tooLarge", text),
+                Rejection::MessageTooLarge | Rejection::ScriptTooLarge | Rejection::AnnotationTooLarge => {
+                    SetError::new("tooLarge", text)
+                }
                 Rejection::TooManyKeywords => SetError::new("tooManyKeywords", text),
-                Rejection::MailboxExists | Rejection::Name(_) => SetError::property("name", text),
+                Rejection::MailboxExists | Rejection::ScriptExists => SetError::new("alreadyExists", text),
+                Rejection::ScriptActive => SetError::new("sieveIsActive", text),
+                Rejection::NoSuchScript => SetError::not_found(),
+                Rejection::Name(_) => SetError::property("name", text),
                 Rejection::RenameBelowItself => SetError::property("parentId", text),
                 Rejection::SpecialUseTaken => SetError::property("role", text),
                 Rejection::OutgoingQueueFull

@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures::future::OptionFuture;
 use futures::{FutureExt, StreamExt, stream};
+use mailstore::ModSeq;
 use mailstore::emails::{Selection, State, States};
 use mailstore::event::Event;
 use mailstore::ports::BoxStream;
@@ -28,12 +29,21 @@ pub(crate) const PATH: &str = "/jmap/events";
 const READ_INTERVAL_MIN: Duration = Duration::from_millis(200);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const PING_SECONDS_MAX: u64 = 300;
+/// Reverse proxies end a response that is silent for 50 or 60 seconds.
+const SILENCE_MAX: Duration = Duration::from_secs(25);
 
 #[derive(Deserialize)]
 pub(crate) struct Parameters {
     types: Option<String>,
     closeafter: Option<String>,
     ping: Option<u64>,
+}
+
+/// The states of an account, and the modification sequence that they stand for. The same one can have a provisional and a final form.
+#[derive(Clone, Copy, Default)]
+struct Position {
+    states: States,
+    modseq: Option<ModSeq>,
 }
 
 /// What one client is told.
@@ -43,7 +53,7 @@ struct Source {
     /// `None` after the subscription was lost.
     hints: Option<BoxStream<Event>>,
     /// The states that the client knows.
-    told: States,
+    told: Position,
     /// When the states are to be read, if they may have changed, and when they were last.
     due: Option<Instant>,
     last_read: Option<Instant>,
@@ -81,7 +91,7 @@ pub(crate) async fn serve(
             .filter(|types| types != "*")
             .map(|types| types.split(',').map(str::to_owned).collect()),
         hints: None,
-        told: States::default(),
+        told: Position::default(),
         due: None,
         last_read: None,
     };
@@ -114,7 +124,7 @@ pub(crate) async fn serve(
     });
     let body = Body::from_stream(
         stream::iter([opening])
-            .chain(events)
+            .chain(without_silence(events.boxed()))
             .map(Ok::<_, std::convert::Infallible>),
     );
     let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
@@ -123,7 +133,7 @@ pub(crate) async fn serve(
 
 impl Source {
     /// Subscribes if necessary, and then reads the states, so that no later change goes unnoticed.
-    async fn read(&mut self) -> Result<States, MethodError> {
+    async fn read(&mut self) -> Result<Position, MethodError> {
         let mail = &self.user.service.parts.mail;
         let hints = match &mut self.hints {
             Some(hints) => hints,
@@ -140,7 +150,17 @@ impl Source {
             }
         }
         self.last_read = Some(Instant::now());
-        Ok(self.user.snapshot(Selection::default()).await?.states)
+        let now = self
+            .user
+            .snapshot(Selection {
+                is_for_push: true,
+                ..Selection::default()
+            })
+            .await?;
+        Ok(Position {
+            states: now.states,
+            modseq: Some(now.modseq),
+        })
     }
 
     /// Returns the next event. Cancel-safe.
@@ -155,14 +175,16 @@ impl Source {
                 .last_read
                 .map_or_else(Instant::now, |last| last + READ_INTERVAL_MIN);
             sleep_until(*self.due.get_or_insert(soonest)).await;
-            let Ok(states) = self.read().await else {
+            let Ok(now) = self.read().await else {
                 self.due = Some(Instant::now() + RETRY_DELAY);
                 continue;
             };
             self.due = None;
-            let pairs = named(states)
-                .into_iter()
-                .zip(named(std::mem::replace(&mut self.told, states)));
+            let before = std::mem::replace(&mut self.told, now);
+            if before.modseq == now.modseq {
+                continue;
+            }
+            let pairs = named(now.states).into_iter().zip(named(before.states));
             let is_wanted = |name: &str| {
                 self.types
                     .as_ref()
@@ -175,7 +197,7 @@ impl Source {
             if !changed.is_empty() {
                 let change =
                     json!({ "@type": "StateChange", "changed": { self.user.account_id(): changed } });
-                return format!("event: state\nid: {}\ndata: {change}\n\n", event_id(states));
+                return format!("event: state\nid: {}\ndata: {change}\n\n", event_id(now));
             }
         }
     }
@@ -190,16 +212,37 @@ fn named(states: States) -> [(&'static str, State); 4] {
     ]
 }
 
-fn event_id(states: States) -> String {
-    named(states).map(|(_, state)| ids::state(state)).join(".")
+fn event_id(position: Position) -> String {
+    let states = named(position.states)
+        .map(|(_, state)| ids::state(state))
+        .join(".");
+    position
+        .modseq
+        .into_iter()
+        .fold(states, |states, modseq| format!("{states}.{}", modseq.0))
 }
 
-fn parse_event_id(text: &str) -> Option<States> {
-    let mut states = text.split('.').map(ids::parse_state);
-    Some(States {
-        mailbox: states.next()??,
-        thread: states.next()??,
-        email: states.next()??,
-        delivery: states.next()??,
+fn parse_event_id(text: &str) -> Option<Position> {
+    let mut fields = text.split('.');
+    let mut state = || ids::parse_state(fields.next()?);
+    let states = States {
+        mailbox: state()?,
+        thread: state()?,
+        email: state()?,
+        delivery: state()?,
+    };
+    Some(Position {
+        states,
+        modseq: fields.next().and_then(|number| number.parse().ok()).map(ModSeq),
+    })
+}
+
+/// Adds a comment to each long pause.
+fn without_silence(events: BoxStream<String>) -> impl futures::Stream<Item = String> {
+    stream::unfold(events, |mut events| async move {
+        let text = tokio::time::timeout(SILENCE_MAX, events.next())
+            .await
+            .unwrap_or_else(|_| Some(":\n".to_owned()))?;
+        Some((text, events))
     })
 }

@@ -10,6 +10,7 @@
 
 mod blobs;
 mod call;
+mod credentials;
 mod dates;
 mod error;
 mod events;

@@ -1,41 +1,43 @@
 //! Finds out who sends a request. Each carries its credentials, and those from one address share a login for a few minutes.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use axum::extract::FromRequestParts;
+use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use bytes::Bytes;
 use http_server::Origin;
-use listener::{AdmissionPermit, Client, Environment, Protection};
-use logins::{Admitted, Logins, SaslPrompter, StorageSession, Verdict};
-use mailstore::ports::LoginFailure;
+use listener::{AdmissionPermit, Client, Environment};
+use logins::{Admitted, Logins, StorageSession};
+use mailstore::ports::{AccessTokenFault, LoginFailure};
 use mailstore::{AccountId, StoreError};
+use managesieve::AccountScripts;
 use parking_lot::Mutex;
-use sasl::Mechanism;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use zeroize::Zeroizing;
 
+use crate::credentials::Credentials;
 use crate::error::{Failure, MethodError, Problem, SetError};
 use crate::limits::{CONCURRENT_REQUESTS_MAX, EVENT_SOURCES_MAX, OPEN_REQUESTS_MAX, WAIT_MAX};
 use crate::memory::{Budget, Reservation, SPARED_SHARES};
 use crate::server::{Service, StorageSupport};
 
-/// How long new requests use a login.
-const SESSION_AGE_MAX: Duration = Duration::from_mins(5);
 /// One account has at most this share of the memory of requests, but enough for so many copies of the largest message.
 const ACCOUNT_SHARES: usize = 2;
 const MESSAGE_COPIES: usize = 5;
 
 /// Requests with the same credentials take turns here, so that they cause one login.
-type Slot = Arc<tokio::sync::Mutex<Option<Arc<Session>>>>;
+type Slot = Arc<tokio::sync::Mutex<LastLogin>>;
+
+#[derive(Default)]
+struct LastLogin {
+    session: Option<Arc<Session>>,
+    /// A refusal and its time. It also holds for the requests that were waiting then.
+    refusal: Option<(Instant, LoginFailure)>,
+}
 
 pub(crate) struct SessionCache {
     key: [u8; 32],
@@ -76,6 +78,16 @@ pub(crate) struct Session {
     _in_use: DropGuard,
 }
 
+impl Session {
+    /// Stops a transfer that has outlasted its login.
+    pub(crate) fn check_open(&self) -> Result<(), StoreError> {
+        match self.ended.is_cancelled() {
+            true => Err(StoreError::Unauthorized),
+            false => Ok(()),
+        }
+    }
+}
+
 /// The sender of a request.
 pub(crate) struct User {
     pub(crate) service: Arc<Service>,
@@ -85,84 +97,16 @@ pub(crate) struct User {
     _open: OwnedSemaphorePermit,
 }
 
-enum Credentials {
-    /// The name and the password, separated by a colon (RFC 7617).
-    Basic(Zeroizing<Vec<u8>>),
-    /// An OAuth access token (RFC 6750).
-    Bearer(Zeroizing<String>),
-}
-
-impl Credentials {
-    fn of(headers: &HeaderMap) -> Option<Self> {
-        let (scheme, text) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-        match scheme.to_ascii_lowercase().as_str() {
-            "basic" => BASE64_STANDARD
-                .decode(text.trim())
-                .ok()
-                .map(Zeroizing::new)
-                .map(Self::Basic),
-            "bearer" => Some(Self::Bearer(Zeroizing::new(text.trim().to_owned()))),
-            _ => None,
-        }
-    }
-
-    async fn log_in(
-        &self,
-        service: &Service,
-        logins: &Logins,
-        client: Client,
-    ) -> Result<Verdict, StoreError> {
-        // Plain HTTP is accepted only from this machine, and from proxies that have ended TLS.
-        let protection = Protection {
-            encrypted: true,
-            ..Protection::default()
-        };
-        let begin = |mechanism| {
-            logins.begin(
-                &service.connections,
-                (logins.protocol, client),
-                &protection,
-                mechanism,
-            )
-        };
-        match self {
-            Self::Basic(pair) => {
-                let mut halves = pair.splitn(2, |byte| *byte == b':');
-                let (user, password) = (
-                    halves.next().unwrap_or_default(),
-                    halves.next().unwrap_or_default(),
-                );
-                begin(Mechanism::Plain).password(user, password, None).await
-            }
-            Self::Bearer(token) => {
-                let message = Zeroizing::new(format!("n,,\x01auth=Bearer {}\x01\x01", **token).into_bytes());
-                begin(Mechanism::OAuthBearer)
-                    .run(Some(Bytes::from_owner(message)), &mut Acknowledging)
-                    .await
-            }
-        }
-    }
-}
-
-/// Acknowledges the refusal of a token (RFC 7628 §3.2.3).
-struct Acknowledging;
-
-#[async_trait]
-impl SaslPrompter for Acknowledging {
-    type Failure = StoreError;
-
-    async fn send_challenge(&mut self, _: &[u8]) -> Result<Bytes, StoreError> {
-        Ok(Bytes::from_static(b"\x01"))
-    }
-}
-
 impl FromRequestParts<Arc<Service>> for User {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, service: &Arc<Service>) -> Result<Self, Problem> {
         let origin = parts.extensions.get::<Origin>();
         let origin = origin.ok_or_else(|| Problem::unavailable("the connection is unknown"))?;
-        let client = service.client(origin, &parts.headers)?;
+        let client = origin.client;
+        if !(origin.is_proxied || origin.protection.encrypted || client.is_local) {
+            return Err(Problem::new(StatusCode::FORBIDDEN, "use HTTPS"));
+        }
         let credentials = Credentials::of(&parts.headers);
         let credentials = credentials.ok_or_else(|| {
             Problem::new(
@@ -221,41 +165,13 @@ impl Drop for Turn<'_> {
     fn drop(&mut self) {
         let mut slots = self.cache.slots.lock();
         let slot = std::mem::take(&mut self.slot);
-        if Arc::strong_count(&slot) == 2 && slot.try_lock().is_ok_and(|session| session.is_none()) {
+        if Arc::strong_count(&slot) == 2 && slot.try_lock().is_ok_and(|last| last.session.is_none()) {
             slots.remove(&self.key);
         }
     }
 }
 
 impl Service {
-    /// Returns the client behind the trusted proxies.
-    fn client(&self, origin: &Origin, headers: &HeaderMap) -> Result<Client, Problem> {
-        let is_trusted = |address: &IpAddr| {
-            self.options
-                .trusted_proxies
-                .iter()
-                .any(|network| network.contains(&address.to_canonical()))
-        };
-        let peer = origin.client.address;
-        if !is_trusted(&peer) {
-            let is_private = origin.protection.encrypted || origin.client.is_local;
-            return is_private
-                .then_some(origin.client)
-                .ok_or_else(|| Problem::new(StatusCode::FORBIDDEN, "use HTTPS"));
-        }
-        let forwarded = headers.get_all("x-forwarded-for").into_iter().rev();
-        let forwarded = forwarded.flat_map(|value| value.to_str().unwrap_or_default().rsplit(','));
-        // Whatever precedes the first address that is not a proxy's is the client's own claim.
-        let mut address = peer;
-        for hop in forwarded.map_while(|hop| hop.trim().parse().ok()) {
-            address = hop;
-            if !is_trusted(&address) {
-                break;
-            }
-        }
-        Ok(self.connections.admission.networks().client_behind(peer, address))
-    }
-
     async fn session(
         self: &Arc<Self>,
         key: blake3::Hash,
@@ -263,19 +179,25 @@ impl Service {
         client: Client,
     ) -> Result<Arc<Session>, Problem> {
         let turn = Turn::at(&self.sessions, key);
+        let asked = Instant::now();
         let cached = tokio::time::timeout(WAIT_MAX, turn.slot.lock()).await;
         let mut cached = cached.map_err(|_| Problem::unavailable("the login takes too long"))?;
-        cached.take_if(|session| session.ended.is_cancelled());
-        if let Some(session) = &*cached {
+        cached.session.take_if(|session| session.ended.is_cancelled());
+        if let Some(session) = &cached.session {
             return Ok(Arc::clone(session));
+        }
+        if let Some((_, failure)) = cached.refusal.filter(|(at, _)| *at > asked) {
+            return Err(credentials.refusal(failure));
         }
         let admitted = credentials
             .log_in(self, &self.logins, client)
             .await?
-            .map_err(refusal)?;
-        Ok(Arc::clone(
-            cached.insert(self.begin_session(key, admitted, client)),
-        ))
+            .map_err(|failure| {
+                cached.refusal = Some((Instant::now(), failure));
+                credentials.refusal(failure)
+            })?;
+        let session = self.begin_session(key, admitted, client, credentials.reuse_time(self.now()));
+        Ok(Arc::clone(cached.session.insert(session)))
     }
 
     fn begin_session(
@@ -283,6 +205,7 @@ impl Service {
         key: blake3::Hash,
         admitted: Admitted,
         client: Client,
+        reuse_time: Duration,
     ) -> Arc<Session> {
         let storage = StorageSession::new(&admitted.login, self.logins.protocol, client.address);
         let (storage, unused) = (
@@ -306,7 +229,7 @@ impl Service {
             };
             let eviction = async {
                 let _ = tokio::time::timeout(
-                    SESSION_AGE_MAX,
+                    reuse_time,
                     ended.run_until_cancelled(service.connections.drain.begun()),
                 )
                 .await;
@@ -314,6 +237,7 @@ impl Service {
                 turn.slot
                     .lock()
                     .await
+                    .session
                     .take_if(|session| Arc::as_ptr(session) == cached.as_ptr());
             };
             tokio::join!(registration, eviction);
@@ -379,7 +303,29 @@ impl User {
 
     /// Returns whether a submission server would accept the request's credentials, which may be an app password only for reading.
     pub(crate) async fn may_submit(&self) -> Result<bool, Failure> {
-        let logins = &self.service.submission_logins;
+        self.may_use(&self.service.submission_logins).await
+    }
+
+    /// Returns the account's Sieve scripts, if ManageSieve would accept the request's credentials.
+    pub(crate) async fn scripts(&self) -> Result<AccountScripts, MethodError> {
+        match Box::pin(self.may_use(&self.service.sieve_logins)).await {
+            Ok(true) => Ok(AccountScripts {
+                storage: Arc::clone(&self.service.parts.scripts),
+                environment: Arc::clone(&self.service.parts.environment),
+                session: Arc::clone(&self.session.storage),
+            }),
+            Ok(false) => Err(MethodError::new(
+                "forbidden",
+                "filters are switched off for this account or password",
+            )),
+            Err(Failure::Call(error)) => Err(error),
+            Err(Failure::Record(_) | Failure::Conflict) => Err(MethodError::unavailable(
+                "too many logins have failed; try again later",
+            )),
+        }
+    }
+
+    async fn may_use(&self, logins: &Logins) -> Result<bool, Failure> {
         match self
             .credentials
             .log_in(&self.service, logins, self.client)
@@ -396,7 +342,14 @@ impl User {
                 Err(SetError::new("rateLimit", logins::explain(failure)).into())
             }
             Err(LoginFailure::Unavailable) => {
-                Err(StoreError::unavailable("the login for sending cannot be decided").into())
+                Err(StoreError::unavailable("the login cannot be decided").into())
+            }
+            Err(
+                failure @ LoginFailure::AccessToken(AccessTokenFault::Expired | AccessTokenFault::Inactive),
+            ) => {
+                // The next request gets status 401.
+                self.session.ended.cancel();
+                Err(MethodError::unavailable(logins::explain(failure)).into())
             }
             Err(_) => Ok(false),
         }
@@ -413,19 +366,4 @@ pub(crate) async fn turn(
         .ok()
         .and_then(Result::ok)
         .ok_or_else(|| Problem::limit(limit))
-}
-
-fn refusal(failure: LoginFailure) -> Problem {
-    let status = match failure {
-        LoginFailure::Limited(_) | LoginFailure::TooManySessions(_) => StatusCode::TOO_MANY_REQUESTS,
-        LoginFailure::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        LoginFailure::Forbidden(_) => StatusCode::FORBIDDEN,
-        LoginFailure::Credentials
-        | LoginFailure::Malformed
-        | LoginFailure::Mechanism
-        | LoginFailure::Cancelled
-        | LoginFailure::AccessToken(_)
-        | LoginFailure::Certificate => StatusCode::UNAUTHORIZED,
-    };
-    Problem::new(status, logins::explain(failure))
 }

@@ -4,6 +4,7 @@ mod email;
 mod identity;
 mod mailbox;
 mod quota;
+mod script;
 mod snippet;
 mod standard;
 mod submission;
@@ -17,8 +18,9 @@ use serde_json::{Map, Value, json};
 
 use crate::call::{Arguments, Call, MethodResult};
 use crate::error::{MethodError, SetError};
-use crate::session::{CORE, MAIL, QUOTA, SUBMISSION, VACATION};
+use crate::session::{CORE, MAIL, QUOTA, SIEVE, SUBMISSION, VACATION};
 pub(crate) use email::SORTS as EMAIL_SORTS;
+pub(crate) use script::capability as sieve_capability;
 
 type Handler = for<'a, 'b> fn(&'a mut Call<'b>, Arguments) -> BoxFuture<'a, MethodResult>;
 
@@ -70,6 +72,10 @@ const METHODS: &[Method] = methods! {
     "Quota/changes" in QUOTA = quota::changes;
     "Quota/query" in QUOTA = quota::query;
     "Quota/queryChanges" in QUOTA = quota::query_changes;
+    "SieveScript/get" in SIEVE = script::get;
+    "SieveScript/set" in SIEVE = script::set;
+    "SieveScript/query" in SIEVE = script::query;
+    "SieveScript/validate" in SIEVE = script::validate;
 };
 
 /// The methods that find Emails, and then read the content of their copies.

@@ -10,11 +10,11 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use http_server::{HttpOptions, HttpServer};
-use ipnet::IpNet;
 use listener::{ConnectionLimits, Connections, Environment, Limit};
 use logins::{LoginMetrics, LoginOptions, Logins};
 use mailstore::login::Protocols;
-use mailstore::ports::{Authentication, Emails, Mail};
+use mailstore::ports::{Authentication, Emails, Mail, Scripts};
+use managesieve::ScriptChecker;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 
 use crate::error::Problem;
@@ -34,8 +34,10 @@ const HEAD_BYTES_MAX: usize = 64 * 1024;
 pub struct JmapOptions {
     /// The URL under which clients reach it, without a final slash. Without one, a session's URLs follow its request's Host.
     pub url: Option<String>,
-    /// The reverse proxies whose `X-Forwarded-For` is believed, and which may use plain HTTP.
-    pub trusted_proxies: Vec<IpNet>,
+    /// What Sieve scripts may use, as in ManageSieve.
+    pub scripts: sieve::Options,
+    /// Maximum redirects of one message, as advertised to clients.
+    pub redirects_max: u64,
     /// The name of this host, for Received and Message-ID fields.
     pub host_name: String,
     /// Maximum size of a message and of an upload.
@@ -60,6 +62,8 @@ pub struct JmapParts {
     pub authentication: Arc<dyn Authentication>,
     /// Content, uploads, annotations and change hints.
     pub mail: Arc<dyn Mail>,
+    /// Sieve scripts.
+    pub scripts: Arc<dyn Scripts>,
     /// Everything else.
     pub emails: Arc<dyn Emails>,
     /// Time and randomness.
@@ -86,6 +90,9 @@ pub(crate) struct Service {
     pub(crate) logins: Logins,
     /// Checks that the credentials are also good for sending.
     pub(crate) submission_logins: Logins,
+    /// Likewise for Sieve scripts.
+    pub(crate) sieve_logins: Logins,
+    pub(crate) checker: ScriptChecker,
     pub(crate) sessions: SessionCache,
     /// The memory of requests and responses, which a slow client can hold.
     pub(crate) memory: Arc<Budget>,
@@ -141,6 +148,8 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
         connections: Arc::clone(&connections),
         logins: logins(Protocols::JMAP),
         submission_logins: logins(Protocols::SUBMISSION),
+        sieve_logins: logins("managesieve"),
+        checker: ScriptChecker::new(options.scripts.clone()),
         sessions: SessionCache::new(&*parts.environment),
         memory: Budget::new(options.memory_bytes_max / 2),
         message_memory: MessageMemory::new(options.memory_bytes_max / 2),
@@ -158,6 +167,8 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
             "/jmap/download/{account}/{blob}/{*name}",
             get(transfers::download),
         )
+        .route("/jmap/download/{account}/{blob}/", get(transfers::download))
+        .route("/jmap/download/{account}/{blob}", get(transfers::download))
         .route(events::PATH, get(events::serve))
         .fallback(async || Problem::not_found())
         .layer(from_fn(for_browsers))

@@ -22,7 +22,8 @@ pub(crate) const MAIL: &str = "urn:ietf:params:jmap:mail";
 pub(crate) const SUBMISSION: &str = "urn:ietf:params:jmap:submission";
 pub(crate) const VACATION: &str = "urn:ietf:params:jmap:vacationresponse";
 pub(crate) const QUOTA: &str = "urn:ietf:params:jmap:quota";
-pub(crate) const CAPABILITIES: [&str; 5] = [CORE, MAIL, SUBMISSION, VACATION, QUOTA];
+pub(crate) const SIEVE: &str = "urn:ietf:params:jmap:sieve";
+pub(crate) const CAPABILITIES: [&str; 6] = [CORE, MAIL, SUBMISSION, VACATION, QUOTA, SIEVE];
 
 /// The one collation (RFC 5051).
 pub(crate) const COLLATION: &str = "i;unicode-casemap";
@@ -60,6 +61,8 @@ pub(crate) async fn serve(
         "emailQuerySortOptions": methods::EMAIL_SORTS,
         "mayCreateTopLevelMailbox": true,
     });
+    capabilities[SIEVE] = json!({ "implementation": "Facteur" });
+    of_account[SIEVE] = methods::sieve_capability(&user.service.options);
     of_account[SUBMISSION] = json!({ "maxDelayedSend": 0, "submissionExtensions": {} });
     Ok(Json(json!({
         "capabilities": capabilities,

@@ -1,6 +1,7 @@
 //! Uploads and downloads (RFC 8620 §6.1, §6.2).
 
 use std::future::ready;
+use std::sync::Arc;
 
 use axum::Json;
 use axum::body::{Body, HttpBody};
@@ -12,6 +13,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::ports::{StoredBlob, push_content};
 use mailstore::{Rejection, StoreError};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use serde::Deserialize;
 use serde_json::json;
 use tracing::Instrument;
 
@@ -72,13 +74,15 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
     let announced = Some(body.size_hint().exact().unwrap_or(bytes_max))
         .filter(|size| *size <= bytes_max)
         .ok_or_else(too_large)?;
-    let mut upload = user
+    let upload = user
         .call(
             "upload",
             |caller| async move { mail.upload(&caller, announced).await },
         )
         .await
         .map_err(refused)?;
+    let storage = Arc::clone(&user.session.storage);
+    let mut upload = logins::session_upload(upload, move || storage.caller());
     let (mut pieces, mut size) = (body.into_data_stream(), 0);
     let incomplete = || Problem::new(StatusCode::REQUEST_TIMEOUT, "the body has not arrived completely");
     while let Some(piece) = tokio::time::timeout(WAIT_MAX, pieces.next())
@@ -89,14 +93,24 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
         size = Some(size + piece.len() as u64)
             .filter(|size| *size <= announced)
             .ok_or_else(too_large)?;
+        user.session.check_open()?;
         push_content(&mut *upload, piece).await.map_err(refused)?;
     }
     upload.finish().await.map_err(refused)
 }
 
+#[derive(Deserialize)]
+pub(crate) struct Download {
+    account: String,
+    blob: String,
+    /// Clients that save no file leave it empty.
+    #[serde(default)]
+    name: String,
+}
+
 pub(crate) async fn download(
     user: User,
-    Path((account, blob, name)): Path<(String, String, String)>,
+    Path(Download { account, blob, name }): Path<Download>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let blob = BlobName::parse(&blob)
@@ -121,10 +135,13 @@ pub(crate) async fn download(
             (CONTENT_TYPE, media_type(query.as_deref().unwrap_or_default())),
             (
                 CONTENT_DISPOSITION,
-                format!(
-                    "attachment; filename*=UTF-8''{}",
-                    utf8_percent_encode(&name, ESCAPED)
-                ),
+                match name.is_empty() {
+                    true => "attachment".to_owned(),
+                    false => format!(
+                        "attachment; filename*=UTF-8''{}",
+                        utf8_percent_encode(&name, ESCAPED)
+                    ),
+                },
             ),
             (CACHE_CONTROL, "private, immutable, max-age=31536000".to_owned()),
         ];

@@ -22,6 +22,8 @@ pub struct Networks {
     pub shared: Vec<IpNet>,
     /// Load balancers that send the client's address with the PROXY protocol.
     pub balancers: Vec<IpNet>,
+    /// Reverse proxies that send the client's address in `X-Forwarded-For`.
+    pub reverse_proxies: Vec<IpNet>,
 }
 
 impl Networks {
@@ -67,6 +69,7 @@ mod tests {
         let networks = Networks {
             shared: vec!["127.0.0.0/8".parse().unwrap(), "192.0.2.0/24".parse().unwrap()],
             balancers: vec!["10.0.0.1/32".parse().unwrap()],
+            ..Networks::default()
         };
         let client = |peer, address| {
             let client = networks.client_behind(ip(peer), ip(address));

@@ -412,7 +412,8 @@ impl Exchange<'_> {
     /// Records a failed login, and delays the reply if it may have been a guess.
     pub(crate) async fn refuse(&mut self, failure: LoginFailure) -> Verdict {
         self.record(failure.into(), outcome::limit(failure));
-        if is_guess(failure) {
+        // An expired token was once issued, and its client has to renew it at once.
+        if is_guess(failure) && failure != LoginFailure::AccessToken(AccessTokenFault::Expired) {
             tokio::time::sleep(self.logins.options.failure_delay).await;
         }
         Err(failure)

@@ -12,13 +12,15 @@ use tokio::sync::Semaphore;
 const CHECKS_MAX: usize = 2;
 
 /// Compiles scripts on blocking threads, so that they delay no other session.
-pub(crate) struct ScriptChecker {
+pub struct ScriptChecker {
     options: Arc<Options>,
     permits: Arc<Semaphore>,
 }
 
 impl ScriptChecker {
-    pub(crate) fn new(options: Options) -> Self {
+    /// Returns a checker for this dialect and its limits.
+    #[must_use]
+    pub fn new(options: Options) -> Self {
         Self {
             options: Arc::new(options),
             permits: Arc::new(Semaphore::new(CHECKS_MAX)),
@@ -38,12 +40,21 @@ impl ScriptChecker {
         }
     }
 
-    /// Compiles a script and returns it or its compile errors.
+    /// Compiles a script and returns it or the text of its errors.
     ///
     /// # Errors
     ///
-    /// Fails if the check itself could not run.
-    pub(crate) async fn run(&self, script: &[u8]) -> Result<Result<Script, CompileErrors>, StoreError> {
+    /// Fails if the script is too large, or the check itself could not run.
+    pub async fn run(
+        &self,
+        name: Option<&ScriptName>,
+        script: &[u8],
+    ) -> Result<Result<Script, String>, StoreError> {
+        // RFC 5804 §2.6.
+        if script.is_empty() {
+            return Ok(Err("The script is empty".to_owned()));
+        }
+        self.check_size(script.len() as u64)?;
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let (options, script) = (Arc::clone(&self.options), script.to_vec());
         let checked = tokio::task::spawn_blocking(move || {
@@ -51,14 +62,16 @@ impl ScriptChecker {
             drop(permit);
             checked
         });
-        let checked = checked.await;
+        let checked = checked
+            .await
+            .map(|compiled| compiled.map_err(|errors| format_errors(name, &errors)));
         checked.map_err(|error| StoreError::Internal(format!("script check task failed: {error}")))
     }
 }
 
 /// Formats compile errors, one per line. Roundcube highlights the line number after `line`, and splits errors at the
 /// script name that precedes it.
-pub(crate) fn format_errors(name: Option<&ScriptName>, errors: &CompileErrors) -> String {
+fn format_errors(name: Option<&ScriptName>, errors: &CompileErrors) -> String {
     let mut text = String::new();
     for error in errors.all() {
         let line_end = if text.is_empty() { "" } else { "\r\n" };

@@ -5,7 +5,7 @@ use line_protocol::Connection;
 use logins::StorageLevel;
 use mailstore::script::{ScriptCommand, ScriptName};
 
-use crate::check::{ScriptChecker, format_errors, warning};
+use crate::check::{ScriptChecker, warning};
 use crate::reply::{Code, Reply};
 use crate::scripts::AccountScripts;
 use crate::session::{Failure, ManageSieve};
@@ -123,13 +123,7 @@ async fn checked(
     name: Option<&ScriptName>,
     script: &[u8],
 ) -> Result<Option<String>, Failure> {
-    // RFC 5804 §2.6.
-    if script.is_empty() {
-        return Err(Reply::no("The script is empty").into());
-    }
-    checker.check_size(script.len() as u64)?;
-    let compiled = checker.run(script).await?;
-    let script = compiled.map_err(|errors| Reply::no(format_errors(name, &errors)))?;
+    let script = checker.run(name, script).await?.map_err(Reply::no)?;
     if script.includes().is_empty() {
         return Ok(None);
     }

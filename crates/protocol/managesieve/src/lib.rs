@@ -16,5 +16,7 @@ mod scripts;
 mod session;
 mod wire;
 
+pub use check::ScriptChecker;
 pub use options::ManageSieveOptions;
+pub use scripts::AccountScripts;
 pub use session::service;

@@ -12,14 +12,21 @@ use mailstore::ports::Scripts;
 use mailstore::script::{ScriptCommand, ScriptList, ScriptName};
 
 /// A session's handle to its scripts.
-pub(crate) struct AccountScripts {
-    pub(crate) storage: Arc<dyn Scripts>,
-    pub(crate) environment: Arc<dyn Environment>,
-    pub(crate) session: Arc<StorageSession>,
+pub struct AccountScripts {
+    /// The port.
+    pub storage: Arc<dyn Scripts>,
+    /// The time for request IDs.
+    pub environment: Arc<dyn Environment>,
+    /// The session.
+    pub session: Arc<StorageSession>,
 }
 
 impl AccountScripts {
-    pub(crate) async fn list(&self) -> Result<ScriptList, StoreError> {
+    /// Lists the scripts.
+    ///
+    /// # Errors
+    /// Those of the storage.
+    pub async fn list(&self) -> Result<ScriptList, StoreError> {
         let storage = &self.storage;
         let result = self
             .session
@@ -27,7 +34,11 @@ impl AccountScripts {
         result.await
     }
 
-    pub(crate) async fn content(&self, name: &ScriptName) -> Result<Bytes, StoreError> {
+    /// Reads a script.
+    ///
+    /// # Errors
+    /// Those of the storage.
+    pub async fn content(&self, name: &ScriptName) -> Result<Bytes, StoreError> {
         let storage = &self.storage;
         let result = self.session.call(
             "script",
@@ -36,7 +47,11 @@ impl AccountScripts {
         result.await
     }
 
-    pub(crate) async fn change(&self, command: ScriptCommand) -> Result<(), StoreError> {
+    /// Commits a change.
+    ///
+    /// # Errors
+    /// Those of the storage.
+    pub async fn change(&self, command: ScriptCommand) -> Result<(), StoreError> {
         let storage = &self.storage;
         let request = self.session.next_request(self.environment.steady_now());
         let command = &command;

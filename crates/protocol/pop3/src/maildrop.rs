@@ -230,6 +230,7 @@ mod tests {
 
     fn imported(uid: u32, id: u8, uidl: Option<Uidl>) -> Message {
         let record = MessageRecord {
+            joined_thread: None,
             uid: Uid::new(uid).unwrap(),
             blob: BlobId([id; 32]),
             size: 10 * uid,

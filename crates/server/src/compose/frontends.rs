@@ -335,6 +335,7 @@ impl LoginServices<'_> {
             authentication: Arc::clone(&self.router) as _,
             mail: Arc::clone(&self.router) as _,
             emails: Arc::clone(&self.router) as _,
+            scripts: Arc::clone(&self.router) as _,
             environment: Arc::new(Machine),
             support: Box::new(
                 move || match topology.borrow().as_ref().map(|known| known.feature_level) {

@@ -47,6 +47,11 @@ pub fn observe(
         storage.node.webhooks().measure(&meter);
         storage.node.measure_maintenance(&meter);
         storage.node.measure_limits(&meter);
+        let node = storage.node.clone();
+        meter
+            .u64_observable_counter("facteur_jmap_view_loads")
+            .with_callback(move |observer| observer.observe(node.view_loads(), &[]))
+            .build();
         if let Some(indexes) = storage.node.text_indexes() {
             observe_text_indexes(&meter, &indexes);
         }

@@ -19,13 +19,18 @@ pub fn jmap(settings: &Settings, name: &str, host: &str) -> JmapOptions {
     let mut connections = super::proxy::http_connections(settings);
     // The limit for one address applies to the clients behind them.
     connections.networks.shared.extend(&settings.jmap.trusted_proxies);
+    connections
+        .networks
+        .reverse_proxies
+        .extend(&settings.jmap.trusted_proxies);
     let budget = MemoryBudget::of(settings);
     let for_large_messages = MESSAGES_MIN
         .saturating_mul(message_bytes_max)
         .min(budget.bytes.as_usize() / BUDGET_SHARES_MIN);
     JmapOptions {
         url: url(settings),
-        trusted_proxies: settings.jmap.trusted_proxies.clone(),
+        scripts: super::sieve::language(settings),
+        redirects_max: settings.sieve.redirects_max.into(),
         host_name: host.to_owned(),
         message_bytes_max,
         memory_bytes_max: (budget.buffered.as_usize() / BUFFER_SHARES).max(for_large_messages),

@@ -58,12 +58,17 @@ pub fn connections(settings: &Settings) -> ConnectionLimits {
     }
 }
 
-/// Returns the connection limits of an HTTP listener. Load balancers send the PROXY header only for mail protocols.
+/// Returns the connection limits of an HTTP listener.
 pub fn http_connections(settings: &Settings) -> ConnectionLimits {
     ConnectionLimits {
         networks: Networks {
-            shared: networks(settings).shared,
-            ..Networks::default()
+            shared: [
+                networks(settings).shared,
+                settings.listen.http_trusted_proxies.clone(),
+            ]
+            .concat(),
+            balancers: settings.listen.http_proxy_protocol_from.clone(),
+            reverse_proxies: settings.listen.http_trusted_proxies.clone(),
         },
         ..connections(settings)
     }
@@ -79,6 +84,7 @@ pub fn networks(settings: &Settings) -> Networks {
     Networks {
         shared: named.into_iter().flatten().copied().collect(),
         balancers: settings.listen.proxy_protocol_from.clone(),
+        reverse_proxies: Vec::new(),
     }
 }
 

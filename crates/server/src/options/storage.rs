@@ -180,7 +180,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         policy: super::accounts::entry_policy(settings),
         budgets: budgets(settings),
         sharing: super::accounts::sharing(settings),
-        email_views_bytes_max: memory.summary_cache.as_usize(),
+        email_views_bytes_max: memory.summary_cache.as_usize().max(memory.bytes.as_usize() / 10),
         key_cache_bytes_max: memory.summary_cache.as_usize(),
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,

@@ -30,6 +30,7 @@ mod sessions;
 mod staging;
 mod store;
 pub mod tables;
+mod threading;
 mod tokens;
 mod upload_budget;
 mod watch;

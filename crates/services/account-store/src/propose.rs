@@ -150,6 +150,7 @@ impl AccountStore {
                 inline_blobs,
             };
             check_readable(&entry)?;
+            self.add_lineages(group, &mut entry).await?;
             self.encrypt_new_content(group, &mut entry).await?;
             Box::pin(self.return_uploaded(group, &entry)).await?;
             let is_revocation = revokes(entry.command.without_context());

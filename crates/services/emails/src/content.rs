@@ -17,6 +17,7 @@ use mailstore_engine::read;
 use parking_lot::Mutex;
 
 use crate::service::EmailService;
+use crate::view::Unstamped;
 
 /// Number of summaries that are read in one turn on the pool.
 const BATCH_SUMMARIES: usize = 250;
@@ -40,13 +41,27 @@ impl EmailService {
     pub(crate) async fn stamps(
         &self,
         account: AccountId,
-        emails: Vec<(EmailId, BlobId)>,
+        emails: Vec<(EmailId, Unstamped)>,
     ) -> Result<HashMap<EmailId, Stamp>, StoreError> {
-        let stamps = self.derive(account, &emails, |id, summary| Stamp {
+        let blobs = Vec::from_iter(emails.iter().map(|(id, email)| (*id, email.blob)));
+        let stamps = self.derive(account, &blobs, |id, summary| Stamp {
             thread: ThreadId::of(summary.thread_keys().first(), id),
             has_attachment: BodyPart::of(summary).is_some_and(|body| body.has_attachment()),
         });
-        Ok(stamps.await?.into_iter().collect())
+        let stamps = stamps
+            .await?
+            .into_iter()
+            .zip(emails)
+            .map(|((id, stamp), (_, email))| {
+                (
+                    id,
+                    Stamp {
+                        thread: email.joined_thread.unwrap_or(stamp.thread),
+                        ..stamp
+                    },
+                )
+            });
+        Ok(stamps.collect())
     }
 
     /// Computes something from the summary of each Email. A body that is lost for good has that of an empty message.

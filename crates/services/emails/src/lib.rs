@@ -10,9 +10,11 @@
 
 mod content;
 mod log;
+mod overview;
 mod query;
 mod service;
 mod view;
+mod views;
 
 pub use query::TextSearch;
 pub use service::EmailService;

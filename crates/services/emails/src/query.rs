@@ -18,7 +18,8 @@ use tokio::time::Instant;
 
 use crate::log;
 use crate::service::{EmailService, HeldView};
-use evaluation::{ContentKeys, Findings, Listing};
+pub(crate) use evaluation::Findings;
+use evaluation::{ContentKeys, Listing};
 
 /// An Email and one of its copies.
 type LocatedEmail = (EmailId, (MailboxId, mailstore::Uid));
@@ -136,6 +137,7 @@ impl EmailService {
     ) -> Result<(HeldView, Listing), StoreError> {
         let (mut findings, until) = (Findings::of(query), Instant::now() + SEARCH_TIME_MAX);
         let mut view = self.current(account).await?;
+        findings.reuse(&mut view);
         // What the content says about an Email never changes, so the account's other calls need not wait for it.
         for round in 0.. {
             if !findings.needs_content() {
@@ -175,10 +177,15 @@ impl EmailService {
             findings.mark_read(unread.iter().filter(|email| !is_moved(email)).map(|(id, _)| *id));
         }
         let query = query.clone();
-        self.compute(view, move |view| {
-            evaluation::list(view, &query, &findings, wanted)
-        })
-        .await
+        let (view, listing) = self
+            .compute(view, move |view| {
+                let listing = evaluation::list(view, &query, &findings, wanted);
+                findings.keep(view);
+                listing
+            })
+            .await?;
+        self.views.lock().resize(account, view.bytes());
+        Ok((view, listing))
     }
 
     /// Runs the searches of a query on some Emails, and reads the keys by which it sorts them.

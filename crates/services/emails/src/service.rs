@@ -1,10 +1,10 @@
 //! Keeps the views of active accounts, and brings one up to date before it answers.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use account_store::{AccountStore, tables};
-use lru::LruCache;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::emails::edit::Located;
 use mailstore::emails::index::IndexUpdate;
@@ -20,11 +20,12 @@ use topology::FeatureLevel;
 use crate::content::PartSizes;
 use crate::log;
 use crate::view::View;
+use crate::views::Views;
 
 /// How long one call indexes an account. The router then calls again, and others may use the view in between.
 const INDEXING_TIME_MAX: Duration = Duration::from_secs(5);
 /// Number of Emails from which work on a view leaves the runtime's threads.
-const MANY_EMAILS: usize = 1_000;
+pub(crate) const MANY_EMAILS: usize = 1_000;
 
 /// The exclusive use of an account's view.
 pub(crate) type HeldView = OwnedMutexGuard<View>;
@@ -32,53 +33,26 @@ pub(crate) type HeldView = OwnedMutexGuard<View>;
 /// The service of one node. Its callers have checked that the session may read the account.
 pub struct EmailService {
     pub(crate) store: AccountStore,
-    views: Mutex<Views>,
+    pub(crate) views: Mutex<Views>,
+    loads: AtomicU64,
     pub(crate) part_sizes: Arc<PartSizes>,
-}
-
-/// The views with their sizes, the most recently used first.
-struct Views {
-    all: LruCache<AccountId, (Arc<tokio::sync::Mutex<View>>, usize)>,
-    bytes: usize,
-    bytes_max: usize,
-}
-
-impl Views {
-    /// Records the size of a view, and drops others beyond the budget. One that is in use stays, or its account would be loaded twice.
-    fn resize(&mut self, account: AccountId, bytes: usize) {
-        if let Some((_, known)) = self.all.get_mut(&account) {
-            self.bytes = self.bytes - std::mem::replace(known, bytes) + bytes;
-        }
-        for _ in 0..self.all.len() {
-            let Some((oldest, (view, bytes))) = self.all.peek_lru().filter(|_| self.bytes > self.bytes_max)
-            else {
-                return;
-            };
-            let oldest = *oldest;
-            if Arc::strong_count(view) == 1 {
-                self.bytes -= bytes;
-                self.all.pop(&oldest);
-            } else {
-                self.all.promote(&oldest);
-            }
-        }
-    }
 }
 
 impl EmailService {
     /// Creates the service, whose views take about this much memory beyond those in use.
     #[must_use]
     pub fn new(store: AccountStore, bytes_max: usize) -> Self {
-        let views = Views {
-            all: LruCache::unbounded(),
-            bytes: 0,
-            bytes_max,
-        };
         Self {
             store,
-            views: Mutex::new(views),
+            views: Mutex::new(Views::new(bytes_max)),
+            loads: AtomicU64::new(0),
             part_sizes: Arc::default(),
         }
+    }
+
+    /// Returns how often a whole account has been loaded.
+    pub fn loads(&self) -> u64 {
+        self.loads.load(Ordering::Relaxed)
     }
 
     /// See [`Emails::snapshot`](mailstore::ports::Emails::snapshot).
@@ -86,6 +60,9 @@ impl EmailService {
     /// # Errors
     /// As that.
     pub async fn snapshot(&self, account: AccountId, selection: &Selection) -> Result<Snapshot, StoreError> {
+        if let Some(snapshot) = self.without_view(account, selection).await? {
+            return Ok(snapshot);
+        }
         let (view, wanted) = (self.current(account).await?, selection.clone());
         let mut snapshot = match selection.threads.is_empty() {
             true => view.snapshot(selection),
@@ -108,7 +85,9 @@ impl EmailService {
         since: State,
         objects_max: u64,
     ) -> Result<Option<ObjectChanges>, StoreError> {
-        drop(self.current(account).await?);
+        if self.without_view(account, &Selection::default()).await?.is_none() {
+            drop(self.current(account).await?);
+        }
         let changes = self.store.read_messages(account, objects_max, move |rows| {
             Ok(log::changes(rows, of, since, objects_max)?)
         });
@@ -131,6 +110,13 @@ impl EmailService {
     /// # Errors
     /// As [`snapshot`](Self::snapshot).
     pub async fn upload_key(&self, account: AccountId) -> Result<[u8; 32], StoreError> {
+        let header = self
+            .store
+            .read_account(account, |rows| Ok(read::email_index(rows)?))
+            .await?;
+        if header.version != State::default() {
+            return Ok(header.upload_key);
+        }
         Ok(self.current(account).await?.header.upload_key)
     }
 
@@ -165,7 +151,7 @@ impl EmailService {
 
     /// Returns the view, with everything that was committed before the call.
     async fn latest(&self, account: AccountId) -> Result<HeldView, StoreError> {
-        let view = Arc::clone(&self.views.lock().all.get_or_insert(account, Default::default).0);
+        let view = self.views.lock().get(account);
         self.catch_up(account, view.lock_owned().await).await
     }
 
@@ -183,15 +169,21 @@ impl EmailService {
         let refreshed = match now {
             Ok(_) => {
                 self.store
-                    .read_messages(account, u64::MAX, move |rows| view.refresh(rows).map(|()| view))
+                    .read_messages(account, u64::MAX, move |rows| {
+                        view.refresh(rows).map(|is_loaded| (view, is_loaded))
+                    })
                     .await
             }
             Err(error) => Err(error),
         };
+        let refreshed = refreshed.map(|(view, is_loaded)| {
+            self.loads.fetch_add(is_loaded.into(), Ordering::Relaxed);
+            view
+        });
         let views = &mut self.views.lock();
         match &refreshed {
             Ok(view) => views.resize(account, view.bytes()),
-            Err(_) => views.bytes -= views.all.pop(&account).map_or(0, |(_, bytes)| bytes),
+            Err(_) => views.remove(account),
         }
         refreshed
     }

@@ -17,6 +17,8 @@ use mailstore::mailbox::Mailbox;
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::{BlobId, MailboxId, ModSeq, Uid};
 
+use crate::query::Findings;
+
 /// The memory that an Email with one copy takes, and a mailbox.
 const EMAIL_BYTES: usize = 260;
 const MAILBOX_BYTES: usize = 400;
@@ -36,11 +38,22 @@ pub(crate) struct View {
     pub(crate) threads: HashMap<ThreadId, Vec<EmailId>>,
     indexed_mailboxes: Vec<IndexedMailbox>,
     /// The Emails that may differ from the index, with the content of those that it lacks.
-    changed: BTreeMap<EmailId, Option<BlobId>>,
+    changed: BTreeMap<EmailId, Option<Unstamped>>,
     /// The threads that the counts leave out for now.
     uncounted: HashSet<ThreadId>,
     /// Whether the mailboxes may differ from the index.
     has_changed_mailboxes: bool,
+    /// The mailbox that the counts treat as Trash.
+    trash: Option<MailboxId>,
+    /// The keys of the last query that was sorted by content, for its further pages.
+    pub(crate) sort_keys: Option<Findings>,
+}
+
+/// What the stamp of a new Email is derived from.
+#[derive(Clone, Copy)]
+pub(crate) struct Unstamped {
+    pub(crate) blob: BlobId,
+    pub(crate) joined_thread: Option<ThreadId>,
 }
 
 pub(crate) struct MailboxEntry {
@@ -97,12 +110,23 @@ impl View {
         self.changed.is_empty() && !self.has_changed_mailboxes
     }
 
+    /// Returns the states and mailboxes, if it can answer.
+    pub(crate) fn overview(&self) -> Option<Snapshot> {
+        let selection = Selection {
+            has_mailboxes: true,
+            ..Selection::default()
+        };
+        (self.modseq.is_some() && !self.is_ahead && self.is_indexed()).then(|| self.snapshot(&selection))
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.emails.len()
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.emails.len() * EMAIL_BYTES + (1 + self.mailboxes.len()) * MAILBOX_BYTES
+        self.emails.len() * EMAIL_BYTES
+            + (1 + self.mailboxes.len()) * MAILBOX_BYTES
+            + self.sort_keys.as_ref().map_or(0, Findings::bytes)
     }
 
     pub(crate) fn snapshot(&self, selection: &Selection) -> Snapshot {
@@ -217,7 +241,10 @@ impl View {
 
     fn count(&mut self, thread: ThreadId, step: i32) {
         let members = self.threads.get(&thread).into_iter().flatten();
-        let (mut all, mut has_unread) = (BTreeSet::new(), false);
+        let mut all = BTreeSet::new();
+        // Trash counts as if its Emails were a thread of their own (RFC 8621 §2).
+        let side = |mailbox: MailboxId| usize::from(Some(mailbox) == self.trash);
+        let mut has_unread = [false; 2];
         let mut change = |mailbox: &MailboxId, field: fn(&mut Counts) -> &mut u32| {
             if let Some(count) = self
                 .mailboxes
@@ -237,14 +264,14 @@ impl View {
                 change(&mailbox, |counts| &mut counts.emails);
                 if entry.is_unread() {
                     change(&mailbox, |counts| &mut counts.unread_emails);
-                    has_unread = true;
+                    has_unread[side(mailbox)] = true;
                 }
                 all.insert(mailbox);
             }
         }
         for mailbox in &all {
             change(mailbox, |counts| &mut counts.threads);
-            if has_unread {
+            if has_unread[side(*mailbox)] {
                 change(mailbox, |counts| &mut counts.unread_threads);
             }
         }

@@ -108,6 +108,7 @@ mod tests {
         let mut keys = SortKeyTable::new(&form());
         for uid in uids {
             let record = MessageRecord {
+                joined_thread: None,
                 uid: Uid::new(*uid).expect("not zero"),
                 blob: BlobId([0; 32]),
                 size: *uid,

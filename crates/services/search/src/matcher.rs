@@ -1,6 +1,7 @@
 //! A search program, compiled for matching many messages.
 
 mod decide;
+mod visible;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::candidate::Candidate;
 use crate::text::{BodyText, casemap, visit_body};
 use crate::text_indexes::key_of;
 use decide::{Facts, compare};
+use visible::VisibleCondition;
 
 /// The cost of a condition that reads the body; see [`Key::cost`].
 const BODY_COST: u8 = 3;
@@ -120,6 +122,7 @@ enum Key {
     Body(TextCondition),
     Text(TextCondition),
     Fuzzy(TextScope, FuzzyCondition),
+    Visible(TextScope, VisibleCondition),
     Sent(Comparison, Day),
     Thread(ThreadId),
 }
@@ -245,6 +248,10 @@ impl Key {
                 // A text without words is matched literally.
                 None => Self::prepare(&exact(scope, text), with),
             },
+            SearchKey::Visible(scope, text) => match VisibleCondition::new(text, scope, &mut with.queries) {
+                Some(sought) => Self::Visible(scope.clone(), sought),
+                None => Self::prepare(&exact(scope, text), with),
+            },
             SearchKey::Date(DateField::Sent, comparison, day) => Self::Sent(*comparison, *day),
             SearchKey::ThreadId(id) => Self::Thread(*id),
             SearchKey::Uids(_)
@@ -262,8 +269,11 @@ impl Key {
             Self::Constant(_) | Self::Flags(_) => 0,
             Self::Plain(_) => 1,
             Self::Sent(..) | Self::Header(..) | Self::Thread(_) => 2,
-            Self::Fuzzy(TextScope::Header(_), _) => 2,
-            Self::Body(_) | Self::Text(_) | Self::Fuzzy(TextScope::Body | TextScope::Text, _) => BODY_COST,
+            Self::Fuzzy(TextScope::Header(_), _) | Self::Visible(TextScope::Header(_), _) => 2,
+            Self::Body(_)
+            | Self::Text(_)
+            | Self::Fuzzy(TextScope::Body | TextScope::Text, _)
+            | Self::Visible(..) => BODY_COST,
             Self::And(keys) => keys.iter().map(Self::cost).max().unwrap_or(0),
             Self::Or(keys) => keys.0.cost().max(keys.1.cost()),
             Self::Not(key) => key.cost(),
@@ -295,13 +305,14 @@ impl Key {
             Self::Fuzzy(scope, FuzzyCondition { text, .. }) => {
                 Ok(scan_for_words(candidate, scope, text, Extent::Needed)?.is_some())
             }
+            Self::Visible(scope, sought) => sought.scan(candidate, scope),
             Self::Sent(comparison, day) => {
                 let sent = candidate.with_summary(|summary| summary.sent_date())?;
                 Ok(sent.is_some_and(|date| compare(*comparison, date.local_day(), i64::from(*day))))
             }
             Self::Thread(id) => {
-                let message = candidate.record.email_id;
-                candidate.with_summary(|summary| ThreadId::of(summary.thread_keys().first(), message) == *id)
+                let record = candidate.record;
+                candidate.with_summary(|summary| record.thread(summary.thread_keys().first()) == *id)
             }
             Self::Header(name, TextCondition { needle, .. }) => {
                 let content = &mut candidate.content;
@@ -350,6 +361,7 @@ impl Key {
             | Self::Body(_)
             | Self::Text(_)
             | Self::Sent(..)
+            | Self::Visible(..)
             | Self::Thread(_) => Ok(None),
         }
     }

@@ -18,7 +18,7 @@ use mailstore::login::Protocols;
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::policy::Guard;
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
-use mailstore::search::{SearchKey, SearchProgram};
+use mailstore::search::{SearchKey, SearchProgram, TextScope};
 use mailstore::{AccountId, MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
 use topology::FeatureLevel;
@@ -225,7 +225,7 @@ impl Node {
         within: UidSet,
     ) -> BoxFuture<'a, Result<UidSet, StoreError>> {
         let program = SearchProgram {
-            key,
+            key: on_visible_text(key),
             comparator: Default::default(),
             within,
             order: Vec::new(),
@@ -324,6 +324,17 @@ impl Node {
         Ok(self
             .store
             .admit_submission(caller.owner, submission.recipients.len()))
+    }
+}
+
+/// Proxies send IMAP's keys, which every version of a node knows.
+fn on_visible_text(key: SearchKey) -> SearchKey {
+    match key {
+        SearchKey::And(keys) => SearchKey::And(keys.into_iter().map(on_visible_text).collect()),
+        SearchKey::Header { name, value } => SearchKey::Visible(TextScope::Header(name), value),
+        SearchKey::Body(text) => SearchKey::Visible(TextScope::Body, text),
+        SearchKey::Text(text) => SearchKey::Visible(TextScope::Text, text),
+        other => other,
     }
 }
 

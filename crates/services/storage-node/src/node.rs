@@ -180,6 +180,12 @@ impl Node {
         self.delivery.measure_maintenance(meter);
     }
 
+    /// Returns how often a whole account has been loaded for JMAP.
+    #[must_use]
+    pub fn view_loads(&self) -> u64 {
+        self.emails.loads()
+    }
+
     /// Registers the metric of the limits that accounts reach.
     pub fn measure_limits(&self, meter: &Meter) {
         let node = self.clone();

@@ -31,6 +31,11 @@ pub trait WordTest: Debug + Send + Sync {
 
     /// Returns the search term. Tests with equal terms accept the same words.
     fn wanted(&self) -> &str;
+
+    /// Returns whether a message with a matching word certainly matches the search.
+    fn is_sufficient(&self) -> bool {
+        false
+    }
 }
 
 /// A query for a text or word.
@@ -284,7 +289,9 @@ impl Lists<'_> {
                     found.append(&mut self.with_all(grams, terms)?);
                     found.append(&mut self.with_all(grams, &[ALL.to_owned()])?);
                 }
-                Wanted::Word(test) => found.append(&mut self.with_word(words, &**test)?),
+                Wanted::Word(test) => {
+                    found.append(&mut self.with_word(words, &|word| word == ALL || test.accepts(word))?)
+                }
             }
         }
         Ok(found)
@@ -292,10 +299,6 @@ impl Lists<'_> {
 
     /// Returns the positions of the documents that contain the text as a word, possibly with duplicates.
     fn certain(&self, query: &IndexQuery) -> Result<Vec<usize>, Error> {
-        let Some(word) = &query.word else {
-            return Ok(Vec::new());
-        };
-        let word = [self.owner.0.as_slice(), word.as_bytes(), VERBATIM.as_bytes()].concat();
         let fields = self.index.fields;
         let positions = [
             (query.in_header, fields.header_words),
@@ -303,6 +306,13 @@ impl Lists<'_> {
         ];
         let mut found = Vec::new();
         for (_, field) in positions.into_iter().filter(|(is_asked, _)| *is_asked) {
+            if let Wanted::Word(test) = &query.wanted
+                && test.is_sufficient()
+            {
+                found.append(&mut self.with_word(field, &|word| word != ALL && test.accepts(word))?);
+            }
+            let Some(word) = &query.word else { continue };
+            let word = [self.owner.0.as_slice(), word.as_bytes(), VERBATIM.as_bytes()].concat();
             if let Some(list) = postings(self.segment, field, &Term::from_field_bytes(field, &word))? {
                 found.append(&mut self.among(list));
             }
@@ -332,7 +342,7 @@ impl Lists<'_> {
     }
 
     /// Returns the positions of the documents with a matching word. Scans all words of the account.
-    fn with_word(&self, field: Field, test: &dyn WordTest) -> Result<Vec<usize>, Error> {
+    fn with_word(&self, field: Field, accepts: &dyn Fn(&str) -> bool) -> Result<Vec<usize>, Error> {
         let lists = self.segment.inverted_index(field)?;
         let mut terms = lists.terms().range().ge(self.owner.0).into_stream()?;
         let mut found = Vec::new();
@@ -341,10 +351,8 @@ impl Lists<'_> {
                 break;
             };
             // Recorded words are always valid UTF-8.
-            let is_meant = std::str::from_utf8(word).is_ok_and(|word| {
-                let word = word.strip_suffix(VERBATIM).unwrap_or(word);
-                word == ALL || test.accepts(word)
-            });
+            let is_meant = std::str::from_utf8(word)
+                .is_ok_and(|word| accepts(word.strip_suffix(VERBATIM).unwrap_or(word)));
             if !is_meant {
                 continue;
             }

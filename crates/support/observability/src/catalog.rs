@@ -149,6 +149,11 @@ pub const METRICS: &[Metric] = &[
     ),
     counter("facteur_api_requests", &[API_RESULT], "Requests to the REST API."),
     counter(
+        "facteur_jmap_view_loads",
+        &[],
+        "Accounts that a storage node has loaded whole for JMAP. A steady rate means that the active ones exceed its cache.",
+    ),
+    counter(
         "facteur_jmap_calls",
         &[JMAP_METHOD, JMAP_RESULT],
         "JMAP method calls, uploads and downloads.",

@@ -56,7 +56,8 @@ fn jmap_server(
 ) -> HttpServer {
     let options = jmap::JmapOptions {
         url: None,
-        trusted_proxies: Vec::new(),
+        scripts: Default::default(),
+        redirects_max: 4,
         host_name: logins.name.to_string(),
         message_bytes_max: 1 << 20,
         memory_bytes_max: 256 << 20,
@@ -70,6 +71,7 @@ fn jmap_server(
     let parts = jmap::JmapParts {
         authentication: router.clone(),
         mail: router.clone(),
+        scripts: router.clone(),
         emails: router,
         environment,
         support: Box::new(move || match edits_stepwise.load(Ordering::Relaxed) {

@@ -212,7 +212,7 @@ fn incompressible(subject: &str, bytes: usize) -> Vec<u8> {
 /// An MTA delivers to one account over many connections without a pause, until the cluster stops.
 pub fn backlog() -> Site {
     let site = Site::start(|options, _| options);
-    let (progress, delivered) = std::sync::mpsc::channel();
+    let (progress, delivered) = std::sync::mpsc::sync_channel(1_000_000);
     for _ in 0..CROWD {
         let mut session = cluster_tests::lmtp::Session::connect(site.access().lmtp).expect("a connection");
         let user = site.access().user.clone();

@@ -87,6 +87,13 @@ impl BodyPart {
             PartKind::Message => (None, PARAMETERS_AT, FIELDS_END + 4),
             PartKind::Leaf => (None, PARAMETERS_AT, FIELDS_END + 1 + usize::from(main == b"text")),
         };
+        // If its boundary never occurs, a multipart's text would otherwise be in no part.
+        let (main, sub) = if part.is_undivided(index) {
+            (&b"text"[..], &b"plain"[..])
+        } else {
+            (main, sub)
+        };
+        let children = children.filter(|_| !part.is_undivided(index));
         let value = |at: usize| values.get(at).copied().unwrap_or_default();
         let (disposition, languages) = (list(value(extension)), value(extension + 1));
         let languages = Vec::from_iter(list(languages).into_iter().chain([languages]).filter_map(text));
@@ -94,7 +101,7 @@ impl BodyPart {
             .get(1)
             .and_then(|parameters| parameter(parameters, "filename"));
         let charset = Some(decode(b"", part.charset())).filter(|charset| !charset.is_empty());
-        let cid = text(value(ID_AT)).filter(|_| children.is_none());
+        let cid = text(value(ID_AT)).filter(|_| part.kind() != PartKind::Multipart);
         Some(Self {
             index,
             media_type: format!("{}/{}", decode(b"", main), decode(b"", sub)),

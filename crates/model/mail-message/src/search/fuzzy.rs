@@ -8,7 +8,7 @@ mod words;
 
 pub use super::header::is_shown_field;
 pub use word::FuzzyWord;
-pub use words::WordReader;
+pub use words::{LETTERS_MAX, WordReader, is_unspaced};
 
 use super::PartReader;
 use crate::summary::SummaryRef;

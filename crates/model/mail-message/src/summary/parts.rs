@@ -50,6 +50,11 @@ impl<'a> PartRef<'a> {
         self.next
     }
 
+    /// Returns whether the part, which has this index, is a multipart without parts.
+    pub fn is_undivided(&self, index: usize) -> bool {
+        self.kind == PartKind::Multipart && self.next <= index + 1
+    }
+
     /// Returns what the part holds.
     pub fn kind(&self) -> PartKind {
         self.kind

@@ -11,7 +11,7 @@ use mailstore::error::{DecodeError, Rejection, TableError};
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::ids::{BlobId, MailboxId, ModSeq, Uid};
 use mailstore::mailbox::Mailbox;
-use mailstore::message::{EmailId, MessageRecord, MessageState, NewMessage};
+use mailstore::message::{EmailId, MessageRecord, MessageState, NewMessage, ThreadId};
 use mailstore::policy::Origin;
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::uid_set::UidSet;
@@ -25,6 +25,7 @@ pub(super) struct Incoming {
     pub(super) size: u32,
     pub(super) internal_date: InternalDate,
     pub(super) email_id: EmailId,
+    pub(super) joined_thread: Option<ThreadId>,
     pub(super) flags: FlagBits,
     /// The save date; `None` for now.
     pub(super) saved: Option<Timestamp>,
@@ -38,6 +39,7 @@ impl Incoming {
             size: message.size,
             internal_date: message.internal_date,
             email_id: message.email_id,
+            joined_thread: None,
             flags,
             saved: None,
         }
@@ -50,6 +52,7 @@ impl Incoming {
             size: record.size,
             internal_date: record.internal_date,
             email_id: record.email_id,
+            joined_thread: record.joined_thread,
             flags,
             saved: None,
         }
@@ -206,6 +209,7 @@ impl Workspace<'_> {
                 size,
                 internal_date: message.internal_date,
                 saved: message.saved.unwrap_or(now),
+                joined_thread: message.joined_thread,
                 email_id: message.email_id,
             });
             mailbox.messages = mailbox.messages.checked_add(1).ok_or(COUNTS)?;
@@ -214,6 +218,11 @@ impl Workspace<'_> {
             }
             mailbox.size_bytes = mailbox.size_bytes.checked_add(u64::from(size)).ok_or(COUNTS)?;
             count_flags(mailbox, flags, Count::More)?;
+        }
+        for record in &mut records {
+            record.joined_thread = record
+                .joined_thread
+                .or_else(|| self.joined_threads.get(&record.email_id).copied());
         }
         for (block, states) in by_block(&states, |state| state.uid) {
             self.hot(id, block)?.insert(states).map_err(TableError::from)?;

@@ -42,6 +42,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ScriptCommand) -> Result<R
             work.put(key::script(to), content.ok_or(DecodeError::Missing("script"))?);
             work.delete(key::script(from));
             list.sizes.remove(from);
+            if work.has_remedies {
+                list.ids.insert(to.clone(), list.id(from));
+            }
             list.sizes.insert(to.clone(), size);
             let failure = list.failures.remove(from);
             list.failures.extend(failure.map(|failure| (to.clone(), failure)));
@@ -68,6 +71,14 @@ fn put(
 ) -> Result<(), Rejection> {
     list.check_space(name, content.len() as u64)?;
     let size = u32::try_from(content.len()).map_err(|_| Rejection::ScriptTooLarge)?;
+    // A renamed script keeps the ID of its first name.
+    while list
+        .ids
+        .iter()
+        .any(|(other, id)| other != name && *id == list.id(name))
+    {
+        list.ids.insert(name.clone(), list.id(name).wrapping_add(1));
+    }
     list.sizes.insert(name.clone(), size);
     work.put(key::script(name), raw_value::encode(content));
     Ok(())

@@ -99,6 +99,7 @@ pub(super) fn file(work: &mut Workspace<'_>, shared: &SharedCopy) -> Result<(), 
     let payload = TransferPayload {
         mailbox: shared.copy.mailbox.clone(),
         messages: vec![TransferMessage {
+            joined_thread: None,
             uid: Uid::MIN,
             blob: message.blob,
             size: message.size,
@@ -193,6 +194,7 @@ fn build_payload(work: &mut Workspace<'_>, new: &NewTransfer) -> Result<(Transfe
         }
         capacity = capacity.saturating_sub(size);
         messages.push(TransferMessage {
+            joined_thread: record.joined_thread,
             uid: state.uid,
             blob: record.blob,
             size: record.size,
@@ -278,6 +280,7 @@ fn receive(work: &mut Workspace<'_>, payload: &TransferPayload) -> Result<Reply,
     let mut incoming = Vec::with_capacity(payload.messages.len());
     for message in &payload.messages {
         incoming.push(Incoming {
+            joined_thread: message.joined_thread,
             blob: message.blob,
             size: message.size,
             internal_date: message.internal_date,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use mailstore::message::{EmailId, ThreadId};
 
 use super::imapsieve_event::Trigger;
 use super::keywords::KeywordUsage;
@@ -73,6 +74,8 @@ pub(super) struct Workspace<'a> {
     pub(super) keyword_usage: BTreeMap<MailboxId, KeywordUsage>,
     /// What the command does, for the webhook.
     pub(super) journal: Journal,
+    /// The threads that the command's new messages join.
+    pub(super) joined_threads: BTreeMap<EmailId, ThreadId>,
     purged: bool,
 }
 
@@ -173,6 +176,7 @@ impl<'a> Workspace<'a> {
             is_clock_doubted: false,
             has_remedies: false,
             keeps_expunged: false,
+            joined_threads: BTreeMap::new(),
             origin: None,
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),

@@ -94,6 +94,30 @@ pub(crate) fn decode_mailboxes(bytes: &[u8]) -> Result<Vec<IndexedMailbox>, Deco
     })
 }
 
+/// The thread of a Message-ID.
+pub(crate) struct ThreadLink {
+    pub(crate) id: ThreadId,
+    pub(crate) thread: ThreadId,
+}
+
+pub(crate) fn encode_links(links: &[ThreadLink]) -> Bytes {
+    let mut writer = Writer::new(VERSION, 1 + size_of_val(links));
+    for link in links {
+        writer.bytes(&link.id.0);
+        writer.bytes(&link.thread.0);
+    }
+    writer.finish()
+}
+
+pub(crate) fn decode_links(bytes: &[u8]) -> Result<Vec<ThreadLink>, DecodeError> {
+    decode_list(Reader::new(VERSION, bytes)?, |reader| {
+        Ok(ThreadLink {
+            id: ThreadId(reader.array()?),
+            thread: ThreadId(reader.array()?),
+        })
+    })
+}
+
 /// Encodes changes with consecutive numbers.
 pub(crate) fn encode_changes(first: State, changes: &[Change]) -> Bytes {
     let mut writer = Writer::new(VERSION, 10 + Change::BYTES * changes.len());

@@ -7,12 +7,13 @@ use super::packing::{Reader, Writer};
 use mailstore::error::DecodeError;
 use mailstore::flags::FlagBits;
 use mailstore::ids::{BlobId, ModSeq, Uid};
-use mailstore::message::{EmailId, MessageRecord, MessageState};
+use mailstore::message::{EmailId, MessageRecord, MessageState, ThreadId};
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::uid_set::UidSet;
 
 const VERSION: u8 = 1;
-const EXPUNGED_VERSION: u8 = 1;
+/// The version of a row in which some message has joined a thread, from feature level 13 on.
+const THREADED_VERSION: u8 = 2;
 const RECORD_BYTES: usize = 56;
 const INVALID: DecodeError = DecodeError::Invalid("fixed row");
 
@@ -43,9 +44,9 @@ impl FixedBlock {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut writer = Writer::new(VERSION, 16 + RECORD_BYTES * self.records.len());
+        let mut before = DeltaBase::for_records(self.records.iter());
+        let mut writer = Writer::new(before.version(), 16 + RECORD_BYTES * self.records.len());
         Presence::of(self.records.iter().map(|record| record.uid)).write(&mut writer);
-        let mut before = DeltaBase::default();
         for record in &self.records {
             before.write(&mut writer, record);
         }
@@ -53,9 +54,9 @@ impl FixedBlock {
     }
 
     pub(crate) fn decode(block: u32, bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(VERSION, bytes)?;
+        let mut before = DeltaBase::for_row(bytes);
+        let mut reader = Reader::new(before.version(), bytes)?;
         let presence = Presence::read(&mut reader)?;
-        let mut before = DeltaBase::default();
         // Reserve one extra: a block that is read for a change usually gains a message.
         let mut records = Vec::with_capacity(presence.count() + 1);
         for uid in presence.uids(block) {
@@ -71,9 +72,33 @@ impl FixedBlock {
 struct DeltaBase {
     date: i64,
     saved: u64,
+    /// Whether each record says if it has joined a thread.
+    has_threads: bool,
 }
 
 impl DeltaBase {
+    fn for_records<'a>(mut records: impl Iterator<Item = &'a MessageRecord>) -> Self {
+        Self {
+            has_threads: records.any(|record| record.joined_thread.is_some()),
+            ..Self::default()
+        }
+    }
+
+    fn for_row(bytes: &[u8]) -> Self {
+        Self {
+            has_threads: bytes.first() == Some(&THREADED_VERSION),
+            ..Self::default()
+        }
+    }
+
+    fn version(&self) -> u8 {
+        if self.has_threads {
+            THREADED_VERSION
+        } else {
+            VERSION
+        }
+    }
+
     fn write(&mut self, writer: &mut Writer, record: &MessageRecord) {
         writer.bytes(&record.blob.0);
         writer.bytes(&record.email_id.0);
@@ -81,6 +106,13 @@ impl DeltaBase {
         writer.signed(record.internal_date.seconds.wrapping_sub(self.date));
         writer.signed(i64::from(record.internal_date.zone_minutes));
         writer.signed(record.saved.0.wrapping_sub(self.saved).cast_signed());
+        if self.has_threads {
+            writer.number(record.joined_thread.is_some().into());
+            record
+                .joined_thread
+                .iter()
+                .for_each(|thread| writer.bytes(&thread.0));
+        }
         self.date = record.internal_date.seconds;
         self.saved = record.saved.0;
     }
@@ -92,7 +124,9 @@ impl DeltaBase {
         self.date = self.date.wrapping_add(reader.signed()?);
         let zone_minutes = i16::try_from(reader.signed()?).map_err(|_| INVALID)?;
         self.saved = self.saved.wrapping_add(reader.signed()?.cast_unsigned());
+        let has_joined = self.has_threads && reader.number()? != 0;
         Ok(MessageRecord {
+            joined_thread: has_joined.then(|| reader.array().map(ThreadId)).transpose()?,
             uid,
             blob,
             size,
@@ -115,8 +149,8 @@ pub(crate) struct Removed {
 
 /// Encodes a row of expunged messages, ascending by UID.
 pub(crate) fn encode_removed(removed: &[Removed]) -> Bytes {
-    let mut writer = Writer::new(EXPUNGED_VERSION, 16 + (RECORD_BYTES + 4) * removed.len());
-    let mut before = DeltaBase::default();
+    let mut before = DeltaBase::for_records(removed.iter().map(|message| &message.record));
+    let mut writer = Writer::new(before.version(), 16 + (RECORD_BYTES + 4) * removed.len());
     let mut uid = 0;
     for message in removed {
         writer.number(u64::from(message.record.uid.get() - uid));
@@ -130,8 +164,8 @@ pub(crate) fn encode_removed(removed: &[Removed]) -> Bytes {
 
 /// Decodes a row of expunged messages.
 pub(crate) fn decode_removed(bytes: &[u8]) -> Result<Vec<Removed>, DecodeError> {
-    let mut reader = Reader::new(EXPUNGED_VERSION, bytes)?;
-    let mut before = DeltaBase::default();
+    let mut before = DeltaBase::for_row(bytes);
+    let mut reader = Reader::new(before.version(), bytes)?;
     let mut last = 0_u32;
     let mut removed = Vec::new();
     while !reader.is_empty() {
@@ -163,6 +197,7 @@ mod tests {
         );
         proptest::collection::btree_map(0_u32..64, values, 0..64).prop_map(|slots| {
             let record = |(offset, (byte, size, seconds, zone_minutes, saved))| MessageRecord {
+                joined_thread: (byte > 240).then_some(ThreadId([byte; 12])),
                 uid: Uid::new(640 + offset).expect("nonzero"),
                 blob: BlobId([byte; 32]),
                 size,

@@ -60,6 +60,11 @@ pub(crate) fn all_indexed_emails() -> KeyRange {
     of_kind(kind::INDEXED_EMAILS)
 }
 
+/// The threads of the Message-IDs whose hashes begin with this byte.
+pub(crate) fn thread_links(first: u8) -> Vec<u8> {
+    vec![kind::THREAD_LINKS, first]
+}
+
 /// The changes of one update of the index, by the number of the last.
 pub(crate) fn email_changes(last: u64) -> Vec<u8> {
     numbered(kind::EMAIL_CHANGES, last)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::field::thread_id;
 use super::field::{
     account_id, all, bytes_of, each, email_id, fixed, keywords, name, optional, optional_uid, required,
     special_use, strings, uid, uid_validity,
@@ -128,6 +129,7 @@ impl From<&MessageRecord> for proto::MessageRecord {
             internal_date: Some((&record.internal_date).into()),
             saved: record.saved.0,
             email_id: bytes_of(&record.email_id.0),
+            joined_thread: record.joined_thread.map(|id| bytes_of(&id.0)),
         }
     }
 }
@@ -143,6 +145,7 @@ impl TryFrom<proto::MessageRecord> for MessageRecord {
             internal_date: required(record.internal_date, "internal_date")?,
             saved: Timestamp(record.saved),
             email_id: email_id(&record.email_id)?,
+            joined_thread: record.joined_thread.as_deref().map(thread_id).transpose()?,
         })
     }
 }

@@ -1,11 +1,13 @@
 //! The policy of an entry.
 
+use super::field;
 use super::field::{all, each, name, special_use};
 use super::proto;
 use crate::annotation::EntryName;
 use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
 use crate::policy::{ClockTrust, Condition, EntryPolicy, Guard, Origin};
+use crate::threading::Lineage;
 use crate::webhook::EventKinds;
 
 impl From<&EntryPolicy> for proto::EntryPolicy {
@@ -24,6 +26,7 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             is_clock_doubted: policy.clock.map(|clock| clock == ClockTrust::Doubted),
             expected_modseq: policy.guard.modseq.map(|modseq| modseq.0),
             conditions: all(&policy.guard.conditions),
+            lineages: all(&policy.lineages),
         }
     }
 }
@@ -44,6 +47,7 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
             events: EventKinds(policy.events),
+            lineages: each(policy.lineages)?,
             clock: policy.is_clock_doubted.map(|is_doubted| match is_doubted {
                 true => ClockTrust::Doubted,
                 false => ClockTrust::Trusted,
@@ -108,6 +112,38 @@ impl TryFrom<proto::Condition> for Condition {
                 let entry = EntryName::parse(&expected.entry).ok_or(DecodeError::Invalid("entry name"))?;
                 Self::Annotation(entry, expected.value)
             }
+        })
+    }
+}
+
+impl From<&Lineage> for proto::Lineage {
+    fn from(lineage: &Lineage) -> Self {
+        Self {
+            email_id: field::bytes_of(&lineage.email.0),
+            thread: field::bytes_of(&lineage.thread.0),
+            own: lineage.own.map(|id| field::bytes_of(&id.0)),
+            ancestors: lineage
+                .ancestors
+                .iter()
+                .map(|id| field::bytes_of(&id.0))
+                .collect(),
+        }
+    }
+}
+
+impl TryFrom<proto::Lineage> for Lineage {
+    type Error = DecodeError;
+
+    fn try_from(wire: proto::Lineage) -> Result<Self, DecodeError> {
+        Ok(Self {
+            email: field::email_id(&wire.email_id)?,
+            thread: field::thread_id(&wire.thread)?,
+            own: wire.own.as_deref().map(field::thread_id).transpose()?,
+            ancestors: wire
+                .ancestors
+                .iter()
+                .map(|id| field::thread_id(id))
+                .collect::<Result<_, _>>()?,
         })
     }
 }

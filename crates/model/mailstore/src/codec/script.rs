@@ -94,6 +94,7 @@ impl From<&ScriptList> for proto::ScriptList {
             name: name.as_str().to_owned(),
             size: *size,
             failure: list.failures.get(name).map(Into::into),
+            id: list.ids.get(name).copied(),
         });
         Self {
             scripts: scripts.collect(),
@@ -109,12 +110,18 @@ impl TryFrom<proto::ScriptList> for ScriptList {
         let scripts = list.scripts.iter();
         let sizes = scripts.map(|script| Ok((script_name(&script.name)?, script.size)));
         let sizes = sizes.collect::<Result<_, DecodeError>>()?;
+        let ids = list
+            .scripts
+            .iter()
+            .filter_map(|script| Some((ScriptName::parse(&script.name)?, script.id?)))
+            .collect();
         let failed = list.scripts.into_iter().filter_map(|script| {
             let failure = ScriptFailure::from(script.failure?);
             Some(script_name(&script.name).map(|name| (name, failure)))
         });
         Ok(Self {
             sizes,
+            ids,
             active: list.active.as_deref().map(script_name).transpose()?,
             failures: failed.collect::<Result<_, DecodeError>>()?,
         })

@@ -256,6 +256,10 @@ impl From<&SearchKey> for proto::SearchKey {
                 text: text.clone(),
                 place: Some(place.into()),
             }),
+            SearchKey::Visible(place, text) => Kind::Visible(proto::SearchFuzzy {
+                text: text.clone(),
+                place: Some(place.into()),
+            }),
             SearchKey::ModSeq(modseq) => Kind::Modseq(modseq.0),
             SearchKey::EmailId(id) => Kind::EmailId(bytes_of(&id.0)),
             SearchKey::ThreadId(id) => Kind::ThreadId(bytes_of(&id.0)),
@@ -297,6 +301,10 @@ impl TryFrom<proto::SearchKey> for SearchKey {
                 let place = fuzzy.place.ok_or(DecodeError::Missing("place"))?;
                 Self::Fuzzy(place.into(), fuzzy.text)
             }
+            Kind::Visible(visible) => Self::Visible(
+                visible.place.ok_or(DecodeError::Missing("place"))?.into(),
+                visible.text,
+            ),
             Kind::Modseq(modseq) => Self::ModSeq(ModSeq(modseq)),
             Kind::EmailId(id) => Self::EmailId(email_id(&id)?),
             Kind::ThreadId(id) => Self::ThreadId(thread_id(&id)?),

@@ -1,5 +1,6 @@
 //! Transfers between accounts.
 
+use super::field::thread_id;
 use super::field::{account_id, all, bytes_of, each, email_id, fixed, name, required, uid};
 use super::proto;
 use super::reply::{rejection, rejection_number};
@@ -192,6 +193,7 @@ impl From<&TransferMessage> for proto::ParcelMessage {
             flags_high: half(message.flags.0 >> 64),
             internal_date: Some((&message.internal_date).into()),
             email_id: bytes_of(&message.email_id.0),
+            joined_thread: message.joined_thread.map(|id| bytes_of(&id.0)),
         }
     }
 }
@@ -207,6 +209,7 @@ impl TryFrom<proto::ParcelMessage> for TransferMessage {
             flags: FlagBits(u128::from(message.flags_high) << 64 | u128::from(message.flags_low)),
             internal_date: required(message.internal_date, "internal_date")?,
             email_id: email_id(&message.email_id)?,
+            joined_thread: message.joined_thread.as_deref().map(thread_id).transpose()?,
         })
     }
 }

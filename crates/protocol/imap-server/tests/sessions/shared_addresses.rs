@@ -43,6 +43,7 @@ fn server(limits: ConnectionLimits) -> Server {
     let networks = Networks {
         shared: vec!["192.0.2.0/24".parse().unwrap()],
         balancers: vec!["10.0.0.0/24".parse().unwrap()],
+        ..Networks::default()
     };
     let options = ProxyOptions {
         connections: ConnectionLimits { networks, ..limits },

@@ -18,7 +18,7 @@ use mailstore::emails::ObjectType;
 use super::standard;
 use crate::call::{Arguments, Call, MethodResult};
 pub(super) use commit::{Refusals, send};
-pub(super) use headers::{Address, is_field};
+pub(super) use headers::{Address, is_field, split_mailbox};
 pub(super) use line_ends::has_stray_return;
 pub(crate) use query::SORTS;
 pub(super) use query::{all, parse_filter, query, query_changes};

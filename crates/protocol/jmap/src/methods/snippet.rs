@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use mail_message::search::Casemap;
+use mail_message::search::visible::{fold, fold_into};
 use mailstore::emails::Selection;
 use mailstore::emails::query::Filter;
 use mailstore::search::SearchKey;
@@ -31,7 +31,7 @@ struct Request {
     email_ids: Vec<String>,
 }
 
-/// What a filter looks for, folded as SEARCH does.
+/// What a filter looks for, folded as the search does.
 #[derive(Default)]
 struct Terms {
     subject: Vec<String>,
@@ -53,7 +53,7 @@ impl Terms {
     }
 
     fn add_key(&mut self, key: &SearchKey) {
-        let term = |text: &String| (!text.is_empty()).then(|| Casemap::Unicode.fold(text));
+        let term = |text: &String| Some(fold(text)).filter(|folded| !folded.is_empty());
         match key {
             SearchKey::And(keys) => keys.iter().for_each(|key| self.add_key(key)),
             SearchKey::Header { name, value } if name.eq_ignore_ascii_case("subject") => {
@@ -135,23 +135,20 @@ fn collapsed(text: &str) -> String {
 
 /// Returns each character with its offset, and its range in the folded text.
 fn folded_characters(text: &str) -> impl Iterator<Item = (usize, char, Range<usize>)> {
-    let mut folded = String::new();
-    text.char_indices().scan(0, move |end, (offset, character)| {
-        let start = *end;
-        *end += if character.is_ascii() {
-            1
-        } else {
-            folded.clear();
-            Casemap::Unicode.fold_into(character.encode_utf8(&mut [0; 4]), &mut folded);
-            folded.len()
-        };
-        Some((offset, character, start..*end))
-    })
+    text.char_indices()
+        .scan(String::new(), |folded, (offset, character)| {
+            let start = folded.len();
+            match character.is_ascii_graphic() {
+                true => folded.push(character),
+                false => fold_into(character.encode_utf8(&mut [0; 4]), folded),
+            }
+            Some((offset, character, start..folded.len()))
+        })
 }
 
 /// Returns HTML with the matches marked, from some bytes before the first and up to a size; `None` if there is no match.
 fn mark(text: &str, terms: &[String], (context_bytes, bytes_max): (usize, usize)) -> Option<String> {
-    let folded = Casemap::Unicode.fold(text);
+    let folded = fold(text);
     let found = terms.iter().filter_map(|term| folded.find(term)).min()?;
     let (first, ..) = folded_characters(text).find(|(.., range)| range.contains(&found))?;
     let mut start = text.ceil_char_boundary(first.saturating_sub(context_bytes));
@@ -198,7 +195,7 @@ mod tests {
 
     #[test]
     fn matches_are_marked_and_the_rest_is_escaped() {
-        let terms = ["grü", "üß"].map(|term| Casemap::Unicode.fold(term));
+        let terms = ["grü", "üß"].map(|term| fold(term));
         let marked = mark("<b> GRÜße & grün", &terms, (50, 255));
         assert_eq!(
             marked.as_deref(),
@@ -209,7 +206,7 @@ mod tests {
 
     #[test]
     fn whole_characters_are_marked_where_search_matches_a_part() {
-        let terms = ["cafe", "ish"].map(|term| Casemap::Unicode.fold(term));
+        let terms = ["cafe", "ish"].map(|term| fold(term));
         let marked = mark("é ﬁsh Café!", &terms, (50, 255));
         assert_eq!(marked.as_deref(), Some("é <mark>ﬁsh</mark> <mark>Café</mark>!"));
     }
@@ -217,7 +214,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_preview_is_short_and_balanced(text in "[aBİé<& ]{0,400}", term in "[abé]{1,3}") {
-            let html = mark(&text, &[Casemap::Unicode.fold(&term)], (CONTEXT_BYTES, PREVIEW_BYTES_MAX)).unwrap_or_default();
+            let html = mark(&text, &[fold(&term)], (CONTEXT_BYTES, PREVIEW_BYTES_MAX)).unwrap_or_default();
             prop_assert!(html.len() <= PREVIEW_BYTES_MAX && html.matches(OPEN).count() == html.matches(CLOSE).count());
         }
     }

@@ -554,6 +554,21 @@ impl SetResponse {
         Ok(())
     }
 
+    /// Returns whether no record has failed.
+    pub(super) fn is_success(&self) -> bool {
+        [&self.not_created, &self.not_updated, &self.not_destroyed]
+            .iter()
+            .all(|failed| failed.is_empty())
+    }
+
+    /// Reports a property that the call has changed as a side effect.
+    pub(super) fn report(&mut self, id: String, property: &str, value: Value) {
+        match self.created.values_mut().find(|created| id_of(created) == id) {
+            Some(created) => created[property] = value,
+            None => self.updated.entry(id).or_insert(Value::Null)[property] = value,
+        }
+    }
+
     /// Takes the account's modification sequence at the start of a call.
     pub(super) fn begin_at(&mut self, call: &Call<'_>, modseq: ModSeq) {
         self.foreign_steps = Some(modseq.0.wrapping_sub(call.own_steps));
@@ -602,6 +617,7 @@ pub(super) use without_conflict;
 
 /// Returns an object with the properties of a patch, none of which has parts that could be patched. Only `settable` ones may change.
 pub(super) fn patched(mut current: Value, patch: &Object, settable: &[&str]) -> Result<Value, SetError> {
+    let mut errors = Vec::new();
     for (name, value) in patch {
         match current.get_mut(name) {
             Some(own) if settable.contains(&name.as_str()) || own == value => *own = value.clone(),
@@ -611,15 +627,13 @@ pub(super) fn patched(mut current: Value, patch: &Object, settable: &[&str]) -> 
                     "this property has no parts to patch",
                 ));
             }
-            _ => {
-                return Err(SetError::property(
-                    name,
-                    "the property is unknown, or cannot be set",
-                ));
-            }
+            _ => errors.push(SetError::property(
+                name,
+                "the property is unknown, or cannot be set",
+            )),
         }
     }
-    Ok(current)
+    SetError::merge(errors).map(|()| current)
 }
 
 /// Returns a property of a record. Null stands for the default.

@@ -336,7 +336,10 @@ fn route(
             }
             (
                 mail_from.email,
-                rcpt_to.into_iter().map(|path| path.email).collect(),
+                rcpt_to
+                    .into_iter()
+                    .map(|path| email::split_mailbox(&path.email).1.to_owned())
+                    .collect(),
             )
         }
         None => (

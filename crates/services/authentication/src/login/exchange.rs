@@ -402,7 +402,12 @@ impl LoginExchange {
             self.progress = Progress::Decided;
             self.authenticator.guard.failed(&self.claimant);
         }
-        tokio::time::sleep_until(begun + self.delay).await;
+        if !matches!(
+            failure,
+            Failure::AccessToken(mailstore::ports::AccessTokenFault::Expired)
+        ) {
+            tokio::time::sleep_until(begun + self.delay).await;
+        }
         SaslOutcome::Failure(match failure {
             Failure::Credentials | Failure::ChannelBinding => LoginFailure::Credentials,
             Failure::Malformed | Failure::TooLong => LoginFailure::Malformed,

@@ -1,8 +1,8 @@
 //! Evaluates a query on a view, given what the content says.
 
 use std::cmp::{Ordering, Reverse};
-use std::collections::{HashMap, HashSet};
 
+use foldhash::{HashMap, HashSet};
 use mail_message::SummaryRef;
 use mailstore::emails::query::{Comparator, EmailQuery, Filter, KeywordScope, KeywordTest, SortProperty};
 use mailstore::message::{EmailId, ThreadId};
@@ -12,14 +12,18 @@ use mailstore::{MailboxId, Uid};
 use super::{is_in_content, searches};
 use crate::view::{Entry, View};
 
+/// The memory of one Email's sort keys.
+const KEY_BYTES: usize = 140;
+
 /// What the content of Emails says about a query.
-pub(super) struct Findings {
+pub(crate) struct Findings {
     /// The Emails that each search has found.
     pub(super) searches: Vec<(SearchKey, HashSet<EmailId>)>,
     /// The sort keys, if the order needs them.
     pub(super) keys: Option<HashMap<EmailId, ContentKeys>>,
     /// The Emails that both cover.
     read: HashSet<EmailId>,
+    sort: Vec<Comparator>,
 }
 
 /// The sort keys from a summary, as far as they are used.
@@ -52,15 +56,37 @@ impl Findings {
         Self {
             searches: searches(&query.filter)
                 .into_iter()
-                .map(|key| (key, HashSet::new()))
+                .map(|key| (key, HashSet::default()))
                 .collect(),
             keys: query
                 .sort
                 .iter()
                 .any(|comparator| is_in_content(&comparator.property))
-                .then(HashMap::new),
-            read: HashSet::new(),
+                .then(HashMap::default),
+            read: HashSet::default(),
+            sort: query.sort.clone(),
         }
+    }
+
+    /// Takes over the keys that a view has kept, if they are for the same order.
+    pub(super) fn reuse(&mut self, view: &mut View) {
+        if let Some(kept) = view
+            .sort_keys
+            .take_if(|kept| self.searches.is_empty() && kept.sort == self.sort)
+        {
+            *self = kept;
+        }
+    }
+
+    /// Leaves the keys with a view, unless most are of Emails that are gone.
+    pub(super) fn keep(self, view: &mut View) {
+        if self.searches.is_empty() && self.keys.is_some() && self.read.len() <= 2 * view.len() {
+            view.sort_keys = Some(self);
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.read.len() * KEY_BYTES
     }
 
     pub(super) fn needs_content(&self) -> bool {
@@ -110,7 +136,7 @@ struct Tests<'a> {
 
 impl<'a> Tests<'a> {
     fn new(view: &'a View, findings: Option<&'a Findings>) -> Self {
-        let threads = HashMap::new();
+        let threads = HashMap::default();
         Self {
             view,
             findings,

@@ -6,23 +6,23 @@ use account_store::tables;
 use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth, EntryName};
 use mailstore::emails::{Counts, SORT_ORDER_ENTRY};
 use mailstore::flags::SystemFlag;
-use mailstore::mailbox::Mailbox;
+use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::message::{EmailId, MessageRecord, MessageState};
 use mailstore::query::{MailboxRef, Vanished};
 use mailstore::{AccountId, MailboxId, ModSeq, StoreError, Uid};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
-use super::{Entry, MailboxEntry, View, VisibleCopy};
+use super::{Entry, MailboxEntry, Unstamped, View, VisibleCopy};
 
 impl View {
-    /// Applies the changes of the messages. It starts again if the index is not the one that it knows.
-    pub(crate) fn refresh(&mut self, rows: &dyn ReadRows) -> Result<(), StoreError> {
+    /// Applies the changes of the messages. It starts again if the index is not the one that it knows, and returns whether it has.
+    pub(crate) fn refresh(&mut self, rows: &dyn ReadRows) -> Result<bool, StoreError> {
         let (account, header) = (tables::account(rows)?, read::email_index(rows)?);
-        if self.modseq.take().is_none_or(|known| known > account.modseq)
+        let is_void = self.modseq.take().is_none_or(|known| known > account.modseq)
             || self.is_ahead
-            || self.header != header
-        {
+            || self.header != header;
+        if is_void {
             *self = Self {
                 header,
                 ..Self::default()
@@ -35,6 +35,16 @@ impl View {
             .into_iter()
             .filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
         let present = Vec::from_iter(present.filter(|(mailbox, _)| !mailbox.is_virtual));
+        let trash = present
+            .iter()
+            .find(|(mailbox, _)| mailbox.special_use.contains(SpecialUse::TRASH))
+            .map(|(mailbox, _)| mailbox.id);
+        if trash != self.trash {
+            for thread in Vec::from_iter(self.threads.keys().copied()) {
+                self.uncount(thread);
+            }
+            self.trash = trash;
+        }
         let valid: BTreeSet<_> = present
             .iter()
             .map(|(mailbox, _)| (mailbox.id, mailbox.uid_validity))
@@ -56,7 +66,7 @@ impl View {
             }
         }
         (self.modseq, self.has_changed_mailboxes) = (Some(account.modseq), true);
-        Ok(())
+        Ok(is_void)
     }
 
     fn load_index(&mut self, rows: &dyn ReadRows) -> Result<(), StoreError> {
@@ -125,7 +135,13 @@ impl View {
             }
         }
         if entry.indexed.is_none() {
-            self.changed.insert(id, Some(record.blob));
+            self.changed.insert(
+                id,
+                Some(Unstamped {
+                    blob: record.blob,
+                    joined_thread: record.joined_thread,
+                }),
+            );
         }
         if let Some(entry) = self.mailboxes.get_mut(&mailbox) {
             entry.messages.insert(uid, id);

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use mailstore::BlobId;
 use mailstore::emails::index::{
     Change, ChangeKind, IndexHeader, IndexUpdate, IndexedEmail, IndexedMailbox, Stamp,
 };
@@ -10,18 +9,18 @@ use mailstore::emails::{CountedMailbox, ObjectId, ObjectType, SEEN};
 use mailstore::message::{EmailId, ThreadId};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Entry, View};
+use super::{Entry, Unstamped, View};
 
 /// Maximum number of Emails in one update.
 const UPDATE_EMAILS_MAX: usize = 1_000;
 
 impl View {
     /// Returns the next Emails whose content has to be read.
-    pub(crate) fn unstamped(&self) -> Vec<(EmailId, BlobId)> {
+    pub(crate) fn unstamped(&self) -> Vec<(EmailId, Unstamped)> {
         let next = self.changed.iter().take(UPDATE_EMAILS_MAX);
         let is_visible = |id: &EmailId| self.emails.get(id).is_some_and(|entry| !entry.copies.is_empty());
         next.filter(|(id, _)| is_visible(id))
-            .filter_map(|(id, blob)| Some((*id, (*blob)?)))
+            .filter_map(|(id, email)| Some((*id, (*email)?)))
             .collect()
     }
 

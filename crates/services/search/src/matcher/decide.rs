@@ -52,6 +52,7 @@ impl Key {
             Self::Not(key) => key.decide(facts).map(|value| !value),
             Self::Header(_, sought) | Self::Body(sought) | Self::Text(sought) => sought.decide(facts.hint),
             Self::Fuzzy(_, sought) => sought.is_ruled_out(facts.hint).then_some(false),
+            Self::Visible(_, sought) => sought.decide(facts.hint),
             Self::Sent(..) | Self::Thread(_) => None,
         }
     }
@@ -103,6 +104,7 @@ fn plain(key: &SearchKey, facts: &Facts<'_>) -> Option<bool> {
         | SearchKey::Body(_)
         | SearchKey::Text(_)
         | SearchKey::Fuzzy(..)
+        | SearchKey::Visible(..)
         | SearchKey::ThreadId(_) => false,
     })
 }

@@ -60,6 +60,7 @@ fn index_all(indexes: &TextIndexes, messages: &Messages, blobs: &[BlobId]) {
 
 fn record(blob: BlobId) -> MessageRecord {
     MessageRecord {
+        joined_thread: None,
         uid: Uid::MIN,
         blob,
         size: 0,

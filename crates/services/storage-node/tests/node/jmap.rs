@@ -7,8 +7,10 @@ mod drafts;
 mod edits;
 mod filing;
 mod reading;
+mod scripts;
 mod sending;
 mod vacation;
+mod webmail;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -62,6 +62,10 @@ section! {
         proxy_protocol_from: Vec<IpNet> = "";
         /// Like `proxy_protocol_from`, for `lmtp`. It is separate because local MTAs deliver without a load balancer.
         lmtp_proxy_protocol_from: Vec<IpNet> = "";
+        /// Like `proxy_protocol_from`, for JMAP, autoconfiguration and the REST API.
+        http_proxy_protocol_from: Vec<IpNet> = "";
+        /// Like `jmap.trusted_proxies`, but also for autoconfiguration and the REST API.
+        http_trusted_proxies: Vec<IpNet> = "";
         /// TCP listen backlog of each listener.
         backlog: u32 = "1024" in "1" to "65535";
     }

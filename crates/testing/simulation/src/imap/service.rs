@@ -44,7 +44,7 @@ pub(crate) async fn check_service(
     clients: &mut JoinSet<()>,
     plan: &Plan,
 ) -> Result<(), StoreError> {
-    // Nobody relays a call between two leaders that cannot reach each other; see `docs/internals/invariants.md`.
+    // The simulated network has no relays, so two leaders that cannot reach each other transfer nothing.
     let transfers = !plan
         .iter()
         .any(|(_, event)| matches!(event, Event::Partition(..)));

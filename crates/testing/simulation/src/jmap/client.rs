@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use crate::proxies::Proxies;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(330);
-const CAPABILITIES: [&str; 5] = ["core", "mail", "submission", "vacationresponse", "quota"];
+const CAPABILITIES: [&str; 6] = ["core", "mail", "submission", "vacationresponse", "quota", "sieve"];
 
 /// A whole response.
 #[derive(Debug)]

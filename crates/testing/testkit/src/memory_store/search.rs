@@ -168,6 +168,8 @@ impl Candidate<'_> {
             },
             SearchKey::ModSeq(modseq) => self.state.modseq >= *modseq,
             SearchKey::EmailId(id) => self.record.email_id == *id,
+            // Only a storage node makes it, for JMAP.
+            SearchKey::Visible(..) => false,
             SearchKey::ThreadId(id) => {
                 ThreadId::of(self.summary.thread_keys().first(), self.record.email_id) == *id
             }

@@ -26,6 +26,7 @@ fn scripts() -> ScriptList {
         sizes: [(script("a"), 0), (script("Urlaub"), u32::MAX)].into(),
         active: Some(script("Urlaub")),
         failures: [(script("Urlaub"), failure)].into(),
+        ..ScriptList::default()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::search::header::{fields_text, shown_text};
 use crate::text::casemap::fold_into;
 
 /// Words are truncated to this many letters; natural words are shorter.
-pub(super) const LETTERS_MAX: usize = 40;
+pub const LETTERS_MAX: usize = 40;
 
 /// Tokenises visible text into folded words without accents. Scripts without spaces between words yield character
 /// bigrams.
@@ -137,7 +137,7 @@ impl Kind {
 
 /// Returns whether a letter belongs to a script without spaces between words: Chinese, Japanese, Thai, Lao, Burmese or
 /// Khmer.
-pub(super) fn is_unspaced(character: char) -> bool {
+pub fn is_unspaced(character: char) -> bool {
     matches!(
         character,
         '\u{e00}'..='\u{eff}'

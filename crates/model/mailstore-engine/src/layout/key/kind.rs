@@ -48,6 +48,7 @@ kinds! {
     IMPORTED = 80,
     UIDLS = 81,
     IMPORT_ORIGIN = 82,
+    THREAD_LINKS = 84,
     DELETED = 85,
     EMAIL_INDEX = 86,
     INDEXED_EMAILS = 87,

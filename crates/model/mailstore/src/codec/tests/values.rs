@@ -422,6 +422,7 @@ pub fn record() -> impl Strategy<Value = MessageRecord> {
     let parts = (uid(), blob(), any::<u32>(), internal_date(), time(), email_id());
     parts.prop_map(
         |(uid, blob, size, internal_date, saved, email_id)| MessageRecord {
+            joined_thread: (email_id.0[0] < 128).then_some(crate::message::ThreadId(email_id.0)),
             uid,
             blob,
             size,
@@ -453,6 +454,7 @@ pub fn transfer_outcome() -> impl Strategy<Value = TransferOutcome> {
 
 pub fn payload() -> impl Strategy<Value = TransferPayload> {
     let message = (record(), any::<u128>()).prop_map(|(record, flags)| TransferMessage {
+        joined_thread: record.joined_thread,
         uid: record.uid,
         blob: record.blob,
         size: record.size,

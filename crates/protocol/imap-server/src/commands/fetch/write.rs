@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imap_wire::response::{BodyName, FetchWriter};
 use mail_message::SummaryRef;
 use mailstore::UidSet;
-use mailstore::message::{MessageRecord, MessageState, ThreadId};
+use mailstore::message::{MessageRecord, MessageState};
 
 use super::FetchJob;
 use super::plan::{Label, Plan};
@@ -149,7 +149,7 @@ pub(super) fn summary(
     if let Some(summary) = summary {
         if plan.reports_thread() {
             // RFC 8474 §5.2.
-            let thread = ThreadId::of(summary.thread_keys().first(), record.email_id);
+            let thread = record.thread(summary.thread_keys().first());
             writer.thread_id(out, Some(&convert::thread_id(thread)));
         }
         if plan.envelope {

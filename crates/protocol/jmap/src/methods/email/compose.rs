@@ -97,30 +97,31 @@ fn invalid_body(record: &Object, description: &'static str) -> SetError {
     SetError::new("invalidProperties", description).with("properties", given.collect())
 }
 
-fn message_fields(record: &Object, service: &Service) -> Result<Fields<'static>, SetError> {
-    let (mut fields, mut names) = (Fields::new(), BTreeSet::new());
-    for (name, value) in record
-        .iter()
-        .filter(|(name, value)| !BODY_PROPERTIES.contains(&name.as_str()) && !value.is_null())
-    {
-        let header = HeaderProperty::of_email(name)
-            .ok_or_else(|| SetError::property(name, "the property is unknown, or cannot be set"))?;
+pub(super) fn message_fields(record: &Object, service: &Service) -> Result<Fields<'static>, SetError> {
+    let mut fields = Fields::new();
+    let mut names = BTreeSet::new();
+    let mut add = |name: &str, value: &Value| {
+        let header = HeaderProperty::of_email(name).ok_or("the property is unknown, or cannot be set")?;
         let lower = header.field.to_ascii_lowercase();
         if lower.starts_with("content-") || !names.insert(lower) {
-            return Err(SetError::property(
-                name,
-                "the field belongs to a part, or is given twice",
-            ));
+            return Err("the field belongs to a part, or is given twice");
         }
-        let values = header
-            .write(value)
-            .ok_or_else(|| SetError::property(name, "the value is invalid"))?;
+        let values = header.write(value).ok_or("the value is invalid")?;
         fields.extend(
             values
                 .into_iter()
                 .map(|value| (header.field.clone().into(), value)),
         );
-    }
+        Ok(())
+    };
+    let given = record
+        .iter()
+        .filter(|(name, value)| !BODY_PROPERTIES.contains(&name.as_str()) && !value.is_null());
+    SetError::merge(given.filter_map(|(name, value)| {
+        add(name, value)
+            .err()
+            .map(|cause| SetError::property(name, cause))
+    }))?;
     let now = SentDate {
         unix_seconds: service.now(),
         offset_minutes: 0,

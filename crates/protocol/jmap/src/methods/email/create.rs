@@ -12,7 +12,7 @@ use mailstore::message::{EmailId, NewMessage};
 use mailstore::time::InternalDate;
 use serde_json::Value;
 
-use super::compose::compose;
+use super::compose::{compose, message_fields};
 use super::line_ends::with_crlf;
 use super::patch;
 use crate::call::Call;
@@ -28,7 +28,15 @@ struct Filing {
 }
 
 pub(super) async fn composed(call: &Call<'_>, record: &mut Object) -> Result<NewEmail, Failure> {
-    let filing = Filing::take(call, record)?;
+    let filing = Filing::take(call, record);
+    if let Err(error) = &filing {
+        SetError::merge(
+            [error.clone()]
+                .into_iter()
+                .chain(message_fields(record, &call.user.service).err()),
+        )?;
+    }
+    let filing = filing?;
     let content = compose(call, record).await?;
     filing.store(call, content).await
 }
@@ -64,11 +72,11 @@ impl Filing {
     fn take(call: &Call<'_>, record: &mut Object) -> Result<Self, SetError> {
         let sets =
             ["mailboxIds", "keywords"].map(|name| (name.to_owned(), record.remove(name).unwrap_or_default()));
+        let received = record.remove("receivedAt").filter(|value| !value.is_null());
         let Patch { mailboxes, keywords } = patch::parse(call, "", &sets.into_iter().collect())?;
         if mailboxes.added.len() > MAILBOXES_PER_EMAIL_MAX {
             return Err(SetError::bare("tooManyMailboxes"));
         }
-        let received = record.remove("receivedAt").filter(|value| !value.is_null());
         let received = received.map(|value| {
             value
                 .as_str()

@@ -40,45 +40,6 @@ const FORMS: [(&str, Form); 7] = [
     ("asURLs", Form::Urls),
 ];
 
-/// The fields of RFC 5322 and RFC 2369, by the parsed form that they have. Any other field has all forms.
-const DEFINED: [(Form, &[&str]); 6] = [
-    (Form::Raw, &["received", "return-path"]),
-    (Form::Text, &["subject", "comments", "keywords"]),
-    (
-        Form::Addresses,
-        &[
-            "from",
-            "sender",
-            "reply-to",
-            "to",
-            "cc",
-            "bcc",
-            "resent-from",
-            "resent-sender",
-            "resent-reply-to",
-            "resent-to",
-            "resent-cc",
-            "resent-bcc",
-        ],
-    ),
-    (
-        Form::MessageIds,
-        &["message-id", "in-reply-to", "references", "resent-message-id"],
-    ),
-    (Form::Date, &["date", "resent-date"]),
-    (
-        Form::Urls,
-        &[
-            "list-help",
-            "list-unsubscribe",
-            "list-subscribe",
-            "list-post",
-            "list-owner",
-            "list-archive",
-        ],
-    ),
-];
-
 /// The properties of an Email that stand for a field.
 const CONVENIENT: [(&str, &str, Form); 11] = [
     ("messageId", "Message-ID", Form::MessageIds),
@@ -98,7 +59,7 @@ const CONVENIENT: [(&str, &str, Form); 11] = [
 #[derive(Deserialize, Serialize, Clone, PartialEq, Eq)]
 pub(in crate::methods) struct Address {
     name: Option<String>,
-    email: String,
+    email: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -125,7 +86,7 @@ pub(super) fn is_field_name(name: &str) -> bool {
 }
 
 impl HeaderProperty {
-    /// Parses `header:NAME[:asFORM][:all]`. Returns `None` also for a form that the field does not have.
+    /// Parses `header:NAME[:asFORM][:all]`. Every field has every form, since clients ask for more than RFC 8621 allows.
     pub(super) fn parse(property: &str) -> Option<Self> {
         let mut pieces = property.strip_prefix("header:")?.split(':').peekable();
         let field = pieces.next().filter(|name| is_field_name(name))?;
@@ -135,16 +96,7 @@ impl HeaderProperty {
             .map(|(_, form)| *form);
         let form = form.inspect(|_| _ = pieces.next()).unwrap_or(Form::Raw);
         let is_all = pieces.next_if_eq(&"all").is_some();
-        let defined = DEFINED
-            .iter()
-            .find(|(_, names)| names.iter().any(|name| name.eq_ignore_ascii_case(field)));
-        let family = if form == Form::GroupedAddresses {
-            Form::Addresses
-        } else {
-            form
-        };
-        let has_form = form == Form::Raw || defined.is_none_or(|(own, _)| *own == family);
-        (has_form && pieces.next().is_none()).then(|| Self {
+        pieces.next().is_none().then(|| Self {
             field: field.to_owned(),
             form,
             is_all,
@@ -213,6 +165,14 @@ impl HeaderProperty {
         let words = || {
             Vec::<String>::deserialize(value)
                 .ok()
+                .map(|words| {
+                    Vec::from_iter(words.iter().map(|word| {
+                        word.trim()
+                            .trim_start_matches('<')
+                            .trim_end_matches('>')
+                            .to_owned()
+                    }))
+                })
                 .filter(|words| words.iter().all(|word| is_word(word)))
         };
         Some(match self.form {
@@ -225,11 +185,11 @@ impl HeaderProperty {
             )
             .into(),
             Form::Text => Text::new(one_line(value.as_str()?)).into(),
-            Form::Addresses => Written::new_list(written(Vec::deserialize(value).ok()?)?).into(),
+            Form::Addresses => Written::new_list(written(Vec::deserialize(value).ok()?)).into(),
             Form::GroupedAddresses => {
                 let mut list = Vec::new();
                 for group in Vec::<Group>::deserialize(value).ok()? {
-                    match (group.name, written(group.addresses)?) {
+                    match (group.name, written(group.addresses)) {
                         (Some(name), addresses) => {
                             list.push(Written::new_group(Some(one_line(&name)), addresses))
                         }
@@ -261,21 +221,41 @@ fn bounded<'a>(fields: impl Iterator<Item = HeaderField<'a>>) -> impl Iterator<I
     })
 }
 
-fn written(addresses: Vec<Address>) -> Option<Vec<Written<'static>>> {
+/// A draft is saved whatever its recipients look like. Text that cannot stand in angle brackets becomes the name of an invalid address,
+/// to which nothing can be sent.
+fn written(addresses: Vec<Address>) -> Vec<Written<'static>> {
     let written = addresses.into_iter().map(|Address { name, email }| {
+        let typed = email.unwrap_or_default();
+        let (typed_name, email) = split_mailbox(&typed);
+        let name = name
+            .as_deref()
+            .filter(|name| !name.is_empty())
+            .unwrap_or(typed_name);
         // With U-labels, the message would need SMTPUTF8 for all its recipients (RFC 6531 §3.2).
-        let email = with_ascii_domain(&email).into_owned();
-        // A draft may have an unfinished address, but none that would close its brackets.
+        let email = with_ascii_domain(email).into_owned();
         let is_safe = email.len() <= WORD_BYTES_MAX
             && !email.contains(|character: char| character.is_control() || "<>".contains(character));
-        is_safe.then(|| {
-            Written::new_address(
-                name.as_deref().map(one_line).filter(|name| !name.is_empty()),
-                email,
-            )
-        })
+        match is_safe {
+            true => Written::new_address((!name.is_empty()).then(|| one_line(name)), email),
+            false => Written::new_address(Some(one_line(format!("{name} {typed}").trim())), "invalid"),
+        }
     });
     written.collect()
+}
+
+/// Splits `Name <address>`, which users paste where only the address belongs. Any other text is returned as the address, also if its name
+/// may be a further recipient.
+pub(in crate::methods) fn split_mailbox(text: &str) -> (&str, &str) {
+    let text = text.trim();
+    let Some((name, address)) = text.strip_suffix('>').and_then(|rest| rest.split_once('<')) else {
+        return ("", text);
+    };
+    let name = name.trim();
+    match name.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(quoted) if !quoted.contains(['"', '\\']) => (quoted, address.trim()),
+        None if name == address || !name.contains(['@', ',', ';', '"', '>']) => (name, address.trim()),
+        Some(_) | None => ("", text),
+    }
 }
 
 /// Replaces the characters that could end a field.

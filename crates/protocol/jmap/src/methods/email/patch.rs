@@ -15,6 +15,7 @@ use crate::references::unescape;
 pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, SetError> {
     let mut mailboxes = SetPatch::default();
     let mut keywords = SetPatch::default();
+    let mut errors = Vec::new();
     for (path, value) in patch {
         let (property, member) = path
             .split_once('/')
@@ -28,16 +29,22 @@ pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, 
             ));
         }
         let given = (member.map(unescape), value);
-        match property {
+        let parsed = match property {
             // Nothing is in a mailbox that does not exist.
             "mailboxIds" => extend_patch(&mut mailboxes, given, |id| {
                 Some(ids::parse_mailbox(call.id(id)).unwrap_or(MailboxId(0)))
             }),
             "keywords" => extend_patch(&mut keywords, given, super::keyword),
             _ => (path == "id" && value == id).then_some(()),
+        };
+        if parsed.is_none() {
+            errors.push(SetError::property(
+                property,
+                "the property is invalid, or cannot be changed",
+            ));
         }
-        .ok_or_else(|| SetError::property(property, "the property is invalid, or cannot be changed"))?;
     }
+    SetError::merge(errors)?;
     if keywords.added.len() > KEYWORDS_MAX {
         return Err(SetError::bare("tooManyKeywords"));
     }
@@ -66,7 +73,7 @@ fn extend_patch<T: Ord>(
         (None, Value::Null) => patch.replaces = true,
         (None, Value::Object(members)) => {
             patch.replaces = true;
-            for (member, value) in members {
+            for (member, value) in members.iter().filter(|(_, value)| **value != false) {
                 patch.added.insert(parse(member).filter(|_| *value == true)?);
             }
         }

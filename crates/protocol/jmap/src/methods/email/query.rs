@@ -263,7 +263,8 @@ fn terms(text: &str) -> Vec<String> {
     while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
         let (term, after) = phrase(rest, first).unwrap_or_else(|| {
             let (word, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
-            (word.to_owned(), after)
+            // Webmail marks a prefix in this way, and every term is a substring anyway.
+            (word.trim_end_matches('*').to_owned(), after)
         });
         terms.extend(Some(term).filter(|term| !term.is_empty()));
         rest = after.trim_start();
@@ -278,7 +279,18 @@ fn phrase(text: &str, quote: char) -> Option<(String, &str)> {
     loop {
         match characters.next()? {
             '\\' => phrase.push(characters.next()?),
-            character if character == quote => return Some((phrase, characters.as_str())),
+            character if character == quote => {
+                // Bulwark also appends a star to each word of a phrase, and then to its closing quotation mark.
+                let rest = characters.as_str();
+                return Some((
+                    if rest.starts_with('*') {
+                        phrase.replace("* ", " ")
+                    } else {
+                        phrase
+                    },
+                    rest,
+                ));
+            }
             character => phrase.push(character),
         }
     }

@@ -95,6 +95,34 @@ fn named(mailbox: &CountedMailbox) -> Condition {
     Condition::Named(mailbox.name.clone(), mailbox.id)
 }
 
+/// See [`Wanted::special_use`].
+fn wanted_use(
+    tree: &Tree,
+    record: &Value,
+    current: Option<&CountedMailbox>,
+) -> Result<Option<SpecialUse>, SetError> {
+    let role_name: Option<String> = property(record, "role")?;
+    let special_use = match &role_name {
+        name if current.is_some_and(|current| role(current) == *name) => None,
+        _ if current.is_some_and(|current| current.name.is_inbox()) => {
+            return Err(SetError::property("role", "INBOX keeps its role"));
+        }
+        Some(name) => {
+            let special_use = SpecialUse::named(&format!("\\{name}"));
+            let is_free = |special_use: &SpecialUse| {
+                tree.0
+                    .values()
+                    .all(|other| !other.special_use.contains(*special_use) || Some(other) == current)
+            };
+            Some(special_use.filter(is_free).ok_or_else(|| {
+                SetError::property("role", "the role is unknown, or another mailbox has it")
+            })?)
+        }
+        None => Some(SpecialUse::NONE),
+    };
+    Ok(special_use)
+}
+
 impl Editor<'_, '_> {
     /// Returns the guard of a command that was planned at a modification sequence, and depends on these conditions.
     fn guard(&self, modseq: ModSeq, conditions: impl IntoIterator<Item = Condition>) -> Guard {
@@ -139,12 +167,46 @@ impl Editor<'_, '_> {
         record: &Value,
         current: Option<&CountedMailbox>,
     ) -> Result<Wanted, SetError> {
-        let (own, role_name): (String, Option<String>) =
-            (property(record, "name")?, property(record, "role")?);
-        let parent = property::<Option<String>>(record, "parentId")?.map(|id| tree.find(self.call.id(&id)));
-        let parent = parent
-            .map(|found| found.ok_or_else(|| SetError::property("parentId", "there is no such mailbox")))
-            .transpose()?;
+        let parent = property::<Option<String>>(record, "parentId").and_then(|id| {
+            id.map(|id| {
+                tree.find(self.call.id(&id))
+                    .ok_or_else(|| SetError::property("parentId", "there is no such mailbox"))
+            })
+            .transpose()
+        });
+        let name = self.wanted_name(tree, record, parent.clone().unwrap_or_default(), current);
+        let special_use = wanted_use(tree, record, current);
+        let sort_order = property::<u32>(record, "sortOrder").and_then(|order| {
+            (order < 1 << 31)
+                .then_some(order)
+                .ok_or_else(|| SetError::property("sortOrder", "it must be below 2^31"))
+        });
+        let is_subscribed = property::<Option<bool>>(record, "isSubscribed");
+        let errors = [
+            parent.as_ref().err(),
+            name.as_ref().err(),
+            special_use.as_ref().err(),
+            sort_order.as_ref().err(),
+            is_subscribed.as_ref().err(),
+        ];
+        SetError::merge(errors.into_iter().flatten().cloned())?;
+        Ok(Wanted {
+            name: name?,
+            parent: parent?.map(named),
+            special_use: special_use?,
+            sort_order: sort_order?,
+            is_subscribed: is_subscribed?.unwrap_or(true),
+        })
+    }
+
+    fn wanted_name(
+        &self,
+        tree: &Tree,
+        record: &Value,
+        parent: Option<&CountedMailbox>,
+        current: Option<&CountedMailbox>,
+    ) -> Result<MailboxName, SetError> {
+        let own: String = property(record, "name")?;
         let keeps_name = current.is_some_and(|current| tree.own_name(current) == own);
         if !keeps_name && (own.trim().is_empty() || own.contains([SEPARATOR, '%', '*'])) {
             return Err(SetError::property(
@@ -166,32 +228,7 @@ impl Editor<'_, '_> {
         if current.is_none_or(|current| current.name != name) {
             self.check_new_name(tree, &name, current)?;
         }
-        let special_use = match &role_name {
-            name if current.is_some_and(|current| role(current) == *name) => None,
-            _ if current.is_some_and(|current| current.name.is_inbox()) => {
-                return Err(SetError::property("role", "INBOX keeps its role"));
-            }
-            Some(name) => {
-                let special_use = SpecialUse::named(&format!("\\{name}"));
-                let is_free = |special_use: &SpecialUse| {
-                    tree.0
-                        .values()
-                        .all(|other| !other.special_use.contains(*special_use) || Some(other) == current)
-                };
-                Some(special_use.filter(is_free).ok_or_else(|| {
-                    SetError::property("role", "the role is unknown, or another mailbox has it")
-                })?)
-            }
-            None => Some(SpecialUse::NONE),
-        };
-        let sort_order = Some(property::<u32>(record, "sortOrder")?).filter(|order| *order < 1 << 31);
-        Ok(Wanted {
-            name,
-            parent: parent.map(named),
-            special_use,
-            sort_order: sort_order.ok_or_else(|| SetError::property("sortOrder", "it must be below 2^31"))?,
-            is_subscribed: property::<Option<bool>>(record, "isSubscribed")?.unwrap_or(true),
-        })
+        Ok(name)
     }
 
     fn check_new_name(
@@ -208,7 +245,7 @@ impl Editor<'_, '_> {
         }
         if let Some(other) = tree.0.values().find(|other| other.name == *name) {
             return Err(
-                SetError::property("name", "its parent has a mailbox of this name")
+                SetError::new("alreadyExists", "its parent has a mailbox of this name")
                     .with("existingId", other.id.object_id().into()),
             );
         }

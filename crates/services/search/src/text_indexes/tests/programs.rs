@@ -84,6 +84,7 @@ fn programs_agree_with_their_individual_conditions() {
             modseq: ModSeq(1),
         };
         let record = MessageRecord {
+            joined_thread: None,
             uid: state.uid,
             size: u32::try_from(messages.0[blob].len()).expect("a small message"),
             ..record(*blob)

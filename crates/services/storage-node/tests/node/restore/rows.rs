@@ -79,6 +79,7 @@ fn rule(kind: &str) -> Rule {
             "EMAIL_INDEX",
             "INDEXED_EMAILS",
             "INDEXED_MAILBOXES",
+            "THREAD_LINKS",
             "EMAIL_CHANGES",
         ],
         // Also records the progress of the restore.

@@ -1,0 +1,68 @@
+//! Substring search in what a reader sees (RFC 8621 §4.4.1): the shown fields, file names and text without markup.
+//!
+//! It ignores case, accents and the kind of white space, as the words of a [fuzzy](super::fuzzy) search do. Each word of a search
+//! string is therefore part of some word of a matching message.
+
+use super::header::{fields_text, shown_text};
+use crate::text::casemap;
+
+/// Appends the searchable form of a text. Folding piece by piece gives the same result.
+pub fn fold_into(text: &str, out: &mut String) {
+    for character in casemap::fold(text).chars() {
+        match character {
+            '\u{300}'..='\u{36f}' => {}
+            '\u{df}' | '\u{1e9e}' => out.push_str("SS"),
+            space if space.is_whitespace() => out.extend((!out.ends_with(' ')).then_some(' ')),
+            other => out.push(other),
+        }
+    }
+}
+
+/// Returns the searchable form of a text.
+pub fn fold(text: &str) -> String {
+    let mut folded = String::new();
+    fold_into(text, &mut folded);
+    folded
+}
+
+/// Returns whether the fields with a name, or all that clients show, contain a [folded](fold) text.
+pub fn header_contains(header: &[u8], name: Option<&str>, wanted: &str) -> bool {
+    fold(&name.map_or_else(|| shown_text(header), |name| fields_text(header, name))).contains(wanted)
+}
+
+/// Searches the text of one part, across its pieces.
+#[derive(Debug, Default)]
+pub struct TextSearch {
+    window: String,
+}
+
+impl TextSearch {
+    /// Returns whether the text up to the end of this piece contains a [folded](fold) one.
+    pub fn push(&mut self, piece: &str, wanted: &str) -> bool {
+        let passed = self.window.len().saturating_sub(wanted.len());
+        self.window.drain(..self.window.floor_char_boundary(passed));
+        fold_into(piece, &mut self.window);
+        self.window.contains(wanted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_phrase_is_found_wherever_the_text_is_cut() {
+        let text = "Chez Jérôme\r\n  Straße 1";
+        for (first, second) in (0..text.len()).filter_map(|at| text.split_at_checked(at)) {
+            for (wanted, is_found) in [("rome strasse", true), ("romestrasse", false)] {
+                let mut search = TextSearch::default();
+                assert_eq!(
+                    [first, second]
+                        .iter()
+                        .any(|piece| search.push(piece, &fold(wanted))),
+                    is_found
+                );
+            }
+        }
+    }
+}

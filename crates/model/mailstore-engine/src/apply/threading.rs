@@ -1,0 +1,86 @@
+//! Decides the threads of new replies; see [`mailstore::threading`].
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use mailstore::command::Command;
+use mailstore::error::TableError;
+use mailstore::message::ThreadId;
+use mailstore::threading::Lineage;
+
+use super::workspace::Workspace;
+use crate::layout::email_index::{ThreadLink, decode_links, encode_links};
+use crate::layout::key;
+
+/// The newest links that each of the 256 rows keeps.
+const ROW_LINKS_MAX: usize = 64;
+
+/// The rows that have been read, by the first byte of their Message-IDs.
+#[derive(Default)]
+struct Links {
+    rows: BTreeMap<u8, Vec<ThreadLink>>,
+    changed: BTreeSet<u8>,
+}
+
+pub(super) fn join(
+    work: &mut Workspace<'_>,
+    command: &Command,
+    lineages: &[Lineage],
+) -> Result<(), TableError> {
+    let arrivals = BTreeSet::from_iter(command.arrivals().into_iter().map(|message| message.email_id));
+    let mut links = Links::default();
+    for lineage in lineages
+        .iter()
+        .filter(|lineage| arrivals.contains(&lineage.email))
+    {
+        // Its own ID is known if a reply to it has arrived first.
+        let mut known = lineage
+            .ancestors
+            .iter()
+            .chain(&lineage.own)
+            .filter_map(|id| links.find(work, *id).transpose());
+        let thread = known.next().transpose()?.unwrap_or(lineage.thread);
+        if thread != lineage.thread {
+            work.joined_threads.insert(lineage.email, thread);
+        }
+        for &id in lineage.own.iter().chain(lineage.ancestors.first()) {
+            if id != thread && links.find(work, id)?.is_none() {
+                links
+                    .rows
+                    .entry(id.0[0])
+                    .or_default()
+                    .push(ThreadLink { id, thread });
+                links.changed.insert(id.0[0]);
+            }
+        }
+    }
+    for (first, row) in links
+        .rows
+        .iter()
+        .filter(|(first, _)| links.changed.contains(first))
+    {
+        work.put(
+            key::thread_links(*first),
+            encode_links(row.rchunks(ROW_LINKS_MAX).next().unwrap_or_default()),
+        );
+    }
+    Ok(())
+}
+
+impl Links {
+    fn find(&mut self, work: &Workspace<'_>, id: ThreadId) -> Result<Option<ThreadId>, TableError> {
+        let row = match self.rows.entry(id.0[0]) {
+            Entry::Occupied(row) => row.into_mut(),
+            Entry::Vacant(unread) => {
+                let stored = work.stored().get(&key::thread_links(id.0[0]))?;
+                unread.insert(
+                    stored
+                        .map(|row| decode_links(&row))
+                        .transpose()?
+                        .unwrap_or_default(),
+                )
+            }
+        };
+        Ok(row.iter().find(|link| link.id == id).map(|link| link.thread))
+    }
+}
