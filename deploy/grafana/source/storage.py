@@ -323,15 +323,19 @@ ACCOUNTS = Row(
             "Account limits reached",
             "Requests and script runs per minute that were refused or delayed, by limit. The node logs the account.",
             (Query(f"{rate('facteur_account_limit_reached_total{$where}', 'limit')} * 60", "{{limit}}"),),
-            width=12,
             runbooks=("AccountLimitReached",),
         ),
         Panel(
             "Waits for password hashing",
             "Logins per minute that each node refused temporarily, because its `auth.hash_threads` were busy.",
             (Query(waits('$where, resource="password-hashing"', PROCESS), PROCESS_LEGEND),),
-            width=12,
             runbooks=("UsersWaiting",),
+        ),
+        Panel(
+            "Accounts loaded for JMAP",
+            "Whole accounts per minute. A peak follows a restart or failover. A steady rate means that the node's "
+            "webmail users exceed its cache: raise its memory budget.",
+            (Query(f"{rate('facteur_jmap_view_loads_total{$where}', PROCESS)} * 60", PROCESS_LEGEND),),
         ),
     ),
 )

@@ -59,9 +59,6 @@ jmap:
 {{- with get $taken $port -}}
 {{- fail (printf "jmap.port: %s already uses port %s of the client Service: choose another, such as 8443, or use jmap.ingress" . $port) -}}
 {{- end -}}
-{{- if dig "listen" "proxy_protocol_from" "" .Values.settings -}}
-{{- fail "jmap.ingress.enabled: JMAP does not accept the PROXY protocol, which settings.listen.proxy_protocol_from expects on the client Service: use an Ingress" -}}
-{{- end -}}
 {{- end -}}
 
 {{- define "facteur.guards.jmapIngress" -}}

@@ -54,6 +54,12 @@ listen:
   lookup: ["[::]:7724", "0.0.0.0:7724"]
   sasl: ["[::]:7725", "0.0.0.0:7725"]
 {{- end }}
+{{- /* JMAP on the client Service is behind IMAP's load balancer. Autoconfiguration alone does not imply this default, because an
+     existing release may have exempted its port from the PROXY protocol. */}}
+{{- $listen := .Values.settings.listen | default dict }}
+{{- if and (eq (include "facteur.jmapScheme" .) "https") $listen.proxy_protocol_from (not (hasKey $listen "http_proxy_protocol_from")) }}
+  http_proxy_protocol_from: {{ toJson $listen.proxy_protocol_from }}
+{{- end }}
 autoconfig:
 {{- if .Values.service.autoconfig }}
   https: ["[::]:1443", "0.0.0.0:1443"]

@@ -21,6 +21,7 @@ BARE_INGRESS: Values = {
 }
 AUTOCONFIG: Values = {"service": {"autoconfig": True}}
 PROXY_PROTOCOL: Values = {"settings": {"listen": {"proxy_protocol_from": ["10.0.8.0/24"]}}}
+HTTP_BALANCERS = "FACTEUR_LISTEN__HTTP_PROXY_PROTOCOL_FROM"
 
 each_mode = pytest.mark.parametrize("mode", [SINGLE, CLUSTER], ids=["single", "cluster"])
 
@@ -70,7 +71,7 @@ def test_documented_ingress_reaches_the_plain_listener(mode: Values) -> None:
     made = render(merged(mode, INGRESS))
     ingress, service, policy = (made.one(kind, "-jmap") for kind in ("Ingress", "Service", "NetworkPolicy"))
     assert ingress["metadata"]["annotations"] == INGRESS["jmap"]["ingress"]["annotations"]
-    assert ingress["spec"]["ingressClassName"] == "nginx"
+    assert ingress["spec"]["ingressClassName"] == "traefik"
     assert ingress["spec"]["tls"] == [{"hosts": ["jmap.example.org"], "secretName": "jmap-tls"}]
     [rule], [port] = ingress["spec"]["rules"], service["spec"]["ports"]
     backend = {"service": {"name": service["metadata"]["name"], "port": {"name": port["name"]}}}
@@ -140,6 +141,28 @@ def test_standalone_server_has_distinct_ports_for_its_http_listeners(values: Val
     assert len(ports) == len(set(ports))
 
 
+@each_mode
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        (HTTPS, "10.0.8.0/24"),
+        (merged(HTTPS, {"settings": {"listen": {"proxy_protocol_from": "10.0.8.1,fd00::/8"}}}), "10.0.8.1,fd00::/8"),
+        (merged(HTTPS, {"settings": {"listen": {"http_proxy_protocol_from": []}}}), ""),
+        (INGRESS, None),
+        (AUTOCONFIG, None),
+    ],
+    ids=["https", "string", "overridden", "ingress", "autoconfig"],
+)
+def test_only_jmap_on_the_client_service_inherits_balancers(mode: Values, values: Values, expected: str | None) -> None:
+    pod = front(render(merged(mode, PROXY_PROTOCOL, values)))
+    assert variables(pod["spec"]).get(HTTP_BALANCERS) == expected
+
+
+def test_api_of_storage_nodes_inherits_no_balancers() -> None:
+    made = render(merged(CLUSTER, PROXY_PROTOCOL, HTTPS, {"api": {"enabled": True}}))
+    assert HTTP_BALANCERS not in str(made.one("StatefulSet"))
+
+
 def test_notes_warn_without_a_smarthost() -> None:
     assert "cannot send mail" in render(HTTPS).notes
     assert "cannot send mail" not in render(INGRESS).notes
@@ -154,7 +177,6 @@ def test_notes_warn_without_a_smarthost() -> None:
         (AUTOCONFIG, "jmap.port: service.autoconfig already uses port 443"),
         ({"jmap": {"port": 993}}, "jmap.port: IMAP already uses port 993"),
         ({"jmap": {"port": 995}, "service": {"pop3": True}}, "jmap.port: service.pop3 already uses"),
-        (PROXY_PROTOCOL, "PROXY protocol.* use an Ingress"),
         ({"jmap": {"url": "http://example.org"}}, "jmap.url: .* give https://"),
         ({"jmap": {"url": "https://example.org/jmap"}}, "jmap.url: .* without a path"),
         ({"jmap": {"trustedProxies": ["ingress-nginx"]}}, "trustedProxies"),
