@@ -49,9 +49,10 @@ pub const FAULTS: &str = "package(cluster-tests) & (binary(=cluster) + binary(=f
 
 /// The tests that execute pages of the manual, as a nextest filter and as files for pytest.
 const PAGES: &str = "package(cluster-tests) & test(/^manual_bootstrap::/)";
-const PAGE_FILES: [&str; 3] = [
+const PAGE_FILES: [&str; 4] = [
     "tests/deploy/chart/test_commands.py",
     "tests/deploy/monitoring/test_runbooks.py",
+    "tests/deploy/test_support.py",
     "tests/deploy/test_webhooks.py",
 ];
 

@@ -25,6 +25,7 @@ def test_only_wrong_passwords_count(repository: Path, tmp_path: Path, prefix: st
         f"{TIME} {failure('passwd', 'PLAIN', '192.0.2.2')}",
         f"{TIME} {failure('api', 'token', '192.0.2.3')}",
         f"{TIME} {failure('jmap', 'PLAIN', '192.0.2.4')}",
+        f"{TIME} {failure('imap', 'PLAIN', '192.0.2.5').replace(' user=', ' repeated=true user=')}",
         *(json.dumps(entry, separators=(",", ":")) for entry in entries),
     ]
     log = tmp_path / "facteur.log"
