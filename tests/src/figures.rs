@@ -33,6 +33,7 @@ pub mod repair;
 pub mod scaling;
 pub mod sites;
 pub mod stalls;
+pub mod support;
 pub mod telemetry;
 pub mod webhooks;
 

@@ -19,6 +19,11 @@ const PACKAGES: &[Packages] = &[
     Packages {
         destination: "crates/model/mailstore/generated",
         folders: &["mailstore/v1"],
+        generate: stored_messages,
+    },
+    Packages {
+        destination: "crates/model/mailstore/generated",
+        folders: &["support/v1"],
         generate: messages,
     },
     Packages {
@@ -32,6 +37,9 @@ const PACKAGES: &[Packages] = &[
         generate: services,
     },
 ];
+
+/// The package whose messages are stored, sent and used as they are.
+const SUPPORT: &str = ".facteur.support.v1";
 
 /// Returns the generated Rust files.
 pub fn files(root: &Path) -> Result<Vec<Generated>> {
@@ -76,11 +84,21 @@ fn messages(descriptors: FileDescriptorSet, out_dir: &Path) -> Result<()> {
     Ok(())
 }
 
+fn stored_messages(descriptors: FileDescriptorSet, out_dir: &Path) -> Result<()> {
+    prost_build::Config::new()
+        .bytes(["."])
+        .extern_path(SUPPORT, "crate::support")
+        .out_dir(out_dir)
+        .compile_fds(descriptors)?;
+    Ok(())
+}
+
 fn services(descriptors: FileDescriptorSet, out_dir: &Path) -> Result<()> {
     prost_build::Config::new()
         .bytes(["."])
         // Keep passwords out of `{:?}` output and thus out of logs.
         .skip_debug([".facteur.admin.v1.Secret"])
+        .extern_path(SUPPORT, "::mailstore::support")
         .service_generator(Box::new(MethodDescriptors))
         .out_dir(out_dir)
         .compile_fds(descriptors)?;
@@ -93,9 +111,12 @@ struct MethodDescriptors;
 
 impl prost_build::ServiceGenerator for MethodDescriptors {
     fn generate(&mut self, service: prost_build::Service, code: &mut String) {
-        let payload = |message: &str, is_stream| match is_stream {
-            true => format!("crate::call::Streamed<super::{message}>"),
-            false => format!("super::{message}"),
+        let payload = |message: &str, is_stream| {
+            let module = if message.starts_with("::") { "" } else { "super::" };
+            match is_stream {
+                true => format!("crate::call::Streamed<{module}{message}>"),
+                false => format!("{module}{message}"),
+            }
         };
         service.comments.append_with_indent(0, code);
         *code += &format!(

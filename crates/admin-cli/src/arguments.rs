@@ -19,6 +19,7 @@ use crate::commands::domain::DomainCommand;
 use crate::commands::forwarding::{ForwardCommand, VacationCommand};
 use crate::commands::group::GroupCommand;
 use crate::commands::layout::LayoutCommand;
+use crate::commands::mail::MailCommand;
 use crate::commands::mailbox::MailboxCommand;
 use crate::commands::node::NodeCommand;
 use crate::commands::offload::{self, OffloadCommand};
@@ -63,6 +64,9 @@ pub enum AdminCommand {
     /// Find and restore deleted messages and mailboxes
     #[command(after_help = examples::UNDELETE)]
     Undelete(CommandGroup<UndeleteCommand>),
+    /// Find and remove mail across accounts, and undo that
+    #[command(after_help = examples::MAIL)]
+    Mail(CommandGroup<MailCommand>),
     /// Back up all accounts or one account now, and inspect existing backups
     #[command(after_help = examples::BACKUP)]
     Backup(BackupArguments),
@@ -142,6 +146,7 @@ impl AdminCommand {
             Self::Domain(family) => &family.common,
             Self::Acl(family) => &family.common,
             Self::Mailbox(family) => &family.common,
+            Self::Mail(family) => &family.common,
             Self::Undelete(family) => &family.common,
             Self::Backup(arguments) => &arguments.common,
             Self::Restore(arguments) => &arguments.common,

@@ -11,8 +11,10 @@ pub(crate) mod doctor;
 pub(crate) mod domain;
 pub(crate) mod forwarding;
 pub(crate) mod group;
+mod history;
 pub(crate) mod layout;
 pub(crate) mod login;
+pub(crate) mod mail;
 pub(crate) mod mailbox;
 mod migration;
 pub(crate) mod node;
@@ -27,6 +29,7 @@ pub(crate) mod sieve;
 pub(crate) mod site;
 mod slots;
 pub(crate) mod status;
+pub(crate) mod support;
 pub(crate) mod team;
 mod text_index;
 pub(crate) mod token;
@@ -35,6 +38,7 @@ pub(crate) mod undelete;
 
 use std::path::Path;
 
+use mailstore::StoreError;
 use mailstore::ports::AccountSelector;
 
 use crate::console::Console;
@@ -61,6 +65,14 @@ fn read_text(file: &Path, console: &mut Console<'_>) -> Result<String, CliError>
     decoded
         .map(|decoded| decoded.text)
         .map_err(|error| invalid(format!("{}: {error}", file.display())))
+}
+
+/// Converts an error, and shows the reason of a refused request as it is.
+fn refused(error: StoreError) -> CliError {
+    match error {
+        StoreError::Limit(reason) => invalid(reason.to_string()),
+        other => other.into(),
+    }
 }
 
 fn invalid(message: String) -> CliError {

@@ -68,6 +68,7 @@ impl<'a> Subject<'a> {
                 | UndeleteCommand::Restore { account, .. }
                 | UndeleteCommand::Purge { account, .. } => Self::of(account),
             },
+            AdminCommand::Mail(family) => Self::account(family.command.account()),
             AdminCommand::Backup(arguments) => Self::account(arguments.account.as_ref()),
             AdminCommand::Quota(family) => match &family.command {
                 QuotaCommand::Show(account) | QuotaCommand::Set { account, .. } => Self::of(account),
@@ -116,6 +117,7 @@ impl<'a> Subject<'a> {
             | AccountCommand::Purge { account, .. }
             | AccountCommand::Restore(account)
             | AccountCommand::AppPassword(AppPasswordCommand::List(account)) => Self::of(account),
+            AccountCommand::Support(command) => Self::of(command.account()),
             AccountCommand::Allow(arguments) => Self::of(&arguments.account),
             AccountCommand::Rename(arguments) => {
                 Self::of(&arguments.account).with_address(&arguments.address)

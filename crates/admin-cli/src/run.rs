@@ -13,7 +13,7 @@ use crate::commands::{
     account, acl, alias, backup, cluster, doctor, domain, group, layout, mailbox, node, offload, queue,
     quota, restore, session, site, status, token, undelete,
 };
-use crate::commands::{address, forwarding, team};
+use crate::commands::{address, forwarding, mail, team};
 use crate::console::{Console, Escaping};
 use crate::error::{CliError, Exit};
 use crate::remedy::Subject;
@@ -98,6 +98,7 @@ async fn dispatch(
         AdminCommand::Domain(family) => domain::run(&family.command, format, service, console).await?,
         AdminCommand::Acl(family) => acl::run(&family.command, format, service, console).await?,
         AdminCommand::Mailbox(family) => mailbox::run(&family.command, format, service, console).await?,
+        AdminCommand::Mail(family) => mail::run(&family.command, format, service, console).await?,
         AdminCommand::Undelete(family) => undelete::run(&family.command, format, service, console).await?,
         AdminCommand::Backup(arguments) => {
             backup::run(arguments, services, console).await?;

@@ -51,8 +51,17 @@ pub async fn seed(server: &Server, warning: Option<&str>) -> Result<(), Failure>
         durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
     }
     let authority = context.certificates.authority_path();
+    let addresses = server.addresses();
+    let pages = banner::Pages {
+        status: addresses.metrics.first().copied(),
+        console: addresses
+            .api
+            .first()
+            .copied()
+            .filter(|_| context.settings.console.enabled),
+    };
     output::print(&banner::banner(
-        (server.addresses(), server.addresses().metrics.first().copied()),
+        (addresses, pages),
         &password,
         authority.as_deref(),
         context.data.path(),

@@ -52,6 +52,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     problems.extend(jmap::problem(settings));
     problems.extend(destination::problems(settings));
     problems.extend(accounts::problems(settings));
+    problems.extend(admin::problems(settings));
     if settings.server.roles.contains(&Role::Storage) && !settings.cluster.seeds.is_empty() {
         let failure = crate::compose::joining::advertised_address(settings).err();
         problems.extend(failure.iter().flat_map(Failure::lines).cloned());

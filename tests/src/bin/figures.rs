@@ -10,7 +10,8 @@ use clap::Parser;
 use cluster_tests::figures::leader_change::Change;
 use cluster_tests::figures::{
     BenchmarkResult, appends, backlog, capacity, fairness, idle, import_and_backup, jmap, large,
-    leader_change, offload, overload, portal, recovery, repair, scaling, sites, stalls, telemetry, webhooks,
+    leader_change, offload, overload, portal, recovery, repair, scaling, sites, stalls, support, telemetry,
+    webhooks,
 };
 
 /// Number of leader changes to measure.
@@ -32,6 +33,7 @@ fn main() -> ExitCode {
         Some("scaling") => scaling::measure(&Parser::parse_from(names), &load(), &say),
         Some("sites") => sites::measure(&Parser::parse_from(names), &report),
         Some("stalls") => stalls::measure(&Parser::parse_from(names), &say),
+        Some("support") => support::measure(&Parser::parse_from(names), &report),
         Some("webhooks") => webhooks::measure(&Parser::parse_from(names), &report),
         _ => measure_named(&names),
     };
@@ -64,7 +66,7 @@ fn measure_named(names: &[String]) -> Result<(), String> {
     };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
-            "unknown benchmark {unknown}; usage: figures [{}], or figures backlog|capacity|jmap|large|offload|overload|portal|repair|scaling|sites|stalls|webhooks [options]",
+            "unknown benchmark {unknown}; usage: figures [{}], or figures backlog|capacity|jmap|large|offload|overload|portal|repair|scaling|sites|stalls|support|webhooks [options]",
             all.join("|")
         ));
     }

@@ -13,7 +13,7 @@ use crate::webhook::WebhookReceiver;
 use crate::{Server, ServerOptions, mail, wait};
 
 /// Number of concurrent LMTP connections, each with its own account.
-const CONNECTIONS: usize = 16;
+pub(super) const CONNECTIONS: usize = 16;
 const MESSAGE_BYTES: usize = 8 * 1024;
 
 /// The options of the benchmark.
@@ -119,7 +119,7 @@ fn await_events(receiver: &WebhookReceiver, count: usize) {
 }
 
 /// Delivers this many messages over each connection, and returns the time until the last reply.
-fn deliver_round(server: &Server, round: u32, messages: u32) -> io::Result<Duration> {
+pub(super) fn deliver_round(server: &Server, round: u32, messages: u32) -> io::Result<Duration> {
     let (address, started) = (server.access().lmtp, Instant::now());
     let deliver = move |connection| {
         let mut session = Session::connect(address)?;

@@ -44,6 +44,8 @@ impl Demo {
             "admin://",
             "user: ",
             "password: ",
+            "console: https://",
+            "staff token: ",
             "curl ",
             "mutt ",
         ];

@@ -21,10 +21,14 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
     for user in [access.user.as_str(), injected] {
         client.refused(format!("LOGIN \"{user}\" wrong"));
     }
+    // Case 221: a phone repeats an old password.
+    Imap::connect(access)
+        .expect("a greeting")
+        .refused(format!("LOGIN {} wrong", access.user));
     drop(Imap::login(access));
-    let attempts = wait::until("three attempts in the log", || {
+    let attempts = wait::until("four attempts in the log", || {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
-        (text.lines().count() == 3).then_some(text)
+        (text.lines().count() == 4).then_some(text)
     });
     let found = |zone: &str| {
         Program::new("fail2ban-regex")

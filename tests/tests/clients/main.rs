@@ -37,6 +37,7 @@ mod shared_address;
 mod sieve;
 mod sieve_connect;
 mod status_page;
+mod stolen_account;
 mod swaks;
 mod terminal;
 mod thunderbird;

@@ -46,6 +46,7 @@ rows! {
     notified_clients_stall: clients::notified_clients,
     export_stalls: clients::export,
     import_stalls: clients::import,
+    removals_stall: clients::removals,
     mta_has_a_backlog: clients::backlog,
     link_is_long: links::delayed,
     link_is_cut: links::cut,

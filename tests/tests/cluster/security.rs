@@ -80,6 +80,7 @@ fn login_request(proxy: &str, user: &str) -> LoginRequest {
         handoff_token: None,
         supports_passthrough: false,
         default_backend: None,
+        program: None,
     }
 }
 

@@ -104,3 +104,10 @@ Examples:
   facteur site status
   facteur site switchover south
   facteur site takeover south --dry-run";
+
+pub(crate) const MAIL: &str = "\
+Examples:
+  facteur mail remove --all --since 6h --subject 'Your parcel'
+  facteur mail remove --all --since 6h --subject 'Your parcel' --expect 412 --id ticket-4711
+  facteur mail remove --account anna@example.org --duplicates
+  facteur mail undo ticket-4711";

@@ -31,6 +31,16 @@ pub(crate) fn end_of_period(text: &str) -> Result<Timestamp, &'static str> {
     absolute(until(text))
 }
 
+/// Parses a point in time, and resolves an age by this machine's clock. Returns milliseconds since the epoch.
+pub(crate) fn parse_millis(text: &str) -> Result<u64, &'static str> {
+    let now = Timestamp(0).after(
+        host::now()
+            .duration_since(std::time::UNIX_EPOCH)
+            .unwrap_or_default(),
+    );
+    parse_point_in_time(text).map(|time| time.as_of(now).0)
+}
+
 fn absolute(parsed: Result<PointInTime, &'static str>) -> Result<Timestamp, &'static str> {
     match parsed {
         Ok(PointInTime::At(time)) => Ok(time),

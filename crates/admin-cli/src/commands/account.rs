@@ -20,6 +20,7 @@ use super::login::{self, AllowArguments, AppPasswordCommand};
 use super::migration::{self, MigrationCommand};
 use super::quota::{LimitArguments, changed, warn_of_zero, write_quota_cells};
 use super::rename::{self, RenameArguments};
+use super::support::{self, SupportCommand};
 use super::{domain, named};
 use crate::arguments::addresses::{AccountArgument, parse_domain, parse_new_address};
 use crate::arguments::consent::{Answer, ConsentArguments};
@@ -100,6 +101,8 @@ pub enum AccountCommand {
         #[command(flatten)]
         consent: ConsentArguments,
     },
+    #[command(flatten)]
+    Support(SupportCommand),
     #[command(flatten)]
     Migration(MigrationCommand),
 }
@@ -201,6 +204,7 @@ pub(crate) async fn run(
             purge(&account.account, *consent, format, (service, console)).await
         }
         AccountCommand::Restore(argument) => restore(&argument.account, format, (service, console)).await,
+        AccountCommand::Support(command) => support::run(command, format, service, console).await,
         AccountCommand::Migration(command) => migration::run(command, format, service, console).await,
     }
 }

@@ -51,6 +51,12 @@ pub struct NewToken {
     /// Time until it expires, at most 10 years
     #[arg(long, value_name = "TIME", default_value = "90d", value_parser = parse_lifetime)]
     pub(crate) expires: Duration,
+    /// Give the role to the person with this `sub` claim, who logs in to the console with OpenID Connect; there is no secret
+    #[arg(long, requires = "issuer")]
+    subject: Option<String>,
+    /// URL of that person's provider, as in `oauth.issuer`
+    #[arg(long, value_name = "URL", requires = "subject")]
+    issuer: Option<String>,
 }
 
 const COLUMNS: [Column; 5] = [
@@ -133,10 +139,14 @@ async fn add(
             writeln!(console.errors, "warning: the domain {domain} does not exist yet")?;
         }
     }
+    let person = new.issuer.as_deref().zip(new.subject.as_deref());
     let secret = tokens::new_secret(host::random());
     let token = ApiToken {
         name: new.name.clone(),
-        hash: tokens::hash(&secret),
+        hash: person.map_or_else(
+            || tokens::hash(&secret),
+            |(issuer, subject)| tokens::subject_hash(issuer, subject),
+        ),
         role: new.role,
         domains: new.domains.iter().cloned().collect(),
         created: from_now(Duration::ZERO),
@@ -147,7 +157,17 @@ async fn add(
         .submit(Command::AddApiToken(token.clone()))
         .await??;
     if format == Format::Json {
-        return Ok(json::write_value(console.output, &view(&token, Some(&secret)))?);
+        return Ok(json::write_value(
+            console.output,
+            &view(&token, person.is_none().then_some(secret.as_str())),
+        )?);
+    }
+    if let Some((_, subject)) = person {
+        return confirm(
+            format,
+            console,
+            &format!("{subject} has this role until {}.", time(token.expires)),
+        );
     }
     writeln!(console.output, "{}", *secret)?;
     writeln!(

@@ -37,7 +37,7 @@ pub enum UndeleteCommand {
         #[command(flatten)]
         deleted: DeletedArguments,
     },
-    /// Permanently remove all deleted mail of an account
+    /// Permanently remove all deleted mail of an account, and its history
     Purge {
         #[command(flatten)]
         account: AccountArgument,
@@ -50,7 +50,7 @@ pub enum UndeleteCommand {
 #[derive(Clone, Debug, Args)]
 pub struct DeletedArguments {
     /// Only mail deleted from this mailbox, with / as the hierarchy separator; a deleted mailbox is restored with
-    /// everything it held when it was deleted
+    /// everything it held when it was deleted, and with its subfolders
     #[arg(long, value_name = "NAME", value_parser = MailboxName::parse)]
     mailbox: Option<MailboxName>,
     /// Only mail deleted since this time: a timestamp such as 2026-08-01T09:00:00+02:00, or an age such as 2h
@@ -118,7 +118,7 @@ pub(crate) async fn run(
             let owner = named(&account.account);
             Err(CliError::Explained {
                 message: format!(
-                    "no deleted mail of {owner} matches; `facteur undelete list {owner}` shows what can be restored"
+                    "no deleted mail of {owner} matches, or the account has it elsewhere; `facteur undelete list {owner}` shows what can be restored"
                 ),
                 exit: Exit::Data,
             })

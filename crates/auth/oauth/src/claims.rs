@@ -1,9 +1,10 @@
 //! Token claims and their validation.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use mailstore::address::Address;
 use mailstore::ports::AccessTokenFault;
+use mailstore::time::Timestamp;
 use serde_json::{Map, Value};
 
 use crate::options::TokenRules;
@@ -24,6 +25,17 @@ pub(crate) struct Claims {
     pub(crate) source: ClaimsOrigin,
 }
 
+/// Whom an ID token names (OpenID Connect Core §2).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Identity {
+    /// The person at the issuer.
+    pub subject: String,
+    /// Their address, if the issuer speaks for one.
+    pub user: Option<Address>,
+    /// When they last proved who they are.
+    pub authenticated: Timestamp,
+}
+
 impl Claims {
     /// Validates the claims at time `now` and returns the token's user.
     pub(crate) fn user(&self, rules: &TokenRules, now: SystemTime) -> Result<Address, AccessTokenFault> {
@@ -35,6 +47,50 @@ impl Claims {
         let is_unverified = rules.user_claim == "email" && self.is_false("email_verified");
         let user = self.text(&rules.user_claim).filter(|_| !is_unverified);
         user.and_then(Address::prepared).ok_or(AccessTokenFault::User)
+    }
+
+    /// Validates the claims of an ID token for this client (OpenID Connect Core §3.1.3.7).
+    pub(crate) fn identity(
+        &self,
+        rules: &TokenRules,
+        client: &str,
+        now: SystemTime,
+    ) -> Result<Identity, AccessTokenFault> {
+        let rules = TokenRules {
+            audiences: vec![client.to_owned()],
+            scope: None,
+            ..rules.clone()
+        };
+        let user = match self.user(&rules, now) {
+            Err(AccessTokenFault::User) => None,
+            checked => Some(checked?),
+        };
+        // Some issuers add every client of the user to the audience of a mail client's token.
+        let has_one_audience = self
+            .fields
+            .get("aud")
+            .and_then(Value::as_array)
+            .is_none_or(|all| all.len() == 1);
+        if !self
+            .text("azp")
+            .or(self.text("client_id"))
+            .map_or(has_one_audience, |party| party == client)
+        {
+            return Err(AccessTokenFault::Audience);
+        }
+        let since_epoch = self
+            .time("auth_time")?
+            .or(self.time("iat")?)
+            .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        let (subject, since_epoch) = self
+            .text("sub")
+            .zip(since_epoch)
+            .ok_or(AccessTokenFault::Malformed)?;
+        Ok(Identity {
+            subject: subject.to_owned(),
+            user,
+            authenticated: Timestamp(0).after(since_epoch),
+        })
     }
 
     fn text(&self, claim: &str) -> Option<&str> {

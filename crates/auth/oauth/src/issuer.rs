@@ -10,7 +10,7 @@ use mailstore::ports::AccessTokenFault;
 use sasl::{AuthError, Secret, TokenHint, TokenIssuer};
 use tls::Clock;
 
-use crate::claims::Claims;
+use crate::claims::{Claims, Identity};
 use crate::client::{IssuerClient, Transport};
 use crate::error::OAuthError;
 use crate::introspection::Introspection;
@@ -71,7 +71,22 @@ impl Issuer {
         Ok(())
     }
 
-    pub(crate) fn url(&self) -> &str {
+    /// Verifies an ID token for this client. It must be signed.
+    pub(crate) async fn identity(
+        &self,
+        token: &Secret<String>,
+        client: &str,
+    ) -> Result<Result<Identity, AccessTokenFault>, OAuthError> {
+        let Some((header, keys)) = jwt::header(token.expose()).zip(self.keys.as_ref()) else {
+            return Ok(Err(AccessTokenFault::Malformed));
+        };
+        let claims = self.signed_claims(token, &header, keys).await?;
+        Ok(claims.and_then(|claims| claims.identity(&self.options.rules, client, self.clock.now())))
+    }
+
+    /// Returns the issuer's URL.
+    #[must_use]
+    pub fn url(&self) -> &str {
         &self.options.rules.issuer
     }
 

@@ -6,6 +6,8 @@ use mailstore::address::Address;
 use mailstore::ports::AccessTokenFault;
 use sasl::{AuthError, Secret, TokenHint, TokenIssuer};
 
+use crate::claims::Identity;
+use crate::error::OAuthError;
 use crate::issuer::Issuer;
 use crate::jwt;
 
@@ -49,6 +51,23 @@ impl Issuers {
                     .map_err(|error| line(&error.detail()))
             });
         join_all(probes).await.into_iter().collect()
+    }
+
+    /// Verifies an ID token of the main issuer for this client.
+    ///
+    /// # Errors
+    ///
+    /// If the issuer's keys are unavailable.
+    pub async fn identity(
+        &self,
+        token: &Secret<String>,
+        client: &str,
+    ) -> Result<Result<Identity, AccessTokenFault>, OAuthError> {
+        let verified = self.main.identity(token, client).await?;
+        Ok(verified.map(|identity| Identity {
+            user: identity.user.filter(|user| self.speaks_for(&self.main, user)),
+            ..identity
+        }))
     }
 
     fn speaks_for(&self, issuer: &Issuer, user: &Address) -> bool {

@@ -23,6 +23,7 @@ mod options;
 #[cfg(test)]
 mod testing;
 
+pub use claims::Identity;
 pub use client::{IssuerRequest, Transport};
 pub use error::{ErrorKind, OAuthError};
 pub use issuer::Issuer;

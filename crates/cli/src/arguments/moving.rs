@@ -46,6 +46,9 @@ pub struct ImportArguments {
     /// Apply the source's flags, removals, scripts and rights even if the account is in use, or undelete is off
     #[arg(long)]
     pub force: bool,
+    /// The mail is this user's own: import scripts, rights and identities even with --into, or from another account's export
+    #[arg(long)]
+    pub same_user: bool,
     /// Treat the source as the one previously imported from this location, because it has moved
     #[arg(long, value_name = "LOCATION")]
     pub same_source_as: Option<MailLocation>,

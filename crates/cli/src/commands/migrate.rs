@@ -12,6 +12,7 @@ use admin_cli::ConnectionArguments;
 use futures::{StreamExt, stream};
 use host::exit::{Exit, Failure, OrExit};
 use host::socket_discovery::{self, RUNTIME_DIRECTORY};
+use import::Ownership;
 use import::{
     Access, Account, AccountEntry, AccountIdentity, AccountSource, AccountTarget, ImportError, MailLocation,
     Mode, MoveOptions, Mover, Progress, Report, Site, SiteNames, SiteUidls, Source, State, Storage, Target,
@@ -102,6 +103,11 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
         only_new: arguments.only_new,
         follow_source: arguments.follow_source,
         force: arguments.force,
+        ownership: if arguments.same_user {
+            Ownership::Own
+        } else {
+            Ownership::Presumed
+        },
         sieve: Some(server::options::sieve::language(&own)),
         names: SiteNames {
             style: server::options::sieve::filter(&own, "").name_style,
@@ -270,6 +276,15 @@ fn state(arguments: &AccountsArguments, default: &str, location: &MailLocation) 
 }
 
 impl Job {
+    fn ownership(&self, user: &str, account: &AccountIdentity) -> Ownership {
+        let seems_foreign =
+            || self.options.into.is_some() || self.site.location.is_export_of_another(user, account);
+        match (&self.direction, self.options.ownership) {
+            (Direction::Import(_), Ownership::Presumed) if seems_foreign() => Ownership::Foreign,
+            (_, given) => given,
+        }
+    }
+
     async fn run(self, list: AccountList, arguments: &AccountsArguments) -> Result<ExitCode, Failure> {
         let (mode, parallel) = (self.options.mode, usize::from(arguments.parallel));
         if mode == Mode::Write {
@@ -328,6 +343,7 @@ impl Job {
                 State::open_bound(&path, &owner, &holder, mode)?
             }
         };
+        let ownership = self.ownership(&account.user, &holder);
         let local = Account {
             storage: Arc::clone(&self.mail),
             // The address may pass to another account during the run.
@@ -357,6 +373,7 @@ impl Job {
             state: &state,
             options: &MoveOptions {
                 scripts: self.site.scripts(account)?,
+                ownership,
                 names: SiteNames {
                     user: account.user.clone(),
                     ..self.options.names.clone()

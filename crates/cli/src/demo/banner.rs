@@ -9,10 +9,16 @@ use server::compose::addresses::Addresses;
 
 use super::account::USER;
 
-/// Returns the banner, which is the same at every start on one data directory. `status_page` is the metrics address of
-/// a storage node.
+/// The web pages of a storage node.
+#[derive(Clone, Copy, Default)]
+pub struct Pages {
+    pub status: Option<SocketAddr>,
+    pub console: Option<SocketAddr>,
+}
+
+/// Returns the banner, which is the same at every start on one data directory.
 pub fn banner(
-    (addresses, status_page): (&Addresses, Option<SocketAddr>),
+    (addresses, pages): (&Addresses, Pages),
     password: &str,
     authority: Option<&Path>,
     data: &Path,
@@ -33,7 +39,20 @@ pub fn banner(
         let _ = writeln!(text, "{}", curl(*address, password, &authority));
         let _ = writeln!(text, "{}", mutt(*address, password, &authority));
     }
-    if let Some(address) = status_page {
+    if let Some(address) = pages.console {
+        let _ = writeln!(
+            text,
+            "console: https://{address}/console (log in as the user, or with a staff token)"
+        );
+        if let (Ok(program), Some(socket)) = (std::env::current_exe(), &addresses.admin_socket) {
+            let [program, socket] = [&program, socket].map(|path| word(path.as_os_str()));
+            let _ = writeln!(
+                text,
+                "staff token: {program} token add demo --role site-admin --socket {socket}"
+            );
+        }
+    }
+    if let Some(address) = pages.status {
         let _ = writeln!(text, "status page: http://{address}/status");
     }
     text.push_str(&metrics.lines());
@@ -88,8 +107,13 @@ mod tests {
             admin_socket: Some("/srv/demo/admin.sock".into()),
             ..Addresses::default()
         };
+        let pages = Pages {
+            status: addresses.metrics.first().copied(),
+            console: Some(both(48_443)[0]),
+        };
+        let program = word(std::env::current_exe().expect("a path").as_os_str());
         let text = banner(
-            (&addresses, addresses.metrics.first().copied()),
+            (&addresses, pages),
             "secret",
             Some(Path::new("/srv/demo/tls/ca.pem")),
             Path::new("/srv/demo"),
@@ -110,6 +134,8 @@ mod tests {
             "mutt -n -F /dev/null -e \"set ssl_ca_certificates_file='/srv/demo/tls/ca.pem' \
              imap_user=demo@example.org imap_pass=secret folder=imaps://127.0.0.1:40993/\" \
              -f imaps://127.0.0.1:40993/INBOX",
+            "console: https://127.0.0.1:48443/console (log in as the user, or with a staff token)",
+            &format!("staff token: {program} token add demo --role site-admin --socket /srv/demo/admin.sock"),
             "status page: http://127.0.0.1:40464/status",
             "metrics: http://127.0.0.1:40464/metrics",
             "data: /srv/demo (change with --data-dir or FACTEUR_DATA_DIR)",

@@ -10,6 +10,8 @@ use tokio::time::Instant;
 /// The places that each lane keeps, for each of the node's worker threads and at least.
 const PLACES_PER_WORKER: usize = 3;
 const PLACES_MIN: usize = 4;
+/// Deliveries keep this many times more, because those that commit together share most of their cost.
+const DELIVERY_FACTOR: usize = 3;
 /// An account's concurrent commands, and short reads, that never wait: a person may be looking at them.
 const INTERACTIVE_MAX: usize = 2;
 /// A session's request goes ahead after this wait, so that it is slowed down but never fails.
@@ -44,7 +46,11 @@ impl Lanes {
     /// Records the duration of a request that is quick unless it has to queue.
     pub(crate) fn observe(&self, time: Duration, link: Link) {
         let floor = (link.workers * PLACES_PER_WORKER).max(PLACES_MIN);
-        for lane in [&self.commands, &self.downloads, &self.deliveries] {
+        for (lane, floor) in [
+            (&self.commands, floor),
+            (&self.downloads, floor),
+            (&self.deliveries, floor * DELIVERY_FACTOR),
+        ] {
             lane.observe(time.saturating_sub(allowance(link)), floor);
         }
     }

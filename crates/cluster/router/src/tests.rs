@@ -72,6 +72,7 @@ async fn watches_end_on_leadership_loss_not_account_deletion() {
         session: SessionId([1; 16]),
         token: bytes::Bytes::new(),
         presenter: "proxy-1".into(),
+        program: None,
     };
     for (node, continues) in [
         (FakeNode::leading(), true),

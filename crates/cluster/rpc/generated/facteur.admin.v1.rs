@@ -1115,6 +1115,60 @@ pub struct VacationSetRequest {
     #[prost(message, optional, tag = "2")]
     pub vacation: ::core::option::Option<Vacation>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountSecureRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    /// May be absent if an identity source or a backend holds the password.
+    #[prost(message, optional, tag = "2")]
+    pub secret: ::core::option::Option<Secret>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SendingLimitRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    /// 0 for no limit; absent for the site's.
+    #[prost(uint32, optional, tag = "2")]
+    pub recipients_per_hour: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountHistoryRequest {
+    #[prost(message, optional, tag = "1")]
+    pub account: ::core::option::Option<Selector>,
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<::mailstore::support::HistoryQuery>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccountScope {
+    #[prost(oneof = "account_scope::Scope", tags = "1, 2, 3")]
+    pub scope: ::core::option::Option<account_scope::Scope>,
+}
+/// Nested message and enum types in `AccountScope`.
+pub mod account_scope {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Scope {
+        #[prost(message, tag = "1")]
+        Account(super::Selector),
+        #[prost(message, tag = "2")]
+        Domain(super::DomainAccountsRequest),
+        #[prost(message, tag = "3")]
+        Site(super::Done),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MailRemoveRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<AccountScope>,
+    #[prost(message, optional, tag = "2")]
+    pub removal: ::core::option::Option<::mailstore::support::RemovalRequest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MailUndoRequest {
+    #[prost(message, optional, tag = "1")]
+    pub scope: ::core::option::Option<AccountScope>,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum AccountState {
@@ -1359,6 +1413,31 @@ pub mod admin {
     pub const VACATION_SET: Method<super::VacationSetRequest, super::Done> = Method::new(
         "/facteur.admin.v1.Admin/VacationSet",
     );
+    pub const ACCOUNT_INVENTORY: Method<
+        super::Selector,
+        ::mailstore::support::Inventory,
+    > = Method::new("/facteur.admin.v1.Admin/AccountInventory");
+    /// Sets the password, ends all sessions and disables the inventory, which it returns.
+    pub const ACCOUNT_SECURE: Method<
+        super::AccountSecureRequest,
+        ::mailstore::support::Inventory,
+    > = Method::new("/facteur.admin.v1.Admin/AccountSecure");
+    pub const ACCOUNT_SET_SENDING_LIMIT: Method<
+        super::SendingLimitRequest,
+        super::Done,
+    > = Method::new("/facteur.admin.v1.Admin/AccountSetSendingLimit");
+    pub const ACCOUNT_HISTORY: Method<
+        super::AccountHistoryRequest,
+        ::mailstore::support::History,
+    > = Method::new("/facteur.admin.v1.Admin/AccountHistory");
+    pub const MAIL_REMOVE: Method<
+        super::MailRemoveRequest,
+        crate::call::Streamed<::mailstore::support::RemovalStep>,
+    > = Method::new("/facteur.admin.v1.Admin/MailRemove");
+    pub const MAIL_UNDO: Method<
+        super::MailUndoRequest,
+        crate::call::Streamed<::mailstore::support::RemovalStep>,
+    > = Method::new("/facteur.admin.v1.Admin/MailUndo");
 }
 /// A mailbox of a source.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

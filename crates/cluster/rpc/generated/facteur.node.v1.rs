@@ -45,6 +45,9 @@ pub struct Caller {
     /// since the token is not for `account`.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub actor: ::core::option::Option<::prost::bytes::Bytes>,
+    /// What the client calls itself.
+    #[prost(string, optional, tag = "5")]
+    pub program: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Empty {}
@@ -2123,6 +2126,9 @@ pub struct EmailSelection {
     pub has_part_sizes: bool,
     #[prost(bool, tag = "6")]
     pub includes_removed: bool,
+    /// The states need only show that something has changed.
+    #[prost(bool, tag = "7")]
+    pub is_for_push: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EmailSnapshot {
@@ -2834,4 +2840,98 @@ pub mod slots {
     pub const CLEAR_SLOTS: Method<super::ClearSlotsRequest, super::ClearSlotsResponse> = Method::new(
         "/facteur.node.v1.Slots/ClearSlots",
     );
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProposeAsRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub encoded_command: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "4")]
+    pub by: ::core::option::Option<::mailstore::support::Attribution>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreDeletedAsRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub encoded_query: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "4")]
+    pub by: ::core::option::Option<::mailstore::support::Attribution>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<::mailstore::support::HistoryQuery>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemoveSelectedRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub removal: ::core::option::Option<::mailstore::support::RemovalRequest>,
+    #[prost(message, optional, tag = "3")]
+    pub by: ::core::option::Option<::mailstore::support::Attribution>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndoRemovalRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub encoded_request_id: ::prost::bytes::Bytes,
+    #[prost(string, tag = "3")]
+    pub removal: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub by: ::core::option::Option<::mailstore::support::Attribution>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdmitSendingRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub account: ::prost::bytes::Bytes,
+    /// The mail client's IP address.
+    #[prost(string, tag = "2")]
+    pub client: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub recipients: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdmitSendingResponse {
+    #[prost(enumeration = "::mailstore::support::SendingVerdict", tag = "1")]
+    pub verdict: i32,
+}
+/// The tools of a help desk, at the leader of an account's group.
+pub mod support {
+    use crate::call::Method;
+    pub const PROPOSE_AS: Method<super::ProposeAsRequest, super::SubmitResponse> = Method::new(
+        "/facteur.node.v1.Support/ProposeAs",
+    );
+    pub const RESTORE_DELETED_AS: Method<
+        super::RestoreDeletedAsRequest,
+        super::SubmitResponse,
+    > = Method::new("/facteur.node.v1.Support/RestoreDeletedAs");
+    pub const INVENTORY: Method<
+        super::AccountRequest,
+        ::mailstore::support::Inventory,
+    > = Method::new("/facteur.node.v1.Support/Inventory");
+    pub const HISTORY: Method<super::HistoryRequest, ::mailstore::support::History> = Method::new(
+        "/facteur.node.v1.Support/History",
+    );
+    pub const REMOVE_SELECTED: Method<
+        super::RemoveSelectedRequest,
+        ::mailstore::support::RemovalStep,
+    > = Method::new("/facteur.node.v1.Support/RemoveSelected");
+    pub const UNDO_REMOVAL: Method<
+        super::UndoRemovalRequest,
+        ::mailstore::support::RemovalStep,
+    > = Method::new("/facteur.node.v1.Support/UndoRemoval");
+    pub const ADMIT_SENDING: Method<
+        super::AdmitSendingRequest,
+        super::AdmitSendingResponse,
+    > = Method::new("/facteur.node.v1.Support/AdmitSending");
 }

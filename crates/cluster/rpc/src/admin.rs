@@ -1,7 +1,7 @@
 //! The admin API, `facteur.admin.v1`. It is public and typed so that third-party tools can use it; unlike the
 //! inter-node services, it carries no internal encodings.
 //!
-//! The calls are declared in `administration`, `scripts`, `tenants`, `forwarding`, `backups`, `import` and `export`. The
+//! The calls are declared in `administration`, `scripts`, `tenants`, `forwarding`, `support`, `backups`, `import` and `export`. The
 //! other modules convert their messages.
 
 mod accounts;
@@ -16,6 +16,7 @@ mod mailboxes;
 mod nodes;
 mod offload;
 mod scripts;
+mod support;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub fn serve_admin(services: &mut Services, administration: PerActor<dyn Administration>) {
     scripts::routes(services, administration.map(|port| port));
     forwarding::routes(services, administration.map(|port| port));
+    support::routes(services, administration.map(|port| port));
     tenants::routes(services, administration.map(|port| port));
     administration::routes(services, administration);
 }

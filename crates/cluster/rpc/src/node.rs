@@ -10,6 +10,7 @@ mod mail;
 mod restore;
 mod scripts;
 mod subscriptions;
+mod support;
 mod tenants;
 mod upload;
 
@@ -49,6 +50,7 @@ pub fn serve_node(services: &mut Services, node: Arc<dyn StorageNode>) {
     upload::serve(services, Arc::clone(&node));
     login::serve(services, Arc::clone(&node));
     delivery::routes(services, Arc::clone(&node) as _);
+    support::routes(services, Arc::clone(&node) as _);
     tenants::routes(services, Arc::clone(&node) as _);
     admin::serve(services, node);
     serve_shared_stream(services);
@@ -126,6 +128,7 @@ pub(crate) struct Claim {
     owner: AccountId,
     session: SessionId,
     token: Bytes,
+    program: Option<Arc<String>>,
 }
 
 impl Claim {
@@ -135,6 +138,7 @@ impl Claim {
             owner: caller.owner,
             session: caller.session,
             token: caller.token.clone(),
+            program: caller.program.clone(),
         }
     }
 
@@ -144,6 +148,7 @@ impl Claim {
             owner: self.owner,
             session: self.session,
             token: self.token,
+            program: self.program,
             presenter,
         }
     }
@@ -163,19 +168,21 @@ impl Wire<proto::Caller> for Claim {
             owner,
             session,
             token,
+            program,
         } = self;
         let actor = (actor != owner).then_some(actor);
-        encode!(Caller { owner => account, actor, session, token })
+        encode!(Caller { owner => account, actor, session, token, program })
     }
 
     fn from_wire(wire: proto::Caller) -> Result<Self, DecodeError> {
-        decode!(wire => Caller { owner => account, actor, session, token });
+        decode!(wire => Caller { owner => account, actor, session, token, program });
         let actor = Option::unwrap_or(actor, owner);
         Ok(Self {
             actor,
             owner,
             session,
             token,
+            program,
         })
     }
 }

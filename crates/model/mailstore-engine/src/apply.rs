@@ -1,7 +1,7 @@
 //! The state machine: the only code that changes the model.
 //!
 //! [`apply`] is deterministic: rows and entry in, rows and outcome out. Bad input yields a rejection, which changes
-//! only the account's applied index, its log time, the request record and the webhook's queue. An error means that the
+//! only the account's applied index, its log time, the request record, its tallies and the webhook's queue. An error means that the
 //! tables are no longer usable, never that the entry was bad.
 //!
 //! Each family of commands operates on a workspace, which reads rows once, buffers changes in memory and is written
@@ -22,6 +22,7 @@ mod expunge;
 mod forwarding;
 mod group_header;
 mod guard;
+mod history;
 mod imapsieve_event;
 mod import;
 mod keywords;
@@ -34,6 +35,7 @@ mod offload;
 mod outgoing;
 mod recent;
 mod redate;
+mod removal;
 mod replace;
 pub(crate) mod requests;
 mod retention;
@@ -42,6 +44,7 @@ mod script;
 mod slot_copy;
 mod special_names;
 mod store;
+mod support;
 #[cfg(test)]
 mod tests;
 mod threading;
@@ -205,6 +208,7 @@ fn apply_to_account(
         && let Some(reply) = requests::recorded(&mut work, request, entry)?
     {
         retention::prune(&mut work, entry.time)?;
+        history::store_tallies(&mut work, entry)?;
         return Ok(Some((Applied::without_events(reply), work.finish())));
     }
     if let Some(reply) = transfer::recorded_outcome(&work, command)? {
@@ -236,6 +240,7 @@ fn apply_to_account(
         }
         transfer::record_outcome(&mut work, command, &reply);
         retention::prune(&mut work, entry.time)?;
+        history::store_tallies(&mut work, entry)?;
         // Re-arm the quota warning once space is freed, with hysteresis so that a few messages do not toggle it.
         let used = work.profile.limits.used_percent(&work.counters.usage);
         if used
@@ -257,7 +262,7 @@ fn run_with_policy(
     policy: Option<&EntryPolicy>,
 ) -> Result<Reply, Abort> {
     if let Some(policy) = policy {
-        guard::check(work, &policy.guard)?;
+        guard::check(work, policy)?;
     }
     if let Command::Emails(command) = command {
         // Each of its steps passes through this function.
@@ -290,6 +295,7 @@ fn run_with_policy(
     };
     if let Some(policy) = policy {
         special_names::rebind(work, &policy.special_names, assigned)?;
+        history::record(work, policy, command, &reply)?;
     }
     report::accepted(work, &before, command, policy)?;
     Ok(reply)

@@ -52,6 +52,10 @@
 //! | body keys | the keys that encrypt message bodies | the first message after the newest key has aged |
 //! | pack counters | the newest pack number, and a version of the live packs | pack commands |
 //! | pack, *id* | the state and contents of a pack of offloaded bodies | pack commands |
+//! | history rings | the bounds of the history's rings | every entry that adds an item |
+//! | history item, *ring*, *number* | what one command, or several like ones, did | that command |
+//! | tallies | the counts of logins and refusals | the next entry after a new one |
+//! | removal, *hash* | the deleted messages that an administrator has removed | removals, their undo |
 //! | arrival | progress of a subject's copy from another group | chunks of the copy |
 //! | header | the index of the last entry that changed the group header | slot move steps |
 //! | slot, *slot* | the state of one slot in the header | slot move steps |

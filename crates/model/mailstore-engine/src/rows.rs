@@ -22,6 +22,13 @@ pub fn text_in_key(key: &[u8]) -> Option<usize> {
     crate::layout::key::text_in(key)
 }
 
+/// Returns whether a row is part of an account's history, which backups leave out. No other row and no reply depends on it.
+#[must_use]
+pub fn is_of_history(key: &[u8]) -> bool {
+    let range = crate::layout::key::all_history();
+    *range.start <= *key && *key < *range.end
+}
+
 /// Removes the packs from a copy of an account whose bodies are all on the nodes again.
 ///
 /// # Errors

@@ -69,6 +69,9 @@ pub struct MessageRecord {
     pub saved: u64,
     #[prost(bytes = "bytes", tag = "6")]
     pub email_id: ::prost::bytes::Bytes,
+    /// Its THREADID, if that does not follow from its header.
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub joined_thread: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mailbox {
@@ -573,6 +576,106 @@ pub struct IndexedMailbox {
     #[prost(fixed64, tag = "3")]
     pub counts_digest: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SupportCommand {
+    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    pub kind: ::core::option::Option<support_command::Kind>,
+}
+/// Nested message and enum types in `SupportCommand`.
+pub mod support_command {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Secure(super::Secure),
+        #[prost(uint32, tag = "2")]
+        SetSendingLimit(u32),
+        #[prost(message, tag = "3")]
+        ClearSendingLimit(super::Unit),
+        #[prost(message, tag = "4")]
+        ReportSendingLimit(super::Unit),
+        #[prost(message, tag = "5")]
+        SwitchProtocols(super::ProtocolSwitch),
+        #[prost(message, tag = "6")]
+        ReleaseQueue(super::Unit),
+        #[prost(message, tag = "7")]
+        PruneHistory(super::Unit),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Secure {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub credentials: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "2")]
+    pub is_temporary: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveMail {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub rank: u32,
+    #[prost(bool, tag = "3")]
+    pub is_hidden: bool,
+    #[prost(uint32, tag = "4")]
+    pub mailbox: u32,
+    #[prost(uint32, tag = "5")]
+    pub uid_validity: u32,
+    #[prost(message, optional, tag = "6")]
+    pub uids: ::core::option::Option<UidSet>,
+    #[prost(message, optional, tag = "7")]
+    pub originals: ::core::option::Option<UidSet>,
+    #[prost(bool, tag = "8")]
+    pub is_marked_deleted: bool,
+    #[prost(string, optional, tag = "9")]
+    pub shown_in: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "10")]
+    pub purge: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemovalRow {
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    #[prost(uint32, tag = "2")]
+    pub rank: u32,
+    #[prost(bool, tag = "3")]
+    pub is_hidden: bool,
+    #[prost(message, optional, tag = "4")]
+    pub uids: ::core::option::Option<UidSet>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HistoryRingsRow {
+    /// Arrivals, changes and settings.
+    #[prost(message, repeated, tag = "1")]
+    pub rings: ::prost::alloc::vec::Vec<HistoryRing>,
+    /// When the history was last erased.
+    #[prost(uint64, tag = "2")]
+    pub erased: u64,
+    /// When it began.
+    #[prost(uint64, tag = "3")]
+    pub began: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryRing {
+    /// The numbers of the oldest item and of the next one.
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub next: u64,
+    /// The time of the oldest item.
+    #[prost(uint64, tag = "3")]
+    pub oldest: u64,
+    /// When the last item that was dropped had ended.
+    #[prost(uint64, tag = "4")]
+    pub dropped: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TalliesRow {
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<crate::support::HistoryItem>,
+    /// When the last item that was dropped had ended.
+    #[prost(uint64, tag = "2")]
+    pub dropped: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Forwarding {
     #[prost(message, optional, tag = "1")]
@@ -801,7 +904,10 @@ pub struct PackCountersRow {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reply {
-    #[prost(oneof = "reply::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210, 220")]
+    #[prost(
+        oneof = "reply::Kind",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 200, 210, 220, 221"
+    )]
     pub kind: ::core::option::Option<reply::Kind>,
 }
 /// Nested message and enum types in `Reply`.
@@ -835,6 +941,8 @@ pub mod reply {
         /// From feature level 13 on.
         #[prost(message, tag = "220")]
         Edited(super::Edited),
+        #[prost(message, tag = "221")]
+        Secured(crate::support::Inventory),
     }
 }
 /// The outcome of edits of Emails.
@@ -1374,6 +1482,8 @@ pub struct LoginRequest {
     /// The backend to use if the user has no account.
     #[prost(string, optional, tag = "241")]
     pub stranger_home: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "300")]
+    pub program: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Login {
@@ -1393,6 +1503,9 @@ pub struct Login {
     /// The backend, if this is a passthrough session.
     #[prost(string, optional, tag = "240")]
     pub home: ::core::option::Option<::prost::alloc::string::String>,
+    /// 0 from an earlier version.
+    #[prost(uint64, tag = "300")]
+    pub credentials_version: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaslSuccess {
@@ -2232,7 +2345,7 @@ pub struct Threads {
 pub struct SearchKey {
     #[prost(
         oneof = "search_key::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 21"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 21, 22"
     )]
     pub kind: ::core::option::Option<search_key::Kind>,
 }
@@ -2274,6 +2387,8 @@ pub mod search_key {
         ThreadId(::prost::bytes::Bytes),
         #[prost(message, tag = "21")]
         Fuzzy(super::SearchFuzzy),
+        #[prost(message, tag = "22")]
+        Visible(super::SearchFuzzy),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2473,6 +2588,9 @@ pub struct ListedScript {
     /// Its last failure since it was stored.
     #[prost(message, optional, tag = "3")]
     pub failure: ::core::option::Option<ScriptFailure>,
+    /// Its ID in JMAP, if that does not follow from its name.
+    #[prost(fixed64, optional, tag = "4")]
+    pub id: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScriptFailure {
@@ -2780,6 +2898,9 @@ pub struct ParcelMessage {
     pub internal_date: ::core::option::Option<InternalDate>,
     #[prost(bytes = "bytes", tag = "7")]
     pub email_id: ::prost::bytes::Bytes,
+    /// Its THREADID, if that does not follow from its header.
+    #[prost(bytes = "bytes", optional, tag = "8")]
+    pub joined_thread: ::core::option::Option<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferOutcome {
@@ -2944,6 +3065,28 @@ pub struct EntryPolicy {
     /// From feature level 13 on. Whether the leader's clock may be wrong.
     #[prost(bool, optional, tag = "9")]
     pub is_clock_doubted: ::core::option::Option<bool>,
+    /// The new replies that may join a thread.
+    #[prost(message, repeated, tag = "10")]
+    pub lineages: ::prost::alloc::vec::Vec<Lineage>,
+    /// The retention of the history, in seconds.
+    #[prost(uint64, optional, tag = "11")]
+    pub history_seconds: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "12")]
+    pub attribution: ::core::option::Option<crate::support::Attribution>,
+}
+/// The Message-IDs in the header of a reply, each as the THREADID that it would name.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lineage {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub email_id: ::prost::bytes::Bytes,
+    /// The thread that the header alone gives.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub thread: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub own: ::core::option::Option<::prost::bytes::Bytes>,
+    /// The nearest first.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub ancestors: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// The expectations of an EntryPolicy, as a proxy sends them.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3114,7 +3257,7 @@ pub struct Command {
     pub witness: ::core::option::Option<Witness>,
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300"
+        tags = "1, 2, 3, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 30, 31, 32, 33, 65, 50, 51, 52, 53, 54, 55, 56, 57, 70, 71, 72, 90, 91, 92, 93, 114, 115, 116, 117, 118, 133, 150, 170, 171, 172, 173, 174, 175, 190, 200, 210, 205, 215, 220, 240, 241, 242, 250, 260, 261, 262, 280, 281, 282, 283, 284, 285, 286, 287, 288, 289, 290, 291, 292, 293, 300, 301"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -3283,6 +3426,8 @@ pub mod command {
         /// From feature level 13 on.
         #[prost(message, tag = "300")]
         EditEmails(super::EditCommand),
+        #[prost(message, tag = "301")]
+        AccountSupport(super::SupportCommand),
     }
 }
 /// Sets the limits that are not kept.
@@ -3566,7 +3711,7 @@ pub struct Expire {
 /// An undelete command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeletedChange {
-    #[prost(oneof = "deleted_change::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "deleted_change::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<deleted_change::Kind>,
 }
 /// Nested message and enum types in `DeletedChange`.
@@ -3584,6 +3729,10 @@ pub mod deleted_change {
         Purge(super::Unit),
         #[prost(message, tag = "5")]
         Redate(super::RedateDeleted),
+        #[prost(message, tag = "6")]
+        Remove(super::RemoveMail),
+        #[prost(string, tag = "7")]
+        Undo(::prost::alloc::string::String),
     }
 }
 /// Replaces the dates that a wrong clock has given to whatever expires in an account. Times are in milliseconds since 1970.
@@ -4370,6 +4519,14 @@ pub struct ProfileRow {
     /// The other address of an unfinished rename. From feature level 11 on.
     #[prost(string, optional, tag = "281")]
     pub unsettled_address: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "300")]
+    pub secured_version: u64,
+    #[prost(uint64, optional, tag = "301")]
+    pub access_changed: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "302")]
+    pub recipients_per_hour: ::core::option::Option<u32>,
+    #[prost(uint64, optional, tag = "303")]
+    pub secured: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DomainRow {

@@ -62,6 +62,12 @@ impl AccountMarks {
         Protocols::from_bits(self.0.to_le_bytes()[1])
     }
 
+    /// Returns the marks which say that a help desk has switched these protocols off.
+    #[must_use]
+    pub fn switched_off_by_help_desk(protocols: Protocols) -> Self {
+        Self(u32::from(protocols.bits()) << 24)
+    }
+
     /// Returns whether the set has a mark.
     #[must_use]
     pub fn has(self, mark: Self) -> bool {

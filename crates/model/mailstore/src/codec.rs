@@ -36,6 +36,7 @@ mod search;
 mod session;
 mod slots;
 mod status;
+mod support;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]

@@ -324,6 +324,8 @@ pub enum AccountCommand {
     Forwarding(ForwardingCommand),
     /// Removes events from the queue of the webhook.
     Webhook(WebhookCommand),
+    /// A help desk's change.
+    Support(crate::support::SupportCommand),
     /// Changes the index of its Emails.
     UpdateIndex(Box<crate::emails::index::IndexUpdate>),
 }

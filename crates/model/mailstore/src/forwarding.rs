@@ -140,7 +140,7 @@ pub enum ForwardingError {
     #[error("the site allows no forwards (`sieve.redirects_max` is 0)")]
     SwitchedOff,
     /// A forward would be a way around that.
-    #[error("the account may not send mail, so it cannot set a forward")]
+    #[error("the account may not send mail, so it cannot set a forward or a vacation reply")]
     SendingOff,
 }
 

@@ -55,6 +55,7 @@ pub mod slots;
 pub mod small_read;
 pub mod source_key;
 pub mod subaddress;
+pub mod support;
 pub mod target;
 pub mod threading;
 pub mod time;

@@ -1,5 +1,7 @@
 //! The leader's settings that affect an entry. They travel with it, so that all replicas apply the same ones.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::annotation::EntryName;
@@ -7,6 +9,7 @@ use crate::command::{Command, MailboxCommand};
 use crate::ids::{MailboxId, ModSeq};
 use crate::mailbox::SpecialUse;
 use crate::name::MailboxName;
+use crate::support::Attribution;
 use crate::threading::Lineage;
 use crate::undelete::{Deletion, UndeleteCommand};
 use crate::webhook::EventKinds;
@@ -40,6 +43,10 @@ pub struct EntryPolicy {
     pub guard: Guard,
     /// The replies among the new messages that may join a thread. From feature level 13 on.
     pub lineages: Vec<Lineage>,
+    /// The retention of the account's history; zero erases it. From feature level 13 on.
+    pub history: Option<Duration>,
+    /// Who or what caused the entry. From feature level 13 on.
+    pub attribution: Option<Box<Attribution>>,
 }
 
 /// How far a leader trusts its clock.
@@ -121,6 +128,8 @@ impl EntryPolicy {
             clock: self.clock,
             guard: Guard::default(),
             lineages: Vec::new(),
+            history: self.history,
+            attribution: None,
         }
     }
 }

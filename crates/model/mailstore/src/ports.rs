@@ -17,6 +17,7 @@ pub mod offload;
 pub mod script_admin;
 mod scripts;
 mod session;
+pub mod support;
 pub mod tenants;
 
 pub use admin::{
@@ -41,6 +42,7 @@ pub use session::{
     Authentication, ChannelBinding, Login, LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome,
     SessionNotice, SessionSubscription,
 };
+pub use support::{AccountScope, NodeSupport, SupportAdministration};
 pub use tenants::{AccountPage, AclChange, AclEntry, NodeTenants, TenantAdministration};
 
 use bytes::Bytes;
@@ -61,4 +63,6 @@ pub struct Caller {
     /// The name of the calling process: the proxy that handled the login or, for a call over the network, the name in
     /// the verified peer certificate. The token is valid for one process only.
     pub presenter: std::sync::Arc<str>,
+    /// What the client calls itself, for the history. It is not verified.
+    pub program: Option<std::sync::Arc<String>>,
 }

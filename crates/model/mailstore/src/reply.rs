@@ -45,6 +45,8 @@ pub enum Reply {
     Imported(ImportReply),
     /// Emails were edited.
     Edited(Edited),
+    /// An account was secured, which has disabled this.
+    Secured(crate::support::Inventory),
 }
 
 /// The reply to APPEND (APPENDUID, RFC 4315 §3).

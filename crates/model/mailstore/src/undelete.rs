@@ -65,6 +65,10 @@ pub enum UndeleteCommand {
         /// See [`SelfServicePolicy::mailbox`].
         mailbox: Option<MailboxName>,
     },
+    /// An administrator removes selected messages.
+    Remove(Box<crate::support::RemoveMail>),
+    /// Restores the messages of the removal with this ID, regardless of the quota.
+    Undo(String),
     /// Permanently removes all deleted mail.
     Purge,
     /// Replaces the dates by which deleted mail, Trash, Junk, queued mail and a removed account expire.
@@ -124,7 +128,7 @@ impl PointInTime {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct DeletedQuery {
     /// The mail was in the mailbox with this name. If that mailbox was itself deleted, this matches its contents at
-    /// that time and nothing expunged from it earlier.
+    /// that time and the subfolders that went with it, and nothing expunged from it earlier.
     pub mailbox: Option<MailboxName>,
     /// It was deleted at or after this time.
     pub since: Option<PointInTime>,

@@ -40,11 +40,13 @@ pub enum EventKind {
     QuotaExceed,
     /// It is below its quota again.
     QuotaWithin,
+    /// The account has used up its sending budget. RFC 5423 has no such event.
+    SendingExceed,
 }
 
 impl EventKind {
     /// Every kind.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::MessageNew,
         Self::MessageAppend,
         Self::MessageExpunge,
@@ -58,6 +60,7 @@ impl EventKind {
         Self::MailboxRename,
         Self::QuotaExceed,
         Self::QuotaWithin,
+        Self::SendingExceed,
     ];
 
     /// Returns the name in RFC 5423.
@@ -77,6 +80,7 @@ impl EventKind {
             Self::MailboxRename => "MailboxRename",
             Self::QuotaExceed => "QuotaExceed",
             Self::QuotaWithin => "QuotaWithin",
+            Self::SendingExceed => "SendingExceed",
         }
     }
 

@@ -26,6 +26,7 @@ mod outcome;
 mod program;
 mod run;
 mod syntax;
+mod targets;
 mod tracking;
 
 pub use compile::Script;

@@ -1,4 +1,4 @@
-//! Finds out who sends a request: the holder of a token, or a user with a password.
+//! Finds out who sends a request: the holder of a token, a user with a password, or a person with an ID token.
 
 use std::sync::Arc;
 
@@ -13,8 +13,9 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
 use mailstore::ports::{AccountSelector, LoginFailure};
-use sasl::Mechanism;
-use topology::{ApiToken, FeatureLevel, Topology};
+use oauth::Identity;
+use sasl::{Mechanism, Secret};
+use topology::{ApiToken, ApiTokenHash, FeatureLevel, Topology};
 use zeroize::Zeroizing;
 
 use crate::problem::Problem;
@@ -58,13 +59,7 @@ impl Shared {
         }
     }
 
-    /// Checks a user's password like any other login, with the same throttle and log.
-    pub(crate) async fn log_in(
-        &self,
-        logins: &Logins,
-        origin: &Origin,
-        (user, password): (&[u8], &[u8]),
-    ) -> Result<Owner, Problem> {
+    fn check_self_service(&self) -> Result<(), Problem> {
         if !self.options.self_service {
             return Err(Problem::new(
                 StatusCode::FORBIDDEN,
@@ -77,6 +72,68 @@ impl Shared {
                 "self-service needs `facteur cluster finalize-upgrade`",
             ));
         }
+        Ok(())
+    }
+
+    /// Returns whom the request's ID token names, with the hash of their API token; `None` if it has no such token.
+    async fn identity(&self, headers: &HeaderMap) -> Result<Option<(Identity, ApiTokenHash)>, Problem> {
+        let jwt = credentials(headers, "Bearer").filter(|token| token.contains('.'));
+        let Some((provider, jwt)) = self.parts.single_sign_on.as_ref().zip(jwt) else {
+            return Ok(None);
+        };
+        let verified = provider
+            .issuers
+            .identity(&Secret::new(jwt.to_owned()), &provider.client_id)
+            .await;
+        let verified =
+            verified.map_err(|_| Problem::unavailable("the identity provider does not respond"))?;
+        let identity = verified.map_err(|fault| {
+            Problem::unauthenticated(
+                BEARER,
+                "invalid_token",
+                &format!("the ID token is not accepted ({fault:?}); log in again"),
+            )
+        })?;
+        let hash = tokens::subject_hash(provider.issuers.main.url(), &identity.subject);
+        Ok(Some((identity, hash)))
+    }
+
+    /// Returns the API token that the request has, or that is bound to the person in its ID token.
+    pub(crate) async fn staff_token(&self, headers: &HeaderMap) -> Result<ApiToken, Problem> {
+        let Some((identity, hash)) = self.identity(headers).await? else {
+            return self.token(headers);
+        };
+        let bound = tokens::with_hash(&*self.topology()?, hash, self.parts.environment.now()).cloned();
+        bound.map_err(|_| {
+            let detail = format!(
+                "the subject {} has no role here; the site grants one with `facteur token add --subject`",
+                identity.subject
+            );
+            Problem::unauthenticated(BEARER, "no_role", &detail)
+        })
+    }
+
+    async fn owner_with(&self, identity: Identity, origin: &Origin) -> Result<Owner, Problem> {
+        self.check_self_service()?;
+        let detail = "this login has no account that can be used from here, or the account was secured since; log in again";
+        let refusal = || Problem::unauthenticated(BEARER, "no_account", detail);
+        let user = identity.user.ok_or_else(refusal)?;
+        let found = self
+            .parts
+            .ports
+            .guard_for_identity(&user, identity.authenticated, origin.client.address);
+        let (guard, account) = found.await?.ok_or_else(refusal)?;
+        Ok(Owner(guard, AccountSelector::Id(account)))
+    }
+
+    /// Checks a user's password like any other login, with the same throttle and log.
+    pub(crate) async fn log_in(
+        &self,
+        logins: &Logins,
+        origin: &Origin,
+        (user, password): (&[u8], &[u8]),
+    ) -> Result<Owner, Problem> {
+        self.check_self_service()?;
         let client = (logins.protocol, origin.client);
         let exchange = logins.begin(&self.connections, client, &origin.protection, Mechanism::Plain);
         let login = exchange
@@ -85,12 +142,7 @@ impl Shared {
             .map_err(refusal)?
             .login;
         logins.authentication.logout(&login.caller()).await;
-        let actor = Actor {
-            name: login.address.to_string(),
-            via: Via::Login,
-            address: Some(origin.client.address),
-        };
-        let guard = self.parts.ports.guard(actor, Authority::Owner(login.account));
+        let guard = self.parts.ports.guard_for_login(&login, origin.client.address);
         Ok(Owner(guard, AccountSelector::Id(login.account)))
     }
 }
@@ -119,7 +171,7 @@ impl FromRequestParts<Arc<Shared>> for Admin {
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
         let address = origin(parts)?.client.address;
-        let token = shared.token(&parts.headers).inspect_err(|_| {
+        let token = shared.staff_token(&parts.headers).await.inspect_err(|_| {
             if credentials(&parts.headers, "Bearer").is_some() {
                 tracing::info!(
                     target: "facteur::auth",
@@ -141,6 +193,9 @@ impl FromRequestParts<Arc<Shared>> for Owner {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
+        if let Some((identity, _)) = shared.identity(&parts.headers).await? {
+            return shared.owner_with(identity, origin(parts)?).await;
+        }
         let missing = || {
             Problem::unauthenticated(
                 BASIC,

@@ -21,9 +21,9 @@ use crate::views::{AppPassword, Page};
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewPassword {
     #[schema(format = Password, example = "correct horse battery")]
-    password: Option<String>,
+    pub(crate) password: Option<String>,
     /// In place of `password`: a hash in Dovecot or crypt(3) format.
-    password_hash: Option<String>,
+    pub(crate) password_hash: Option<String>,
 }
 
 #[derive(Deserialize, ToSchema)]

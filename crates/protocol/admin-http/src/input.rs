@@ -140,7 +140,7 @@ pub(crate) struct Paging {
     pub(crate) after: Option<String>,
     /// Maximum number of items.
     #[param(minimum = 1, maximum = 1000, default = 100)]
-    limit: Option<u16>,
+    pub(crate) limit: Option<u16>,
 }
 
 impl Paging {
@@ -250,6 +250,11 @@ pub(crate) fn targets(field: &str, texts: &[String], count_max: usize) -> Result
         })
     };
     texts.iter().enumerate().map(parse).collect()
+}
+
+/// Parses an optional time in RFC 3339 format, as milliseconds since the epoch.
+pub(crate) fn millis(field: &str, text: Option<String>) -> Result<Option<u64>, Problem> {
+    text.map(|text| Ok(time(field, &text)?.0)).transpose()
 }
 
 /// Parses a time in RFC 3339 format.

@@ -9,6 +9,7 @@
 mod accounts;
 mod addresses;
 mod callers;
+mod console;
 mod credentials;
 mod domains;
 mod forwarding;
@@ -16,15 +17,18 @@ mod input;
 mod locks;
 mod problem;
 mod protocols;
+mod removals;
 mod role;
 mod routes;
 mod self_service;
 mod sessions;
+mod support;
 mod teams;
 mod throttle;
 mod tokens;
 mod undelete;
 mod unused_input;
 mod views;
+mod whoami;
 
-pub use role::{ApiOptions, ApiParts, server};
+pub use role::{ApiOptions, ApiParts, SingleSignOn, server};

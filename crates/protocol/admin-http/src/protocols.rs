@@ -40,7 +40,8 @@ pub(crate) fn routes() -> Routes {
 
 /// Switch protocols or sending on or off
 ///
-/// A change ends the account's sessions. A customer cannot switch on what the site has switched off.
+/// A change ends the account's sessions. A customer cannot switch on what the site has switched off. A help desk may
+/// switch `pop3` and `submission` off, and undo what a help desk has done.
 #[utoipa::path(patch, path = "/v1/accounts/{account}/protocols", tag = "accounts", params(AccountPath),
     request_body = SwitchUpdate, responses((status = 200, description = "All switches.", body = Switches)))]
 async fn update_protocols(

@@ -35,6 +35,8 @@ pub struct ApiOptions {
     pub requests_per_second_max: u32,
     /// Whether users may manage their own credentials.
     pub self_service: bool,
+    /// Whether the web console is served.
+    pub has_console: bool,
     /// How those users log in.
     pub logins: LoginOptions,
 }
@@ -47,10 +49,20 @@ pub struct ApiParts {
     pub authentication: Arc<dyn Authentication>,
     /// Returns the newest known topology, which holds the tokens.
     pub topology: Box<dyn Fn() -> Option<Arc<Topology>> + Send + Sync>,
+    /// Set if ID tokens are accepted.
+    pub single_sign_on: Option<SingleSignOn>,
     /// Changes the tokens.
     pub tokens: Box<dyn TokenStore>,
     /// The clock against which tokens expire, and the source of their secrets.
     pub environment: Arc<dyn Environment>,
+}
+
+/// Logins to the console with OpenID Connect.
+pub struct SingleSignOn {
+    /// Their main issuer is the provider.
+    pub issuers: Arc<oauth::Issuers>,
+    /// The console's client ID there, which is the audience of its tokens.
+    pub client_id: String,
 }
 
 /// The state of all handlers.
@@ -73,6 +85,7 @@ pub fn server(options: ApiOptions, parts: ApiParts, meter: &Meter) -> HttpServer
         options: options.logins.clone(),
         authentication: Arc::clone(&parts.authentication),
         metrics: LoginMetrics::new(meter),
+        repeats: Default::default(),
     };
     let http = HttpOptions {
         protocol: PROTOCOL,

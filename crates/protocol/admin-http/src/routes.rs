@@ -23,8 +23,8 @@ use crate::problem::{PROBLEM_JSON, Problem};
 use crate::role::Shared;
 use crate::throttle::Sender;
 use crate::{
-    accounts, addresses, credentials, domains, forwarding, protocols, self_service, sessions, teams, tokens,
-    undelete, unused_input,
+    accounts, addresses, console, credentials, domains, forwarding, protocols, removals, self_service,
+    sessions, support, teams, tokens, undelete, unused_input, whoami,
 };
 
 /// The routes of one module.
@@ -62,6 +62,9 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .merge(credentials::routes())
         .merge(sessions::routes())
         .merge(undelete::routes())
+        .merge(support::routes())
+        .merge(removals::routes())
+        .merge(whoami::routes())
         .merge(addresses::routes())
         .merge(protocols::routes())
         .merge(teams::routes())
@@ -84,6 +87,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
             "/v1/openapi.json",
             get(([(CONTENT_TYPE, "application/json")], document)),
         )
+        .merge(console::routes(shared))
         .layer(from_fn_with_state(Arc::clone(shared), around))
         .with_state(Arc::clone(shared))
 }

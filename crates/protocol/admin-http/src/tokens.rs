@@ -120,7 +120,11 @@ async fn list_tokens(
     headers: HeaderMap,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<Token>>, Problem> {
-    let (caller, topology, limit) = (shared.token(&headers)?, shared.topology()?, paging.limit()?);
+    let (caller, topology, limit) = (
+        shared.staff_token(&headers).await?,
+        shared.topology()?,
+        paging.limit()?,
+    );
     let mut tokens: Vec<_> = visible_tokens(&topology, &caller)
         .filter(|token| Some(&token.name) > paging.after.as_ref())
         .collect();
@@ -140,7 +144,7 @@ async fn create_token(
     headers: HeaderMap,
     Body(new): Body<NewToken>,
 ) -> Result<(StatusCode, Json<CreatedToken>), Problem> {
-    let (caller, environment) = (shared.token(&headers)?, &shared.parts.environment);
+    let (caller, environment) = (shared.staff_token(&headers).await?, &shared.parts.environment);
     if !ApiToken::is_valid_name(&new.name) {
         return Err(Problem::invalid(
             "`name` must have 1 to 64 letters, digits and .-_@",
@@ -196,7 +200,11 @@ async fn delete_token(
     Path(path): Path<TokenPath>,
 ) -> Result<StatusCode, Problem> {
     ports
-        .token_revoke(&*shared.parts.tokens, &shared.token(&headers)?, &path.name)
+        .token_revoke(
+            &*shared.parts.tokens,
+            &shared.staff_token(&headers).await?,
+            &path.name,
+        )
         .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -1,16 +1,17 @@
 //! Finds and restores deleted mail.
 
+use admin_access::Guard;
 use axum::Json;
 use axum::extract::{Path, Query};
 use mailstore::name::MailboxName;
-use mailstore::ports::Administration;
+use mailstore::ports::{AccountSelector, Administration};
 use mailstore::time::Timestamp;
 use mailstore::undelete::{DeletedQuery, PointInTime};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use crate::callers::Admin;
+use crate::callers::{Admin, Owner};
 use crate::input::{AccountPath, Body};
 use crate::problem::Problem;
 use crate::routes::Routes;
@@ -93,6 +94,8 @@ pub(crate) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(find_deleted_mail))
         .routes(routes!(restore_deleted_mail))
+        .routes(routes!(find_own_deleted_mail))
+        .routes(routes!(restore_own_deleted_mail))
 }
 
 /// Find the deleted mail of an account
@@ -103,7 +106,25 @@ async fn find_deleted_mail(
     Path(path): Path<AccountPath>,
     Query(filter): Query<DeletedFilter>,
 ) -> Result<Json<DeletedMail>, Problem> {
-    let found = ports.deleted_list(&path.selector()?, &filter.query()?).await?;
+    find(&ports, &path.selector()?, filter).await
+}
+
+/// Find one's own deleted mail
+#[utoipa::path(get, path = "/v1/me/deleted-mail", tag = "self-service", security(("password" = [])), params(DeletedFilter),
+    responses((status = 200, description = "What matches.", body = DeletedMail)))]
+async fn find_own_deleted_mail(
+    Owner(ports, account): Owner,
+    Query(filter): Query<DeletedFilter>,
+) -> Result<Json<DeletedMail>, Problem> {
+    find(&ports, &account, filter).await
+}
+
+async fn find(
+    ports: &Guard,
+    account: &AccountSelector,
+    filter: DeletedFilter,
+) -> Result<Json<DeletedMail>, Problem> {
+    let found = ports.deleted_list(account, &filter.query()?).await?;
     let mailboxes = found.mailboxes.into_iter().map(|mailbox| DeletedMailbox {
         name: mailbox.name.to_string(),
         deleted: mailbox.deleted.into(),
@@ -131,7 +152,25 @@ async fn restore_deleted_mail(
     Path(path): Path<AccountPath>,
     Body(filter): Body<DeletedFilter>,
 ) -> Result<Json<RestoredMail>, Problem> {
-    let restored = ports.deleted_restore(&path.selector()?, &filter.query()?).await?;
+    restore(&ports, &path.selector()?, filter).await
+}
+
+/// Restore one's own deleted mail, all that matches or none
+#[utoipa::path(post, path = "/v1/me/deleted-mail/restore", tag = "self-service", security(("password" = [])),
+    request_body = DeletedFilter, responses((status = 200, description = "What came back.", body = RestoredMail)))]
+async fn restore_own_deleted_mail(
+    Owner(ports, account): Owner,
+    Body(filter): Body<DeletedFilter>,
+) -> Result<Json<RestoredMail>, Problem> {
+    restore(&ports, &account, filter).await
+}
+
+async fn restore(
+    ports: &Guard,
+    account: &AccountSelector,
+    filter: DeletedFilter,
+) -> Result<Json<RestoredMail>, Problem> {
+    let restored = ports.deleted_restore(account, &filter.query()?).await?;
     Ok(Json(RestoredMail {
         messages: restored.messages,
         mailboxes: restored.mailboxes.iter().map(ToString::to_string).collect(),

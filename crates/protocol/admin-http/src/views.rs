@@ -1,6 +1,7 @@
 //! The JSON objects that several operations share.
 
 use mailstore::account::{AccountState, QuotaChange, QuotaLimits};
+use mailstore::border::AccountMarks;
 use mailstore::login::{AppPassword as StoredAppPassword, Protocols};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
@@ -157,6 +158,10 @@ pub(crate) struct Account {
     /// Whether an identity source holds its password, and may determine its address and quota.
     from_source: bool,
     protocols: Switches,
+    /// The networks from which it may log in; empty for all.
+    networks: Vec<String>,
+    /// Whether a help desk has set its password, which the owner must change.
+    temporary_password: bool,
     /// For a removed account, when its data is deleted.
     purge_after: Option<Time>,
 }
@@ -184,6 +189,13 @@ impl From<AccountInfo> for Account {
             last_login: info.last_login.map(Time::from),
             from_source: info.is_from_source,
             protocols: info.login_rules.protocols.into(),
+            networks: info
+                .login_rules
+                .networks
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            temporary_password: account.marks.has(AccountMarks::TEMPORARY_PASSWORD),
             purge_after: match account.state {
                 AccountState::Removed { purge_after } => Some(purge_after.into()),
                 AccountState::Active | AccountState::Suspended => None,

@@ -41,6 +41,7 @@ async fn upload(store: &MemoryStore) -> BlobId {
         handoff_token: None,
         supports_passthrough: false,
         default_backend: None,
+        program: None,
     };
     let mut exchange = store.begin_login(request).await.expect("an exchange");
     let outcome = exchange.respond("\0demo@example.org\0secret".into()).await;

@@ -70,6 +70,7 @@ impl Proxy {
                 options: options.logins.clone(),
                 authentication,
                 metrics: LoginMetrics::new(&meter),
+                repeats: Default::default(),
             },
             options,
             mail,

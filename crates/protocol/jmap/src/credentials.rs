@@ -1,5 +1,6 @@
 //! The credentials of a request, and their check by the login code that all protocols share.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -78,6 +79,7 @@ impl Credentials {
         service: &Service,
         logins: &Logins,
         client: Client,
+        program: Option<Arc<String>>,
     ) -> Result<Verdict, StoreError> {
         // Plain HTTP is accepted only from this machine, and from proxies that have ended TLS.
         let protection = Protection {
@@ -85,12 +87,14 @@ impl Credentials {
             ..Protection::default()
         };
         let begin = |mechanism| {
-            logins.begin(
-                &service.connections,
-                (logins.protocol, client),
-                &protection,
-                mechanism,
-            )
+            logins
+                .begin(
+                    &service.connections,
+                    (logins.protocol, client),
+                    &protection,
+                    mechanism,
+                )
+                .with_program(program.clone())
         };
         match self {
             Self::Basic(pair) => {

@@ -7,11 +7,13 @@ use std::time::Duration;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
+use axum::http::header::USER_AGENT;
 use axum::http::request::Parts;
 use http_server::Origin;
 use listener::{AdmissionPermit, Client, Environment};
 use logins::{Admitted, Logins, StorageSession};
 use mailstore::ports::{AccessTokenFault, LoginFailure};
+use mailstore::support::clipped;
 use mailstore::{AccountId, StoreError};
 use managesieve::AccountScripts;
 use parking_lot::Mutex;
@@ -128,7 +130,12 @@ impl FromRequestParts<Arc<Service>> for User {
             .update(format!("{} ", client.address).as_bytes())
             .update(authorization)
             .finalize();
-        let session = Box::pin(service.session(key, &credentials, client)).await?;
+        let program = parts
+            .headers
+            .get(USER_AGENT)
+            .and_then(|value| value.to_str().ok())
+            .map(|name| Arc::new(clipped(name)));
+        let session = Box::pin(service.session(key, &credentials, client, program)).await?;
         let open = Arc::clone(&session.share.open).try_acquire_owned();
         let open = open.map_err(|_| {
             Problem::new(
@@ -177,6 +184,7 @@ impl Service {
         key: blake3::Hash,
         credentials: &Credentials,
         client: Client,
+        program: Option<Arc<String>>,
     ) -> Result<Arc<Session>, Problem> {
         let turn = Turn::at(&self.sessions, key);
         let asked = Instant::now();
@@ -190,13 +198,14 @@ impl Service {
             return Err(credentials.refusal(failure));
         }
         let admitted = credentials
-            .log_in(self, &self.logins, client)
+            .log_in(self, &self.logins, client, program.clone())
             .await?
             .map_err(|failure| {
                 cached.refusal = Some((Instant::now(), failure));
                 credentials.refusal(failure)
             })?;
         let session = self.begin_session(key, admitted, client, credentials.reuse_time(self.now()));
+        session.storage.set_program(program);
         Ok(Arc::clone(cached.session.insert(session)))
     }
 
@@ -328,7 +337,12 @@ impl User {
     async fn may_use(&self, logins: &Logins) -> Result<bool, Failure> {
         match self
             .credentials
-            .log_in(&self.service, logins, self.client)
+            .log_in(
+                &self.service,
+                logins,
+                self.client,
+                self.session.storage.caller().program.clone(),
+            )
             .await
             .map_err(MethodError::from)?
         {

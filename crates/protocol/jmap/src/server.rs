@@ -133,6 +133,7 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
         },
         authentication: Arc::clone(&parts.authentication),
         metrics: LoginMetrics::new(meter),
+        repeats: Default::default(),
     };
     let http = HttpOptions {
         protocol: Protocols::JMAP,

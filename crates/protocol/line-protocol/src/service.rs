@@ -84,6 +84,7 @@ impl Service {
                 options: options.logins.clone(),
                 authentication: parts.authentication,
                 metrics: LoginMetrics::new(&parts.meter),
+                repeats: Default::default(),
             },
             options,
             environment: parts.environment,

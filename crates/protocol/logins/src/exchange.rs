@@ -21,6 +21,7 @@ use crate::metrics::LoginMetrics;
 use crate::options::LoginOptions;
 use crate::outcome::{self, LoginOutcome, is_guess};
 use crate::passthrough::BackendConnection;
+use crate::repeats::Repeats;
 use crate::session::StorageSession;
 use crate::traced::in_span;
 
@@ -37,6 +38,8 @@ pub struct Logins {
     pub authentication: Arc<dyn Authentication>,
     /// Login metrics.
     pub metrics: LoginMetrics,
+    /// The wrong passwords that clients have sent.
+    pub repeats: Repeats,
 }
 
 /// The result of a login.
@@ -109,6 +112,8 @@ pub struct Exchange<'a> {
     pub(crate) subscription: Option<Box<dyn SessionSubscription>>,
     /// The user's backend, if the account is still on one.
     pub(crate) backend: Option<BackendServer>,
+    /// Identifies the client's last message.
+    fingerprint: Option<u64>,
 }
 
 impl Logins {
@@ -135,6 +140,7 @@ impl Logins {
             handoff_token: None,
             supports_passthrough: self.options.backends.is_some(),
             default_backend: None,
+            program: None,
         };
         let named = ClaimedNames {
             user: String::new(),
@@ -152,6 +158,7 @@ impl Logins {
             relayed: None,
             proven: None,
             subscription: None,
+            fingerprint: None,
             backend: None,
         }
     }
@@ -185,6 +192,13 @@ impl Logins {
 }
 
 impl Exchange<'_> {
+    /// Names the client program in the account's history. The caller bounds its length.
+    #[must_use]
+    pub fn with_program(mut self, program: Option<Arc<String>>) -> Self {
+        self.request.program = program;
+        self
+    }
+
     /// Runs the exchange to completion. `initial` is the client's initial response, if any.
     ///
     /// Additional data with success is sent as one more challenge, to which the client sends an empty response
@@ -348,6 +362,11 @@ impl Exchange<'_> {
         mut relayed: Box<dyn SaslExchange>,
         message: Bytes,
     ) -> Result<Step, StoreError> {
+        self.fingerprint = Some(self.logins.repeats.fingerprint(
+            self.client.address,
+            &self.named.user,
+            &message,
+        ));
         let outcome = in_span(storage_span!("login"), relayed.respond(message.clone())).await;
         let outcome = outcome.inspect_err(|_| self.record_unavailable())?;
         self.subscription = relayed.take_subscription();
@@ -431,12 +450,15 @@ impl Exchange<'_> {
         if let Some(limit) = limit {
             metrics.limit(limit);
         }
+        let refused = self.fingerprint.filter(|_| outcome == LoginOutcome::Credentials);
+        let repeated = refused.is_some_and(|fingerprint| self.logins.repeats.record(fingerprint));
         tracing::info!(
             target: "facteur::auth",
             result = if outcome == LoginOutcome::Ok { "ok" } else { "failed" },
             protocol = self.protocol,
             mechanism = self.mechanism_label,
             reason = outcome.label(),
+            repeated,
             limit = limit.map(Limit::setting),
             address = %self.client.address,
             tls = self.request.secure,

@@ -19,6 +19,7 @@ mod options;
 mod outcome;
 mod passthrough;
 mod registration;
+mod repeats;
 mod session;
 mod traced;
 
@@ -32,5 +33,6 @@ pub use passthrough::{
     BackendConnection, BackendConnector, BackendCredentials, BackendLoginError, PassthroughConnector,
 };
 pub use registration::{SessionEnd, ended, session_end};
+pub use repeats::Repeats;
 pub use session::{StorageSession, error_type, log_error};
 pub use traced::{session_upload, traced_stream};

@@ -42,7 +42,7 @@ impl StorageSession {
             }
             _ => (None, None),
         };
-        let (caller, program) = (self.caller(), self.program.load_full());
+        let caller = self.caller();
         tracing::info!(
             target: "facteur::mail_log",
             event,
@@ -61,7 +61,7 @@ impl StorageSession {
             master_user = self.master.as_ref().map(Address::as_str),
             session = %caller.session,
             client = %self.client,
-            program = program.as_deref().map(String::as_str),
+            program = caller.program.as_deref().map(String::as_str),
             "mail event"
         );
     }

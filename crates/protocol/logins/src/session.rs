@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use audit::{Actor, Entry, Via};
 use bytes::Bytes;
 use mailstore::address::Address;
@@ -23,7 +23,6 @@ pub struct StorageSession {
     pub(crate) master: Option<Address>,
     pub(crate) protocol: &'static str,
     pub(crate) client: IpAddr,
-    pub(crate) program: ArcSwapOption<String>,
     /// The subscription that came with the login, while it lasts.
     pub(crate) subscription: Mutex<Option<Box<dyn SessionSubscription>>>,
 }
@@ -39,7 +38,6 @@ impl StorageSession {
             master: login.master.clone(),
             protocol,
             client,
-            program: ArcSwapOption::empty(),
             subscription: Mutex::default(),
         }
     }
@@ -79,9 +77,12 @@ impl StorageSession {
         command.record("user.name", self.address());
     }
 
-    /// Names the client program in the mail log. The caller bounds its length.
+    /// Names the client program in the mail log and the history. The caller bounds its length.
     pub fn set_program(&self, program: Option<Arc<String>>) {
-        self.program.store(program);
+        self.caller.rcu(|caller| Caller {
+            program: program.clone(),
+            ..Caller::clone(caller)
+        });
     }
 
     /// Returns the current caller identity, for the account that the user logged in to.
@@ -129,11 +130,10 @@ impl StorageSession {
 
     /// Uses a renewed token for subsequent calls.
     pub(crate) fn renew_token(&self, token: Bytes) {
-        let caller = self.caller.load();
-        self.caller.store(Arc::new(Caller {
-            token,
-            ..(**caller).clone()
-        }));
+        self.caller.rcu(move |caller| Caller {
+            token: token.clone(),
+            ..Caller::clone(caller)
+        });
     }
 }
 

@@ -4,6 +4,7 @@
 //! Recipients are resolved as in LMTP, so aliases, subaddresses and catch-all addresses apply here too.
 
 mod request;
+mod sending;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,6 +79,11 @@ impl Lookups {
             }
             return channel.read_more(channel.options.idle_max).await;
         };
+        if let Some(query) = &request.sending {
+            let action = query.action(&*self.directory, channel.options.storage_max).await;
+            channel.send(&format!("action={action}\n\n"));
+            return Ok(());
+        }
         if let Some(query) = &request.directory {
             let (status, value) = match timeout(channel.options.storage_max, self.look_up(query)).await {
                 Ok(Ok(value)) => (RecipientStatus::Exists, value),

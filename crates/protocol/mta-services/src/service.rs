@@ -58,7 +58,7 @@ struct Shared {
 
 /// The kind of service.
 enum Handler {
-    Logins(Sasl),
+    Logins(Box<Sasl>),
     Recipients(Lookups),
 }
 
@@ -72,10 +72,11 @@ impl MtaService {
                 options: logins,
                 authentication: parts.authentication,
                 metrics: LoginMetrics::new(&parts.meter),
+                repeats: Default::default(),
             },
             storage: parts.storage,
         };
-        let mut service = Shared::new(options, Handler::Logins(sasl), &parts.meter);
+        let mut service = Shared::new(options, Handler::Logins(Box::new(sasl)), &parts.meter);
         service.connections.load.storage = Some(parts.overload);
         Self {
             shared: Arc::new(service),

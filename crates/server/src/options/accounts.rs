@@ -95,6 +95,7 @@ pub(crate) fn entry_policy(settings: &Settings) -> EntryPolicy {
     EntryPolicy {
         special_names,
         events: super::webhook::kinds(settings),
+        history: Some(settings.history.retention),
         ..EntryPolicy::default()
     }
 }

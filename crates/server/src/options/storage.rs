@@ -258,6 +258,7 @@ fn budgets(settings: &Settings) -> storage_node::BudgetOptions {
         upload_bytes_min: settings.quota.upload_bytes_min.bytes(),
         script_cpu: settings.sieve.cpu_per_hour_max,
         sent_recipients: settings.jmap.recipients_per_hour_max,
+        tallies_bytes: MemoryBudget::of(settings).bytes.bytes() / 64,
         script_recipients: settings.sieve.recipients_per_hour_max,
     }
 }

@@ -84,7 +84,7 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`StoreError::Unauthorized`] for every failure.
-    fn any_session(&self, caller: &Caller) -> Result<SessionClaims, StoreError> {
+    pub(crate) fn any_session(&self, caller: &Caller) -> Result<SessionClaims, StoreError> {
         let claims = self.tokens().claims(caller, self.steady_now());
         let claims = claims.filter(|_| !self.sessions().has_ended(caller.session));
         claims.ok_or(StoreError::Unauthorized)

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use mailstore::AccountId;
-use mailstore::emails::SendRefusal;
 use parking_lot::Mutex;
 use throttle::{Cost, TokenBucket};
 use tls::{LogRate, LogThrottle};
@@ -33,8 +32,10 @@ pub struct BudgetOptions {
     pub script_cpu: Duration,
     /// Recipients of mail from scripts per hour.
     pub script_recipients: u32,
-    /// Recipients of the mail that its users send by JMAP, per hour.
+    /// Recipients of the mail that its users send, per hour.
     pub sent_recipients: u32,
+    /// Memory for the counts of all accounts' logins and refusals, in bytes.
+    pub tallies_bytes: u64,
 }
 
 /// A limit on what one account makes the cluster hold or do.
@@ -50,7 +51,7 @@ pub enum AccountLimit {
     ScriptCpu,
     /// The budget of recipients.
     ScriptRecipients,
-    /// The budget of recipients of JMAP.
+    /// The budget of recipients of its users' mail.
     SentRecipients,
 }
 
@@ -85,7 +86,7 @@ impl AccountLimit {
             }
             Self::Messages => "its users cannot add messages; deliveries continue",
             Self::Annotations => "annotations are refused",
-            Self::SentRecipients => "its users cannot send by JMAP (`jmap.recipients_per_hour_max`)",
+            Self::SentRecipients => "its users cannot send (`jmap.recipients_per_hour_max`)",
             Self::ScriptCpu => {
                 "its scripts pause, and incoming mail is kept unfiltered (`sieve.cpu_per_hour_max`)"
             }
@@ -155,6 +156,10 @@ impl Buckets {
         is_available
     }
 
+    pub(crate) fn refill(&mut self, key: (AccountId, Bucket)) {
+        self.used.remove(&key);
+    }
+
     /// Takes from the bucket, even if that overdraws it.
     fn take(&mut self, key: (AccountId, Bucket), cost: Cost, now: Duration) {
         self.used.entry(key).or_default().take(cost, now);
@@ -166,25 +171,6 @@ impl Buckets {
 }
 
 impl AccountStore {
-    /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible.
-    pub fn admit_submission(&self, account: AccountId, recipients: usize) -> Option<SendRefusal> {
-        let capacity =
-            u64::from(Some(self.options().budgets.sent_recipients).filter(|capacity| *capacity > 0)?);
-        if recipients as u64 > capacity {
-            return Some(SendRefusal::TooManyRecipients);
-        }
-        let (key, now) = ((account, Bucket::SentRecipients), self.environment().uptime());
-        let is_admitted =
-            self.budgets()
-                .buckets
-                .lock()
-                .try_take(key, Cost::of(recipients as u64, capacity, HOUR), now);
-        (!is_admitted).then(|| {
-            self.report_limit(account, AccountLimit::SentRecipients);
-            SendRefusal::Budget
-        })
-    }
-
     /// Counts the CPU time of scripts that have run.
     pub fn charge_scripts(&self, account: AccountId, work: ScriptWork, spent: Duration) {
         if let Some(cost) = self.script_cost(spent) {
@@ -247,12 +233,14 @@ impl AccountStore {
         (capacity > 0).then(|| Cost::of(recipients as u64, capacity.into(), HOUR))
     }
 
-    /// Counts and logs that an account has reached a limit.
-    pub(crate) fn report_limit(&self, account: AccountId, limit: AccountLimit) {
+    /// Counts and logs that an account has reached a limit. Returns whether it was logged.
+    pub(crate) fn report_limit(&self, account: AccountId, limit: AccountLimit) -> bool {
         self.budgets().reached[limit as usize].fetch_add(1, Ordering::Relaxed);
-        if self.budgets().logged.record((account, limit), LOG_RATE).is_some() {
+        let is_logged = self.budgets().logged.record((account, limit), LOG_RATE).is_some();
+        if is_logged {
             tracing::warn!(%account, limit = limit.label(), "an account has reached a limit: {}", limit.consequence());
         }
+        is_logged
     }
 
     /// Returns how often accounts have reached a limit on this node.

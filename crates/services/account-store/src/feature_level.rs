@@ -72,7 +72,9 @@ fn required_level(command: &Command) -> FeatureLevel {
         Command::Mailbox(command) => needed_for_mailboxes(command),
         Command::Message(command) => needed_for_messages(command),
         Command::Emails(_) => FeatureLevel::EMAIL_EDITS,
-        Command::Undelete(UndeleteCommand::Redate { .. }) => FeatureLevel::REMEDIES,
+        Command::Undelete(
+            UndeleteCommand::Redate { .. } | UndeleteCommand::Remove(_) | UndeleteCommand::Undo(_),
+        ) => FeatureLevel::REMEDIES,
         Command::Outgoing(OutgoingCommand::Salvage { .. }) => FeatureLevel::STANDBY_SETS,
         Command::Transfer(command) => needed_for_transfers(command),
         Command::Address(command) => match command {
@@ -138,6 +140,7 @@ fn required_level(command: &Command) -> FeatureLevel {
 #[deny(clippy::wildcard_enum_match_arm)]
 fn needed_for_accounts(command: &AccountCommand) -> FeatureLevel {
     match command {
+        AccountCommand::Support(_) => FeatureLevel::REMEDIES,
         AccountCommand::Forwarding(command) => needed_for_forwarding(command),
         AccountCommand::Pack(PackCommand::Commit(commit)) if commit.is_rewrite => FeatureLevel::IDENTITIES,
         AccountCommand::Pack(PackCommand::Return(_) | PackCommand::Report { .. })

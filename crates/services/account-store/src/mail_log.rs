@@ -2,6 +2,7 @@
 
 use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
+use mailstore::support::{HistoryItem, HistoryKind, clipped};
 use mailstore::{AccountId, MailboxId, UidSet};
 
 /// One line of the mail log. `docs/operate/mail-log.md` documents the fields.
@@ -36,6 +37,41 @@ impl MailEvent {
             protocol,
             ..Self::default()
         }
+    }
+
+    /// Returns an event of a delivery or a script as an item of the history.
+    #[must_use]
+    pub fn history_item(&self) -> HistoryItem {
+        let (kind, detail) = match self.event {
+            "redirected" => (HistoryKind::Redirected, ""),
+            "copy_queued" => (HistoryKind::Redirected, "to a mailbox of another account"),
+            "discarded" => (HistoryKind::Discarded, ""),
+            "rejected" => (HistoryKind::Discarded, "rejected"),
+            "duplicate" => (HistoryKind::Duplicate, ""),
+            "marked_deleted" => (HistoryKind::MarkedDeleted, ""),
+            _ => (HistoryKind::Delivered, ""),
+        };
+        let (script, line) = self
+            .script
+            .as_ref()
+            .map_or(("", 0), |(name, line)| (name.as_str(), *line));
+        let target = self.to_mailbox.as_ref().filter(|_| self.to_account.is_none());
+        let mut item = HistoryItem {
+            mailbox: clipped(target.map_or("", MailboxName::as_str)),
+            mailbox_id: self.mailbox_id.map_or(0, |id| id.0),
+            transaction: self
+                .transaction
+                .map(|id| format_hex(&id[6..]))
+                .unwrap_or_default(),
+            recipient: clipped(self.recipient.as_deref().unwrap_or_default()),
+            script: clipped(script),
+            line,
+            ..HistoryItem::from(kind).with_detail(detail)
+        };
+        if let Some(uids) = &self.uids {
+            item.set_uids(uids);
+        }
+        item
     }
 
     /// Logs the event for the account that owns the mail, unless its set of UIDs is empty.

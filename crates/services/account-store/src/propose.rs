@@ -1,6 +1,7 @@
 //! Proposes commands to a group's log.
 
 use futures::future::BoxFuture;
+use mailstore::GroupId;
 use mailstore::command::{
     AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
 };
@@ -8,7 +9,9 @@ use mailstore::imapsieve_event::ImapSieveCommand;
 use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStep;
 use mailstore::policy::{ClockTrust, EntryPolicy, Guard, Origin};
+use mailstore::ports::Caller;
 use mailstore::script::ScriptCommand;
+use mailstore::support::{Attribution, HistoryItem, HistoryKind};
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
 use mailstore::urlauth::AccessKey;
@@ -47,6 +50,20 @@ impl AccountStore {
         command: Command,
         inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
+        self.propose_as((subject, Attribution::default()), request, command, inline_blobs)
+    }
+
+    /// Like [`propose_with`](Self::propose_with), on behalf of an administrator or a delivery.
+    ///
+    /// # Errors
+    /// Those of [`propose_for`](Self::propose_for).
+    pub fn propose_as(
+        &self,
+        (subject, by): (Subject, Attribution),
+        request: Option<RequestId>,
+        command: Command,
+        inline_blobs: Vec<InlineBlob>,
+    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         let origin = match command.without_context() {
             Command::Transfer(TransferCommand::Receive { payload, .. }) if payload.sender.is_some() => {
                 Origin::User
@@ -54,7 +71,7 @@ impl AccountStore {
             _ => Origin::System,
         };
         self.propose(
-            (subject, origin, Guard::default()),
+            (subject, origin, Guard::default(), by),
             request,
             command,
             inline_blobs,
@@ -67,13 +84,13 @@ impl AccountStore {
     /// Those of [`propose_for`](Self::propose_for).
     pub fn propose_for_user(
         &self,
-        account: AccountId,
+        (account, by): (AccountId, Attribution),
         request: Option<RequestId>,
         command: Command,
         inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
         self.propose(
-            (Subject::Account(account), Origin::User, Guard::default()),
+            (Subject::Account(account), Origin::User, Guard::default(), by),
             request,
             command,
             inline_blobs,
@@ -84,24 +101,25 @@ impl AccountStore {
     ///
     /// # Errors
     /// [`Rejection::DecisionConflict`] if it has, and those of [`propose_for`](Self::propose_for).
-    pub fn propose_if(
+    pub async fn propose_if(
         &self,
-        account: AccountId,
+        caller: &Caller,
         request: RequestId,
         command: Command,
         guard: Guard,
-    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
-        self.propose(
-            (Subject::Account(account), Origin::User, guard),
-            Some(request),
-            command,
-            Vec::new(),
-        )
+    ) -> Result<Reply, StoreError> {
+        let cause = (
+            Subject::Account(caller.owner),
+            Origin::User,
+            guard,
+            self.attribution_of(caller)?,
+        );
+        self.propose(cause, Some(request), command, Vec::new()).await
     }
 
     fn propose(
         &self,
-        (subject, origin, guard): (Subject, Origin, Guard),
+        (subject, origin, guard, by): (Subject, Origin, Guard, Attribution),
         request: Option<RequestId>,
         command: Command,
         inline_blobs: Vec<InlineBlob>,
@@ -154,7 +172,7 @@ impl AccountStore {
             self.encrypt_new_content(group, &mut entry).await?;
             Box::pin(self.return_uploaded(group, &entry)).await?;
             let is_revocation = revokes(entry.command.without_context());
-            let reply = self.replication().propose(group, entry).await;
+            let reply = self.commit(group, entry, by).await;
             if is_revocation && reply.is_ok() {
                 // It holds either way, unless this site is lost first.
                 self.replication().is_on_standby(group).await;
@@ -164,6 +182,40 @@ impl AccountStore {
             }
             reply
         })
+    }
+
+    /// Commits an entry with its cause, and with the tallies of its account that are due.
+    async fn commit(
+        &self,
+        group: GroupId,
+        mut entry: Entry,
+        mut by: Attribution,
+    ) -> Result<Reply, StoreError> {
+        let policy = entry.policy.as_mut().filter(|policy| policy.clock.is_some());
+        let (&Subject::Account(account), Some(policy)) = (&entry.subject, policy) else {
+            return self.replication().propose(group, entry).await;
+        };
+        if self.history_retention().is_none() {
+            (by.actor, by.decisions) = (None, Vec::new());
+        }
+        let (tallies, actor) = (self.tallies().lock().take(account, entry.time), by.actor.clone());
+        by.tallies.clone_from(&tallies);
+        policy.attribution = (by != Attribution::default()).then(|| Box::new(by));
+        let reply = self.replication().propose(group, entry).await;
+        match &reply {
+            Err(StoreError::Rejected(Rejection::OverQuota)) => self.tally(
+                account,
+                HistoryItem {
+                    actor,
+                    ..HistoryKind::OverQuota.into()
+                },
+            ),
+            Ok(_) | Err(StoreError::Rejected(_)) => {}
+            Err(_) => tallies
+                .iter()
+                .for_each(|item| self.tallies().lock().add(account, item, true)),
+        }
+        reply
     }
 
     /// Reports that an account has grown, and the limits that it has reached.
@@ -209,6 +261,7 @@ impl AccountStore {
                     Some(_) => ClockTrust::Doubted,
                     None => ClockTrust::Trusted,
                 }),
+                history: policy.history.filter(|_| level >= FeatureLevel::REMEDIES),
                 events: if has_wide_limits {
                     policy.events
                 } else {
@@ -358,6 +411,7 @@ fn creates_account(command: &AccountCommand) -> bool {
         | AccountCommand::Pack(_)
         | AccountCommand::Forwarding(_)
         | AccountCommand::UpdateIndex(_)
+        | AccountCommand::Support(_)
         | AccountCommand::Webhook(_)
         | AccountCommand::ChangeLogin(_) => false,
     }

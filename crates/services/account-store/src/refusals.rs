@@ -1,6 +1,7 @@
-//! Tells the webhook of mail that the quota refuses before it has an entry.
+//! Tells the webhook and the history of mail that the quota refuses before it has an entry.
 
 use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::support::HistoryKind;
 use mailstore::webhook::{EventKind, WebhookCommand};
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
@@ -18,6 +19,9 @@ impl AccountStore {
         account: AccountId,
         checked: Result<(), StoreError>,
     ) -> Result<(), StoreError> {
+        if checked == Err(Rejection::OverQuota.into()) {
+            self.tally(account, HistoryKind::OverQuota.into());
+        }
         let is_wanted = self.options().policy.events.contains(EventKind::QuotaExceed)
             && self.feature_level() >= FeatureLevel::IDENTITIES;
         if is_wanted

@@ -4,6 +4,7 @@ use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, MailboxCommand};
 use mailstore::domain::DomainCommand;
 use mailstore::login::LoginChange;
+use mailstore::support::SupportCommand;
 use mailstore::urlauth::AccessKeyChange;
 
 pub(crate) fn revokes(command: &Command) -> bool {
@@ -18,6 +19,9 @@ pub(crate) fn revokes(command: &Command) -> bool {
                 | AccountCommand::SetSuspended(true)
                 | AccountCommand::Remove { .. }
                 | AccountCommand::DropShares(_)
+                | AccountCommand::Support(
+                    SupportCommand::Secure { .. } | SupportCommand::SwitchProtocols { .. }
+                )
                 | AccountCommand::ChangeLogin(
                     LoginChange::SetRules(_)
                         | LoginChange::ChangeRules(_)

@@ -6,7 +6,7 @@ use accounts::AccountRouter;
 use mailstore::command::Subject;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use replicas::{Content, Environment, Pool, Replication};
 use tokio::sync::mpsc;
 use topology::{FeatureLevel, SlotMap};
@@ -14,10 +14,12 @@ use topology::{FeatureLevel, SlotMap};
 use crate::authorise::RemoteParties;
 use crate::budgets::Budgets;
 use crate::fair_pool::FairPool;
+use crate::history::PendingTallies;
 use crate::losses::Losses;
 use crate::offloaded::Recalls;
 use crate::options::StoreOptions;
 use crate::pack_map::PackMaps;
+use crate::sending::Senders;
 use crate::sessions::SessionRegistry;
 use crate::tokens::Tokens;
 use crate::watch::WatchHub;
@@ -65,6 +67,8 @@ struct Inner {
     pack_maps: PackMaps,
     recalls: Recalls,
     losses: Losses,
+    tallies: Mutex<PendingTallies>,
+    senders: Senders,
     /// Routes to all accounts. Set while the background tasks run.
     router: RwLock<Option<AccountRouter>>,
     growth_subscriber: OnceLock<mpsc::Sender<AccountId>>,
@@ -89,6 +93,7 @@ impl AccountStore {
             options.content_readers,
             options.content_readers_waiting,
         );
+        let tallies = PendingTallies::new(options.budgets.tallies_bytes, parts.environment.steady_now());
         let inner = Inner {
             search_pool: FairPool::new(content_pool.clone(), options.content_readers / 2),
             script_pool: FairPool::new(content_pool.clone(), options.content_readers / 4),
@@ -106,6 +111,8 @@ impl AccountStore {
             pack_maps: PackMaps::default(),
             recalls: Recalls::default(),
             losses: Losses::default(),
+            tallies: Mutex::new(tallies),
+            senders: Senders::default(),
             growth_subscriber: OnceLock::new(),
             options,
         };
@@ -120,6 +127,14 @@ impl AccountStore {
 
     pub(crate) fn budgets(&self) -> &Budgets {
         &self.inner.budgets
+    }
+
+    pub(crate) fn tallies(&self) -> &Mutex<PendingTallies> {
+        &self.inner.tallies
+    }
+
+    pub(crate) fn senders(&self) -> &Senders {
+        &self.inner.senders
     }
 
     pub(crate) fn remote_parties(&self) -> &RemoteParties {
@@ -225,7 +240,10 @@ impl AccountStore {
 
     /// Replaces the slot map.
     pub fn adopt_slots(&self, slots: SlotMap) {
-        *self.inner.slots.write() = Arc::new(slots);
+        let before = std::mem::replace(&mut *self.inner.slots.write(), Arc::new(slots));
+        if before != self.slots() {
+            self.begin_tallies(None);
+        }
     }
 
     fn slots(&self) -> Arc<SlotMap> {

@@ -172,6 +172,7 @@ mod tests {
             session: info.session,
             token: tokens.mint(&info, (&entitlement, false), NOW),
             presenter: "proxy-1".into(),
+            program: None,
         }
     }
 

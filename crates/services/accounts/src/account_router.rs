@@ -9,6 +9,7 @@ use mailstore::border::Agent;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::subaddress::Delimiters;
+use mailstore::support::Attribution;
 use router::Router;
 
 /// Defaults for new accounts, and the retention of removed ones.
@@ -29,6 +30,8 @@ pub struct AccountRouter {
     rules: Arc<SiteRules>,
     /// On whose behalf it makes administrative calls.
     pub(crate) agent: Agent,
+    /// Who that is, for the history.
+    pub(crate) cause: Option<Arc<Attribution>>,
 }
 
 #[derive(Clone)]
@@ -51,6 +54,7 @@ impl AccountRouter {
             router,
             rules: Arc::new(rules),
             agent: Agent::default(),
+            cause: None,
         }
     }
 

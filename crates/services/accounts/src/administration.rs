@@ -25,6 +25,7 @@ use mailstore::ports::{
 };
 use mailstore::query::{AccountInfo, MailboxTree};
 use mailstore::reply::Restored;
+use mailstore::support::SupportCommand;
 use mailstore::time::Timestamp;
 use mailstore::transfer::TransferNumber;
 use mailstore::undelete::{DeletedMail, DeletedQuery, UndeleteCommand};
@@ -282,6 +283,16 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         switch: ProtocolSwitch,
     ) -> Result<(), StoreError> {
+        if self.agent == Agent::HelpDesk {
+            let command = SupportCommand::SwitchProtocols {
+                switch,
+                is_by_customer: !self.is_of_site(),
+            };
+            return self
+                .propose_support(self.select(account).await?, command)
+                .await
+                .map(drop);
+        }
         let is_by_customer = self.agent != Agent::Site;
         let command = AccountCommand::Border(BorderCommand::SwitchProtocols {
             switch,
@@ -367,8 +378,12 @@ impl Administration for AccountRouter {
         query: &DeletedQuery,
     ) -> Result<Restored, StoreError> {
         let (account, request) = (self.select(account).await?, self.new_request());
+        let by = self.cause.as_deref().filter(|_| self.check_support().is_ok());
         self.at_leader(account, |node| async move {
-            node.restore_deleted(account, request, query).await
+            match by {
+                Some(by) => node.restore_deleted_as(account, request, query, by).await,
+                None => node.restore_deleted(account, request, query).await,
+            }
         })
         .await
     }

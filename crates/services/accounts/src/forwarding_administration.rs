@@ -79,9 +79,7 @@ impl ForwardingAdministration for AccountRouter {
         let (own, Forward { targets, keeps_copy }) = (&info.account, forward);
         if !targets.is_empty() {
             self.check_password_is_own(account).await?;
-            if self.agent == Agent::Owner && !info.login_rules.protocols.contains(Protocols::SUBMISSION) {
-                return Err(ForwardingError::SendingOff.into());
-            }
+            self.check_owner_may_send(&info)?;
         }
         self.check_targets((Some(own.id), &own.address), &targets, FORWARD_TARGETS_MAX)
             .await?;
@@ -98,11 +96,12 @@ impl ForwardingAdministration for AccountRouter {
         account: &AccountSelector,
         vacation: Option<Vacation>,
     ) -> Result<(), StoreError> {
-        self.change_forwarding(
-            self.select(account).await?,
-            ForwardingCommand::SetVacation(vacation),
-        )
-        .await
+        let info = self.stored_account(account).await?;
+        if vacation.is_some() {
+            self.check_owner_may_send(&info)?;
+        }
+        self.change_forwarding(info.account.id, ForwardingCommand::SetVacation(vacation))
+            .await
     }
 }
 
@@ -136,6 +135,12 @@ impl AccountRouter {
             }
         }
         Ok(removed)
+    }
+
+    fn check_owner_may_send(&self, info: &AccountInfo) -> Result<(), ForwardingError> {
+        let may_send =
+            self.agent != Agent::Owner || info.login_rules.protocols.contains(Protocols::SUBMISSION);
+        may_send.then_some(()).ok_or(ForwardingError::SendingOff)
     }
 
     async fn team(&self, team: &AccountSelector) -> Result<AccountInfo, StoreError> {

@@ -1,10 +1,14 @@
 //! Tells MTAs which domains are hosted, and who may send as an address.
 
+use std::net::IpAddr;
+
 use async_trait::async_trait;
 use mailstore::address::Address;
+use mailstore::backend::passthrough_account_id;
 use mailstore::domain::{DomainName, Hosting};
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::ports::{MtaDirectory, RecipientRefusal};
+use mailstore::ports::{Authentication, MtaDirectory, RecipientRefusal};
+use mailstore::support::SendingVerdict;
 use mailstore::{Rejection, StoreError};
 use router::AWAITS_INITIAL_NODE;
 
@@ -22,6 +26,30 @@ impl MtaDirectory for AccountRouter {
             Some(domain) if domain.settings.hosting == Hosting::On => Ok(true),
             None if self.awaits_initial_node() => Err(temporary(AWAITS_INITIAL_NODE)),
             Some(_) | None => completeness.map(|()| false).map_err(temporary),
+        }
+    }
+
+    async fn admit_sender(
+        &self,
+        login: &Address,
+        client: IpAddr,
+        recipients: u32,
+    ) -> Result<SendingVerdict, StoreError> {
+        let at_backend = || {
+            self.backends()
+                .default_backends
+                .of(login)
+                .map(|_| passthrough_account_id(login.as_str()))
+        };
+        match self.account_at(login).await?.or_else(at_backend) {
+            Some(account) => {
+                self.at_leader(account, |node| async move {
+                    node.admit_sending(account, client, recipients).await
+                })
+                .await
+            }
+            // It was renamed or purged after the login.
+            None => Ok(SendingVerdict::LogInAgain),
         }
     }
 

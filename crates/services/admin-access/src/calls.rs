@@ -4,10 +4,11 @@
 use std::fmt::Display;
 
 use mailstore::domain::DomainField;
+use mailstore::support::MailSelection;
 
 use crate::details::{
     describe_change, describe_domain, describe_forward, describe_grant, describe_limits, describe_rules,
-    describe_switch, describe_targets,
+    describe_selection, describe_switch, describe_targets,
 };
 use crate::guard::{Guard, Progress, name_of};
 use crate::policy::Call;
@@ -60,7 +61,7 @@ mailstore::administration_calls!(guarded {
     account_set_limits(account, change) = logged(Provision, Account(account)).with(describe_limits(change));
     // It would also lift what the site has imposed.
     account_allow(account, change) = logged(Site, Account(account)).with(describe_rules(&change));
-    account_switch_protocols(account, switch) = logged(Provision, Account(account)).with(describe_switch(switch));
+    account_switch_protocols(account, switch) = logged(for_switch(switch), Account(account)).with(describe_switch(switch));
     // Unlike a new password, an app password would let the help desk read mail without the owner noticing.
     app_password_add(account, name, protocols) = logged(Provision, Account(account)).or_owner().with(name.as_str());
     app_password_remove(account, name) = logged(Support, Account(account)).or_owner().with(name.as_str());
@@ -68,8 +69,8 @@ mailstore::administration_calls!(guarded {
     mailbox_create(account, name, special_use) = logged(Site, Account(account)).with(&name);
     mailbox_delete(account, name) = logged(Site, Account(account)).with(&name);
     deleted_list(account, query)
-        = logged(for_query(View, query), Account(account)).with_any(query.mailbox.as_ref()), then hide_headers;
-    deleted_restore(account, query) = logged(for_query(Support, query), Account(account)).with_any(query.mailbox.as_ref());
+        = undeleting(View, account, query), then hide_headers;
+    deleted_restore(account, query) = undeleting(Support, account, query);
     deleted_purge(account) = logged(Site, Account(account));
     transfer_begin(from, request)
         = logged(Site, Account(from))
@@ -114,6 +115,30 @@ mailstore::forwarding_calls!(guarded {
         .or_owner().with(describe_forward(&forward));
     vacation_set(account, vacation) = logged(Support, Account(account)).or_owner().with(if vacation.is_some() { "on" } else { "off" });
 });
+
+mailstore::support_calls!(guarded {
+    by administration;
+
+    account_inventory(account) = logged(Support, Account(account)).or_owner();
+    account_secure(account, secret) = logged(Support, Account(account));
+    account_set_sending_limit(account, limit) = logged(Site, Account(account)).with_any(limit);
+    account_history(account, query) = logged(if query.sender.is_some() { Site } else { Support }, Account(account)).or_owner();
+    mail_remove(scope, removal) = removing(scope, &removal), then follow;
+    mail_undo(scope, id) = logged(for_scope(scope), target_of(scope)).with(&id), then follow;
+});
+
+impl Guard {
+    /// Like `mailbox_list`, for a help desk or the owner. Names of folders are personal, so it is audited.
+    ///
+    /// # Errors
+    /// Those of `mailbox_list`.
+    pub async fn mailbox_sizes(&self, account: &AccountSelector) -> Result<MailboxTree, StoreError> {
+        let permit = self
+            .admit("mailbox_sizes", logged(Support, Account(account)).or_owner())
+            .await?;
+        permit.finish(self.administration.mailbox_list(account).await)
+    }
+}
 
 mailstore::script_calls!(guarded {
     by administration;
@@ -224,10 +249,55 @@ fn one_or_all(account: Option<&AccountSelector>) -> Target<'_> {
 }
 
 /// A caller who may filter by sender or subject can read them, one guess at a time.
-fn for_query(need: Need, query: &DeletedQuery) -> Need {
-    match query.sender.is_some() || query.subject.is_some() {
-        true => Site,
-        false => need,
+fn undeleting<'a>(need: Need, account: &'a AccountSelector, query: &DeletedQuery) -> Call<'a> {
+    let call = match query.sender.is_some() || query.subject.is_some() {
+        true => logged(Site, Account(account)),
+        false => logged(need, Account(account)).or_owner(),
+    };
+    call.with_any(query.mailbox.as_ref())
+}
+
+/// A help desk may stop a POP3 client that takes the mail away, and an account that sends spam.
+fn for_switch(switch: ProtocolSwitch) -> Need {
+    let of_support = Protocols::named(["pop3", Protocols::SUBMISSION]).unwrap_or(Protocols::NONE);
+    if (switch.on.bits() | switch.off.bits()) & !of_support.bits() == 0 {
+        Support
+    } else {
+        Provision
+    }
+}
+
+/// Counts by sender or subject reveal mail. A help desk may clear out one account, and a domain's administrator may also name a message.
+fn removing<'a>(scope: &'a AccountScope, removal: &RemovalRequest) -> Call<'a> {
+    let selection = removal.selection.clone().unwrap_or_default();
+    let need = match &selection {
+        MailSelection { sender: Some(_), .. } | MailSelection { subject: Some(_), .. } => Site,
+        MailSelection {
+            message_id: Some(_), ..
+        } => Provision,
+        other if other.is_clutter() => for_scope(scope),
+        _ => Site,
+    };
+    let action = removal.expected.map_or_else(
+        || "count".to_owned(),
+        |most| format!("{}: at most {most}", removal.id),
+    );
+    logged(need, target_of(scope)).with(format!("{action}, {}", describe_selection(&selection)))
+}
+
+fn for_scope(scope: &AccountScope) -> Need {
+    match scope {
+        AccountScope::Account(_) => Support,
+        AccountScope::Domain(..) => Provision,
+        AccountScope::Site => Site,
+    }
+}
+
+fn target_of(scope: &AccountScope) -> Target<'_> {
+    match scope {
+        AccountScope::Account(account) => Account(account),
+        AccountScope::Domain(name, _) => Target::Domain(name),
+        AccountScope::Site => Target::Site,
     }
 }
 
@@ -281,5 +351,13 @@ impl Progress for RestoreProgress {
         let missing = self.lost + self.refused;
         let incomplete = (missing > 0).then(|| format!("messages not restored: {missing}"));
         self.failures.first().cloned().or(incomplete)
+    }
+}
+
+impl Progress for RemovalStep {
+    fn failure(&self) -> Option<String> {
+        self.failure
+            .as_ref()
+            .map(|failure| format!("{}: {failure}", self.address))
     }
 }

@@ -8,6 +8,7 @@ use mailstore::domain::{DomainField, DomainSettings};
 use mailstore::forwarding::{Forward, TargetChange, Targets};
 use mailstore::login::{ProtocolSwitch, RulesChange};
 use mailstore::ports::AclChange;
+use mailstore::support::MailSelection;
 
 pub(crate) fn describe_limits(change: QuotaChange) -> String {
     let describe = |is_kept, limit: Option<u64>| match limit {
@@ -90,4 +91,19 @@ pub(crate) fn describe_forward(forward: &Forward) -> String {
             ""
         }
     )
+}
+
+/// Senders and subjects stay out of the log.
+pub(crate) fn describe_selection(selection: &MailSelection) -> String {
+    let conditions = [
+        selection.message_id.as_ref().map(|id| format!("Message-ID {id}")),
+        selection.sender.as_ref().map(|_| "by sender".to_owned()),
+        selection.subject.as_ref().map(|_| "by subject".to_owned()),
+        selection.mailbox.as_ref().map(|name| format!("mailbox {name}")),
+        selection
+            .is_marked_deleted
+            .then(|| "marked as deleted".to_owned()),
+        selection.is_duplicate.then(|| "duplicates".to_owned()),
+    ];
+    Vec::from_iter(conditions.into_iter().flatten()).join(", ")
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use audit::{Actor, Entry, Outcome};
+use audit::{Actor, Entry, Outcome, Via};
 use futures::StreamExt;
 use mailstore::StoreError;
 use mailstore::address::Address;
@@ -13,6 +13,7 @@ use mailstore::domain::Domain;
 use mailstore::links::HeldAddress;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{AccountSelector, Administration, BoxStream, Export, Import, ScriptDiagnostic};
+use mailstore::support::{self, Attribution, Party, clipped};
 use mailstore::undelete::DeletedMail;
 
 use crate::issued_tokens::TokenError;
@@ -23,7 +24,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The unguarded ports of a storage node, with the site's policy.
 pub struct Ports {
-    administration: Box<dyn Fn(Agent) -> Arc<dyn Administration> + Send + Sync>,
+    pub(crate) administration: Box<dyn Fn(Agent, Attribution) -> Arc<dyn Administration> + Send + Sync>,
     import: Arc<dyn Import>,
     export: Arc<dyn Export>,
     backups: Arc<dyn Backups>,
@@ -34,17 +35,17 @@ impl Ports {
     /// Wraps the ports, which `store` returns for each agent. `privileged` are the addresses of accounts that reach the mail of
     /// others, such as master users.
     pub fn new<S: Administration + Import + Export + 'static>(
-        store: impl Fn(Agent) -> S + Send + Sync + 'static,
+        store: impl Fn(Agent, Attribution) -> S + Send + Sync + 'static,
         backups: Arc<dyn Backups>,
         privileged: BTreeSet<Address>,
     ) -> Self {
-        let site = Arc::new(store(Agent::Site));
+        let site = Arc::new(store(Agent::Site, Attribution::default()));
         Self {
             policy: Policy {
                 directory: Box::new(Arc::clone(&site) as Arc<dyn Administration>),
                 privileged,
             },
-            administration: Box::new(move |agent| Arc::new(store(agent))),
+            administration: Box::new(move |agent, by| Arc::new(store(agent, by))),
             import: Arc::clone(&site) as _,
             export: site,
             backups,
@@ -54,9 +55,44 @@ impl Ports {
     /// Returns the ports as one caller may use them.
     #[must_use]
     pub fn guard(self: &Arc<Self>, actor: Actor, authority: Authority) -> Guard {
+        self.guard_until_secured(actor, authority, None)
+    }
+
+    /// Like [`guard`](Self::guard). No change is made once the account has been secured after this version of its credentials.
+    pub(crate) fn guard_until_secured(
+        self: &Arc<Self>,
+        actor: Actor,
+        authority: Authority,
+        credentials_version: Option<u64>,
+    ) -> Guard {
+        let (party, name) = match &authority {
+            Authority::Owner(_) => (Party::Owner, ""),
+            Authority::Admin(..) if authority.covers(None) => (Party::Site, actor.name.as_str()),
+            Authority::Admin(..) => (Party::Customer, actor.name.as_str()),
+        };
+        let protocol = if matches!(actor.via, Via::Token | Via::Login) {
+            "api"
+        } else {
+            "command"
+        };
+        let cause = support::Actor {
+            party: party.into(),
+            name: clipped(name),
+            protocol: protocol.to_owned(),
+            address: actor
+                .address
+                .map(|address| address.to_string())
+                .unwrap_or_default(),
+            ..support::Actor::default()
+        };
+        let by = Attribution {
+            actor: Some(cause),
+            credentials_version,
+            ..Attribution::default()
+        };
         Guard {
             ports: Arc::clone(self),
-            administration: (self.administration)(authority.agent()),
+            administration: (self.administration)(authority.agent(), by),
             import: Arc::clone(&self.import),
             export: Arc::clone(&self.export),
             backups: Arc::clone(&self.backups),

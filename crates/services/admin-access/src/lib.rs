@@ -11,7 +11,9 @@ mod cluster_changes;
 mod details;
 mod guard;
 mod issued_tokens;
+mod owners;
 mod policy;
+pub mod reports;
 #[cfg(test)]
 mod tests;
 pub mod tokens;

@@ -12,9 +12,11 @@ use mailstore::domain::{DomainChange, DomainField, DomainName};
 use mailstore::forwarding::Forward;
 use mailstore::ports::ForwardingAdministration;
 use mailstore::ports::backup::Backups;
+use mailstore::ports::{AccountScope, SupportAdministration};
 use mailstore::ports::{
     AccountSelector, Administration, Export, Import, ScriptAdministration, TenantAdministration,
 };
+use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, Rejection, StoreError};
 use topology::AdminRole::{self, DomainAdmin, HelpDesk, ReadOnly};
@@ -36,7 +38,8 @@ const STAFF: &str = "staff.example";
 /// The calls of each role, in addition to those of the role before it.
 const READ_ONLY: &str = "account_show address_owner deleted_list session_list domain_list domain_show domain_accounts \
     domain_removed_accounts domain_aliases domain_teams address_show";
-const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick vacation_set";
+const HELP_DESK: &str = "account_set_secret app_password_remove deleted_restore session_kick vacation_set \
+    account_inventory account_secure account_history mail_remove mail_undo";
 const DOMAIN_ADMIN: &str = "account_add account_suspend account_rename account_remove account_restore \
                             account_set_limits account_switch_protocols alias_add alias_remove app_password_add domain_set \
     team_add team_change team_remove forward_set";
@@ -76,6 +79,7 @@ async fn call_each(guard: &Guard, domain: &str) -> Outcomes {
         CallEach::<dyn TenantAdministration>::call_each(guard, domain).await,
         CallEach::<dyn ScriptAdministration>::call_each(guard, domain).await,
         CallEach::<dyn ForwardingAdministration>::call_each(guard, domain).await,
+        CallEach::<dyn SupportAdministration>::call_each(guard, domain).await,
         CallEach::<dyn Import>::call_each(guard, domain).await,
         CallEach::<dyn Export>::call_each(guard, domain).await,
         CallEach::<dyn Backups>::call_each(guard, domain).await,
@@ -114,7 +118,7 @@ impl Directory for Storage {
 }
 
 fn guard(authority: Authority) -> Guard {
-    let mut ports = Ports::new(|_| Storage, Arc::new(Storage), [Address::sample(STAFF)].into());
+    let mut ports = Ports::new(|_, _| Storage, Arc::new(Storage), [Address::sample(STAFF)].into());
     ports.policy.directory = Box::new(Storage);
     let actor = Actor {
         name: "portal".to_owned(),
@@ -198,7 +202,7 @@ async fn owner_manages_only_own_credentials_and_forwarding() {
     assert_eq!(allowed(&owner, OWN).await, names(&[]));
     let expected = names(&[
         "account_show account_set_secret app_password_add app_password_remove",
-        "forward_set vacation_set",
+        "forward_set vacation_set account_inventory account_history deleted_list deleted_restore",
     ]);
     assert_eq!(allowed(&owner, &own.to_string()).await, expected);
     assert_eq!(allowed(&owner, &AccountId([2; 16]).to_string()).await, names(&[]));
@@ -277,4 +281,55 @@ async fn help_desk_ends_a_forward() {
         .forward_set(&AccountSelector::sample(OWN), Forward::default())
         .await;
     assert_eq!(ended, Err(REACHED));
+}
+
+#[tokio::test]
+async fn only_the_site_selects_by_sender_or_subject() {
+    let text = || Some("salary".to_owned());
+    let (one, all) = (
+        AccountScope::sample(OWN),
+        AccountScope::Domain(DomainName::sample(OWN), Default::default()),
+    );
+    for (scope, fields, roles) in [
+        (&one, "duplicate", &[HelpDesk, DomainAdmin][..]),
+        (&all, "duplicate", &[DomainAdmin]),
+        (&one, "id", &[DomainAdmin]),
+        (&AccountScope::Site, "id", &[]),
+        (&one, "mailbox", &[]),
+        (&one, "sender duplicate", &[]),
+        (&one, "subject id", &[]),
+    ] {
+        let [message_id, sender, subject, mailbox] =
+            ["id", "sender", "subject", "mailbox"].map(|field| text().filter(|_| fields.contains(field)));
+        let selection = MailSelection {
+            message_id,
+            sender,
+            subject,
+            mailbox,
+            is_duplicate: fields.contains("duplicate"),
+            ..MailSelection::default()
+        };
+        for (role, _) in ROLES {
+            let request = RemovalRequest {
+                selection: Some(selection.clone()),
+                ..RemovalRequest::default()
+            };
+            let error = admin(role, &[OWN]).mail_remove(scope, request).await.err();
+            assert_eq!(
+                error,
+                Some(if roles.contains(&role) { REACHED } else { DENIED }),
+                "{role:?} {selection:?}"
+            );
+        }
+    }
+    let query = HistoryQuery {
+        sender: text(),
+        ..HistoryQuery::default()
+    };
+    assert_eq!(
+        admin(DomainAdmin, &[OWN])
+            .account_history(&AccountSelector::sample(OWN), &query)
+            .await,
+        Err(DENIED)
+    );
 }

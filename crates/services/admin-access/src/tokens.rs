@@ -29,12 +29,30 @@ pub fn hash(secret: &str) -> ApiTokenHash {
     ApiTokenHash(*blake3::hash(secret.as_bytes()).as_bytes())
 }
 
+/// Returns the hash under which the token of a person at an identity provider is stored. It is keyed, so that no secret has it.
+#[must_use]
+pub fn subject_hash(issuer: &str, subject: &str) -> ApiTokenHash {
+    let person = [issuer.trim_end_matches('/'), subject].join("\0");
+    ApiTokenHash(blake3::derive_key(
+        "facteur 2027-01-01 subject of an API token",
+        person.as_bytes(),
+    ))
+}
+
 /// Returns the token that has this secret. The lookup is by hash, so its timing tells nothing about any secret.
 ///
 /// # Errors
 /// The reason why the secret is refused.
 pub fn find<'a>(topology: &'a Topology, secret: &str, now: Timestamp) -> Result<&'a ApiToken, TokenFault> {
-    match topology.api_tokens.get(&hash(secret)) {
+    with_hash(topology, hash(secret), now)
+}
+
+/// Returns the token that is stored under this hash.
+///
+/// # Errors
+/// The reason why there is no valid one.
+pub fn with_hash(topology: &Topology, hash: ApiTokenHash, now: Timestamp) -> Result<&ApiToken, TokenFault> {
+    match topology.api_tokens.get(&hash) {
         Some(token) if now < token.expires => Ok(token),
         Some(_) => Err(TokenFault::Expired),
         None => Err(TokenFault::Unknown),

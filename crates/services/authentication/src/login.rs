@@ -1,6 +1,7 @@
 //! Logins. SASL exchanges run on the node that holds the account's secrets.
 
 mod admission;
+mod attempt;
 mod backend;
 mod exchange;
 mod external_credential;
@@ -21,6 +22,7 @@ use sasl::{Exchange, ExchangeOptions, Mechanism, ServerNonce};
 use crate::authenticator::Authenticator;
 use crate::guard::Claimant;
 use admission::{HandedOffLogin, counted_as};
+use attempt::Attempt;
 use exchange::{LoginExchange, Refused};
 
 impl Authenticator {
@@ -31,8 +33,13 @@ impl Authenticator {
         request: LoginRequest,
     ) -> BoxFuture<'_, Result<Box<dyn SaslExchange>, StoreError>> {
         Box::pin(async move {
+            let attempt = Attempt::new(account, &request);
             let (store, exchange) = (self.store.clone(), self.new_exchange(account, request).await?);
-            Ok(Box::new(last_login::Recorded { store, exchange }) as _)
+            Ok(Box::new(last_login::Recorded {
+                store,
+                exchange,
+                attempt,
+            }) as _)
         })
     }
 

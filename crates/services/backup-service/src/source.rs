@@ -180,7 +180,9 @@ fn copied(rows: &dyn ReadRows) -> Result<Option<Copied>, StoreError> {
     };
     let mut all = Vec::new();
     let scanned = rows.scan(&[], &AFTER_ALL_KEYS, &mut |key, value| {
-        all.push((Bytes::copy_from_slice(key), value.clone()));
+        if !mailstore_engine::rows::is_of_history(key) {
+            all.push((Bytes::copy_from_slice(key), value.clone()));
+        }
         true
     });
     scanned.map_err(|error| StoreError::Internal(error.to_string()))?;

@@ -10,6 +10,7 @@ mod target_rules;
 
 use std::sync::Arc;
 
+use account_store::MailEvent;
 use account_store::{AccountStore, tables};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,6 +24,7 @@ use mailstore::name::MailboxName;
 use mailstore::name_style::NameStyle;
 use mailstore::ports::Overlap;
 use mailstore::ports::{Acceptance, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
+use mailstore::support::{HistoryItem, HistoryKind, clipped};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
 use mailstore_engine::read;
@@ -33,8 +35,8 @@ use crate::copies::{attach_fallbacks, copy_for, delivery_of, store_generated_con
 use crate::decision::{DECISIONS_MAX, Decision, Keep, RefusalReason};
 use crate::fallback::Fallbacks;
 use crate::filter::DeliveryFilter;
-use crate::incoming::{Incoming, detail_names};
-use crate::mail_log::{DecisionLog, describe_delivery, log_committed};
+use crate::incoming::{Incoming, Owner, detail_names};
+use crate::mail_log::{DecisionLog, attribution, describe_delivery, log_committed};
 use crate::outgoing::Outbox;
 use crate::script_failures::ScriptFailures;
 use message_key::message_key;
@@ -101,6 +103,28 @@ impl Inbound {
             .await
     }
 
+    /// Returns to whom a script of an account can send mail, and whether there may be others.
+    pub async fn script_targets(
+        &self,
+        account: AccountId,
+        name: &str,
+    ) -> Result<(Vec<String>, bool), StoreError> {
+        match self.filter.sieve() {
+            Some(sieve) => {
+                sieve
+                    .targets(
+                        Owner {
+                            store: &self.store,
+                            account,
+                        },
+                        name,
+                    )
+                    .await
+            }
+            None => Ok((Vec::new(), true)),
+        }
+    }
+
     /// Returns the errors that would keep a user's script from running.
     pub async fn script_diagnostics(&self, content: Bytes) -> Result<Vec<ScriptDiagnostic>, StoreError> {
         if content.is_empty() {
@@ -145,6 +169,7 @@ impl Inbound {
                         return Ok(DeliveryOutcome::Deferred(ON_BACKEND));
                     };
                     let is_target = owner.marks.has(AccountMarks::TARGET);
+                    let version = owner.credentials_version;
                     let passing = self.passing(owner, &forward).await?;
                     let (content, bytes, inline_blobs) = match content {
                         DeliveryContent::Stored(stored) => (stored, None, Vec::new()),
@@ -173,7 +198,7 @@ impl Inbound {
                     if incoming.may_overlap {
                         incoming.identity = message_key(&incoming).await?.0;
                     }
-                    self.decide(&incoming, name, &inline_blobs).await
+                    self.decide(&incoming, name, &inline_blobs, version).await
                 }
             };
             match delivered {
@@ -222,6 +247,7 @@ impl Inbound {
         incoming: &Incoming<'_>,
         name: Option<RequestId>,
         inline_blobs: &[InlineBlob],
+        credentials_version: u64,
     ) -> Result<DeliveryOutcome, StoreError> {
         let base = describe_delivery(incoming).await;
         for _ in 0..DECISIONS_MAX {
@@ -230,12 +256,15 @@ impl Inbound {
             // Nothing is committed, so a retry is decided again.
             if let Some(reason) = decision.refusal.take() {
                 decision.origins.is_rejected = true;
-                DecisionLog::new(&decision).dropped(&base).log(incoming.account);
+                self.record_rejection(incoming, &DecisionLog::new(&decision).dropped(&base));
                 return Ok(match reason {
                     RefusalReason::Script(text) => DeliveryOutcome::RejectedByScript(text),
                     RefusalReason::Loop => DeliveryOutcome::Loop,
                 });
             }
+            self.outbox
+                .drop_forbidden(incoming.account, &mut decision)
+                .await?;
             let refusal = self.outbox.admit(incoming.account, &decision).await?;
             let decision = self
                 .outbox
@@ -263,11 +292,10 @@ impl Inbound {
             let inline_blobs = inline_blobs.iter().chain(&made);
             let inline_blobs = inline_blobs.filter(|inline_blob| named.contains(&inline_blob.blob));
             let inline_blobs = inline_blobs.cloned().collect();
-            let subject = Subject::Account(incoming.account);
+            let by = attribution(incoming, &events, credentials_version);
+            let cause = (Subject::Account(incoming.account), by);
             let command = Command::Message(command_of(delivery, self.store.feature_level()));
-            let committed = self
-                .store
-                .propose_with(subject, Some(request), command, inline_blobs);
+            let committed = self.store.propose_as(cause, Some(request), command, inline_blobs);
             match committed.await {
                 Err(StoreError::Rejected(Rejection::DecisionConflict)) => {}
                 Err(error) => return Err(error),
@@ -283,6 +311,21 @@ impl Inbound {
         Err(StoreError::unavailable(
             "too many conflicting concurrent deliveries",
         ))
+    }
+
+    fn record_rejection(&self, incoming: &Incoming<'_>, event: &MailEvent) {
+        event.log(incoming.account);
+        let HistoryItem { script, line, .. } = event.history_item();
+        let sender = clipped(&incoming.envelope.sender);
+        self.store.tally(
+            incoming.account,
+            HistoryItem {
+                sender,
+                script,
+                line,
+                ..HistoryKind::Rejected.into()
+            },
+        );
     }
 
     /// Builds the delivery for one recipient. `has_siblings`: other recipients of the transaction resolve to the same

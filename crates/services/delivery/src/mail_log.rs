@@ -8,6 +8,7 @@ use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::OutgoingMail;
 use mailstore::query::MailboxRef;
+use mailstore::support::{Actor, Attribution, HistoryItem, clipped};
 use mailstore::{AccountId, BlobId, MailboxId, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -120,6 +121,39 @@ pub(crate) async fn describe_delivery(incoming: &Incoming<'_>) -> MailEvent {
         transaction: Some(incoming.envelope.transaction),
         message_id: message_id.map(|id| id.trim().chars().take(MESSAGE_ID_CHARS_MAX).collect()),
         ..MailEvent::default()
+    }
+}
+
+/// Returns the cause of the entry with these events, which was decided under this version of the credentials.
+pub(crate) fn attribution(
+    incoming: &Incoming<'_>,
+    events: &[MailEvent],
+    credentials_version: u64,
+) -> Attribution {
+    let sender = if incoming.is_stored {
+        ""
+    } else {
+        &incoming.envelope.sender
+    };
+    let actions = events.chunk_by(|one, next| {
+        one.recipient.is_some() && next.recipient.is_some() && one.script == next.script
+    });
+    let decisions = actions.filter_map(|alike| {
+        Some(HistoryItem {
+            count: alike.len() as u64,
+            size_bytes: incoming.content.size,
+            sender: clipped(sender),
+            ..alike.first()?.history_item()
+        })
+    });
+    Attribution {
+        actor: events.first().map(|event| Actor {
+            protocol: event.protocol.to_owned(),
+            ..Actor::default()
+        }),
+        credentials_version: Some(credentials_version),
+        decisions: decisions.collect(),
+        ..Attribution::default()
     }
 }
 

@@ -16,6 +16,7 @@ mod shared;
 mod site;
 mod spamtest;
 mod stored;
+mod targets;
 mod tracking;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -53,7 +53,7 @@ pub use location::{MailLocation, Template, Url};
 pub use maildir::MaildirSource;
 pub use manage_sieve::SieveServer;
 pub use mbox::MboxSource;
-pub use mover::{Counts, MoveOptions, Mover, Progress};
+pub use mover::{Counts, MoveOptions, Mover, Ownership, Progress};
 pub use pop3::PopServer;
 pub use report::{Balance, Finding, FindingKind, Part, Report};
 pub use script_migration::Naming;

@@ -115,6 +115,22 @@ impl MailLocation {
         if is_comparable { checked } else { Ok(()) }
     }
 
+    /// Returns whether this is the export of another account of the same cluster.
+    #[must_use]
+    pub fn is_export_of_another(&self, user: &str, account: &AccountIdentity) -> bool {
+        let (Self::Maildir(template) | Self::Mbox(template, _)) = self else {
+            return false;
+        };
+        let root = template.of(user);
+        let Ok(Some(manifest)) = Manifest::read(&root) else {
+            return false;
+        };
+        let is_of_cluster = account
+            .cluster
+            .is_some_and(|own| manifest.owner.cluster == Some(own.to_string()));
+        is_of_cluster && manifest.check_owner(&root, account, "").is_err()
+    }
+
     /// Checks that an export gives each account a directory of its own.
     ///
     /// # Errors

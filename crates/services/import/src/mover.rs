@@ -16,6 +16,7 @@ use futures::{StreamExt, stream};
 use imap_wire::list_match::Pattern;
 use mailstore::name::MailboxName;
 use mailstore::ports::AccountExtras;
+use mailstore::support::passes_mail_on;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -47,6 +48,18 @@ const RETRY_DELAYS: [Duration; 5] = [
 /// Maximum backoff that a server can request.
 const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
 
+/// Whose mail an import brings into an account.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Ownership {
+    /// Its user's, unless the import finds signs to the contrary.
+    #[default]
+    Presumed,
+    /// Its user's, as the operator says.
+    Own,
+    /// Somebody else's. Nothing that passes mail on is imported.
+    Foreign,
+}
+
 /// Options of an import or export.
 #[derive(Clone, Debug, Default)]
 pub struct MoveOptions {
@@ -62,6 +75,8 @@ pub struct MoveOptions {
     pub force: bool,
     /// Parts of the account that the operator does not want or accepts losing.
     pub skipped: Vec<Part>,
+    /// Whose mail an import brings.
+    pub ownership: Ownership,
     /// Whether the target is written.
     pub mode: Mode,
     /// The ManageSieve server to fetch scripts from.
@@ -76,7 +91,9 @@ pub struct MoveOptions {
 
 impl MoveOptions {
     pub(crate) fn skips(&self, part: Part) -> bool {
-        self.skipped.contains(&part) || (self.only_new && part != Part::Keywords)
+        (self.ownership == Ownership::Foreign && matches!(part, Part::Scripts | Part::Rights))
+            || self.skipped.contains(&part)
+            || (self.only_new && part != Part::Keywords)
     }
 }
 
@@ -290,7 +307,26 @@ impl Mover<'_> {
         if self.options.skips(Part::Annotations) {
             skipped.annotations = std::mem::take(&mut extras.annotations);
         }
-        report.record(unsupported(&skipped, "left out on request"));
+        match self.options.ownership {
+            Ownership::Foreign => {
+                skipped.annotations.extend(
+                    extras
+                        .annotations
+                        .extract_if(.., |annotation| passes_mail_on(&annotation.entry)),
+                );
+                let findings = unsupported(
+                    &skipped,
+                    "left out, because it may be another user's; see --same-user",
+                );
+                report.record(findings.into_iter().map(|finding| Finding {
+                    kind: FindingKind::Excluded,
+                    ..finding
+                }));
+            }
+            Ownership::Presumed | Ownership::Own => {
+                report.record(unsupported(&skipped, "left out on request"))
+            }
+        }
         if self.options.only_new {
             return;
         }

@@ -38,7 +38,7 @@ impl SearchService {
         })
     }
 
-    /// Returns the deleted messages and mailboxes that match a query.
+    /// Returns the deleted messages and mailboxes that match a query, as far as the user has lost them.
     ///
     /// # Errors
     /// If the search fails.
@@ -60,11 +60,10 @@ impl SearchService {
             });
             let mut found = lookup.await?;
             let conditions = conditions(query);
-            if conditions.is_empty() {
-                return Ok(found);
+            if !conditions.is_empty() {
+                found.mailboxes.clear();
             }
-            found.mailboxes.clear();
-            if !found.messages.is_empty() {
+            if !conditions.is_empty() && !found.messages.is_empty() {
                 let search = MailboxSearch {
                     service: self,
                     group: self.store.group_of(account),
@@ -82,7 +81,13 @@ impl SearchService {
                 };
                 found.messages = search.search(program).await?.uids;
             }
-            Ok(found)
+            let lost = self.store.read_messages(account, u64::MAX, move |rows| {
+                Ok(FoundDeleted {
+                    messages: read::lost(rows, &found)?,
+                    ..found
+                })
+            });
+            lost.await
         })
     }
 

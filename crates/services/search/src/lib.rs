@@ -16,11 +16,13 @@ mod matcher;
 mod message_keys;
 mod order;
 mod search_times;
+mod selection;
 mod service;
 mod text;
 mod text_indexes;
 mod text_maintenance;
 mod virtual_refresh;
 
+pub use selection::{Selected, SelectedMail};
 pub use service::{SearchOptions, SearchService};
 pub use text_indexes::{TextIndexMetrics, TextIndexes};

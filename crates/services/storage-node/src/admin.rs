@@ -15,6 +15,7 @@ use mailstore::import::ImportCommand;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::login::LoginChange;
 use mailstore::outgoing::OutgoingCommand;
+use mailstore::ports::NodeSupport;
 use mailstore::ports::backup::{BackupProgress, BackupRequest, RestoreShare, ShareStep};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
@@ -23,8 +24,9 @@ use mailstore::ports::{
 };
 use mailstore::query::{AccountInfo, MailboxTree};
 use mailstore::reply::Restored;
+use mailstore::support::Attribution;
 use mailstore::transfer::{TransferNumber, TransferState};
-use mailstore::undelete::{DeletedMail, DeletedQuery, UndeleteCommand};
+use mailstore::undelete::{DeletedMail, DeletedQuery};
 use mailstore::{AccountId, BlobId, GroupId, Reply, SessionId, StoreError};
 use mailstore_engine::read;
 use offload::Offloader;
@@ -43,61 +45,8 @@ impl NodeAdmin for Node {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, StoreError> {
-        if is_local_only(&command) {
-            return Err(StoreError::Unauthorized);
-        }
-        if let Command::Account(AccountCommand::Forwarding(change)) = &command {
-            self.delivery.inbound.check_forwarding(change).await?;
-        }
-        if let (Subject::Account(account), Command::Outgoing(OutgoingCommand::Retry(number))) =
-            (&subject, &command)
-        {
-            self.delivery.outbox.end_lost_attempt(*account, *number).await?;
-        }
-        let mut command = self.store.authorise_arrival(&subject, command).await?;
-        if let Subject::Account(account) = subject {
-            // The command itself names the sender of the messages.
-            command = self
-                .delivery
-                .imapsieve
-                .with_event_context((account, account), command)
-                .await?;
-        }
-        let closed = match (&subject, &command) {
-            (Subject::Account(account), Command::Account(AccountCommand::ChangeLogin(change))) => {
-                matches!(change, LoginChange::RemoveAppPassword(_)).then_some(*account)
-            }
-            _ => None,
-        };
-        let restored = match (&subject, &command) {
-            (
-                Subject::Account(account),
-                Command::Account(
-                    AccountCommand::SetRestoration(_)
-                    | AccountCommand::FinishRestoration(..)
-                    | AccountCommand::Restore
-                    | AccountCommand::Border(BorderCommand::Restore),
-                ),
-            ) => Some(*account),
-            _ => None,
-        };
-        let retargeted = match (&subject, &command) {
-            (Subject::Account(account), Command::Account(AccountCommand::Forwarding(_))) => Some(*account),
-            _ => restored,
-        };
-        let reply = self.propose_logged(subject, request, command).await?;
-        if let Some(account) = restored {
-            self.queues_due.restores.account(account);
-        }
-        if let Some(account) = retargeted {
-            self.queues_due.targets.account(account);
-        }
-        if let Some(account) = closed {
-            let passwords = self.store.read_account(account, tables::app_passwords).await?;
-            let kept: Vec<_> = passwords.iter().map(|password| password.number).collect();
-            self.store.sessions().keep_app_passwords(account, &kept);
-        }
-        Ok(reply)
+        self.propose_admin(subject, request, command, Attribution::default())
+            .await
     }
 
     async fn propose_with_content(
@@ -165,22 +114,8 @@ impl NodeAdmin for Node {
         request: RequestId,
         query: &DeletedQuery,
     ) -> Result<Restored, StoreError> {
-        let found = self.search.find_deleted(account, query).await?;
-        // Proposed even if nothing matches, since the call may be a retry whose first response was lost.
-        let restore = Command::Undelete(UndeleteCommand::Restore {
-            messages: found.messages,
-            mailboxes: found.mailboxes.iter().map(|mailbox| mailbox.id).collect(),
-        });
-        let subject = Subject::Account(account);
-        match self.store.propose_for(subject, Some(request), restore).await? {
-            Reply::Restored(restored) => {
-                self.counters.restored(restored.messages);
-                Ok(restored)
-            }
-            other => Err(StoreError::Internal(format!(
-                "unexpected reply to a restore of deleted mail: {other:?}"
-            ))),
-        }
+        self.restore_deleted_as(account, request, query, &Attribution::default())
+            .await
     }
 
     async fn transfer_state(
@@ -314,6 +249,73 @@ impl NodeAdmin for Node {
     }
 }
 
+impl Node {
+    /// Commits the command of an administrator or of another node.
+    pub(crate) async fn propose_admin(
+        &self,
+        subject: Subject,
+        request: Option<RequestId>,
+        command: Command,
+        by: Attribution,
+    ) -> Result<Reply, StoreError> {
+        if is_local_only(&command) {
+            return Err(StoreError::Unauthorized);
+        }
+        if let Command::Account(AccountCommand::Forwarding(change)) = &command {
+            self.delivery.inbound.check_forwarding(change).await?;
+        }
+        if let (Subject::Account(account), Command::Outgoing(OutgoingCommand::Retry(number))) =
+            (&subject, &command)
+        {
+            self.delivery.outbox.end_lost_attempt(*account, *number).await?;
+        }
+        let mut command = self.store.authorise_arrival(&subject, command).await?;
+        if let Subject::Account(account) = subject {
+            // The command itself names the sender of the messages.
+            command = self
+                .delivery
+                .imapsieve
+                .with_event_context((account, account), command)
+                .await?;
+        }
+        let closed = match (&subject, &command) {
+            (Subject::Account(account), Command::Account(AccountCommand::ChangeLogin(change))) => {
+                matches!(change, LoginChange::RemoveAppPassword(_)).then_some(*account)
+            }
+            _ => None,
+        };
+        let restored = match (&subject, &command) {
+            (
+                Subject::Account(account),
+                Command::Account(
+                    AccountCommand::SetRestoration(_)
+                    | AccountCommand::FinishRestoration(..)
+                    | AccountCommand::Restore
+                    | AccountCommand::Border(BorderCommand::Restore),
+                ),
+            ) => Some(*account),
+            _ => None,
+        };
+        let retargeted = match (&subject, &command) {
+            (Subject::Account(account), Command::Account(AccountCommand::Forwarding(_))) => Some(*account),
+            _ => restored,
+        };
+        let reply = self.propose_logged(subject, request, command, by).await?;
+        if let Some(account) = restored {
+            self.queues_due.restores.account(account);
+        }
+        if let Some(account) = retargeted {
+            self.queues_due.targets.account(account);
+        }
+        if let Some(account) = closed {
+            let passwords = self.store.read_account(account, tables::app_passwords).await?;
+            let kept: Vec<_> = passwords.iter().map(|password| password.number).collect();
+            self.store.sessions().keep_app_passwords(account, &kept);
+        }
+        Ok(reply)
+    }
+}
+
 /// Cursor in the listing of a group's accounts.
 struct AccountCursor {
     group: GroupId,
@@ -376,6 +378,7 @@ fn is_local_only(command: &Command) -> bool {
             | AccountCommand::SetDomainPolicy(..)
             | AccountCommand::DropShares(_)
             | AccountCommand::Border(_)
+            | AccountCommand::Support(_)
             | AccountCommand::Forwarding(_),
         )
         | Command::Address(_)

@@ -13,13 +13,13 @@ use mailstore::emails::{
     ObjectChanges, ObjectType, Profile, Selection, SendRefusal, Snapshot, State, Submission,
 };
 use mailstore::envelope_address::EnvelopeAddress;
-use mailstore::forwarding::{ForwardingCommand, Vacation, VacationSwap};
+use mailstore::forwarding::{ForwardingCommand, ForwardingError, Vacation, VacationSwap};
 use mailstore::login::Protocols;
 use mailstore::outgoing::{OutgoingMail, OutgoingRecipient};
 use mailstore::policy::Guard;
 use mailstore::ports::{Caller, DeliveryContent, Emails, MtaDirectory, RecipientRefusal, StoredBlob};
 use mailstore::search::{SearchKey, SearchProgram, TextScope};
-use mailstore::{AccountId, MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
+use mailstore::{MailboxId, ModSeq, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
 use topology::FeatureLevel;
 
@@ -103,9 +103,7 @@ impl Emails for Node {
         {
             return Ok(Err(refusal));
         }
-        Box::pin(self.commit_edits(caller.owner, request, edit))
-            .await
-            .map(Ok)
+        Box::pin(self.commit_edits(caller, request, edit)).await.map(Ok)
     }
 
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
@@ -150,11 +148,17 @@ impl Emails for Node {
         let mut swap = Box::new(swap.clone());
         let checked = swap.new.enabled.map(Vacation::checked).transpose();
         swap.new.enabled = checked.map_err(StoreError::limit)?;
+        let rules = self
+            .store
+            .read_account(caller.owner, |rows| Ok(read::login_rules(rows)?));
+        if swap.new.enabled.is_some() && !rules.await?.protocols.contains(Protocols::SUBMISSION) {
+            return Err(ForwardingError::SendingOff.into());
+        }
         let change = ForwardingCommand::SwapVacation(swap);
         self.delivery.inbound.check_forwarding(&change).await?;
         let command = Command::Account(AccountCommand::Forwarding(change));
         self.store
-            .propose_if(caller.owner, own(caller, request)?, command, Guard::default())
+            .propose_if(caller, own(caller, request)?, command, Guard::default())
             .await
             .map(drop)
     }
@@ -196,7 +200,7 @@ impl Emails for Node {
         };
         self.store
             .propose_if(
-                caller.owner,
+                caller,
                 request,
                 Command::Message(MessageCommand::Deliver(delivery)),
                 Guard::default(),
@@ -236,10 +240,11 @@ impl Node {
 
     async fn commit_edits(
         &self,
-        account: AccountId,
+        caller: &Caller,
         request: RequestId,
         edit: &EditRequest,
     ) -> Result<Edited, StoreError> {
+        let account = caller.owner;
         let located = self
             .emails
             .locate(account, edit.edits.existing().collect())
@@ -260,7 +265,7 @@ impl Node {
         }));
         let proposed = self
             .store
-            .propose_if(account, request, command, Guard::at(edit.modseq));
+            .propose_if(caller, request, command, Guard::at(edit.modseq));
         let Reply::Edited(edited) = proposed.await? else {
             return Err(StoreError::Internal(
                 "the ID of an edit is that of another request".to_owned(),
@@ -321,9 +326,9 @@ impl Node {
                 return Ok(Some(refusal));
             }
         }
-        Ok(self
-            .store
-            .admit_submission(caller.owner, submission.recipients.len()))
+        self.store
+            .admit_submission(caller.owner, submission.recipients.len())
+            .await
     }
 }
 

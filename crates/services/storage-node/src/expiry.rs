@@ -1,4 +1,4 @@
-//! Auto-expunges Trash and Junk, and purges deleted mail past its retention.
+//! Auto-expunges Trash and Junk, and purges deleted mail and history past their retention.
 //!
 //! Once a day a node slowly scans the accounts of the groups that it leads, reading one row for most accounts and a few
 //! more for those with such mailboxes. A message can therefore outlive its retention by a day.
@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use account_store::{MailEvent, UndeleteOptions};
 use consensus::CallCost;
-use mailstore::command::{Command, Expire, MessageCommand, Subject};
+use mailstore::command::{AccountCommand, Command, Expire, MessageCommand, Subject};
 use mailstore::limits::EXPIRED_MESSAGES_MAX;
 use mailstore::mailbox::SpecialUse;
+use mailstore::support::SupportCommand;
 use mailstore::time::Timestamp;
 use mailstore::undelete::UndeleteCommand;
 use mailstore::{AccountId, GroupId, Reply, StoreError};
@@ -149,6 +150,25 @@ impl Node {
             totals.expired += removed;
         }
         totals.deleted_bytes += self.expire_deleted(group, &subject).await?;
+        self.expire_history(group, subject).await
+    }
+
+    /// Prunes the history of an account that no entry has pruned, or erases it if it is switched off.
+    async fn expire_history(&self, group: GroupId, subject: Subject) -> Result<(), StoreError> {
+        let now = self.store.environment().expiry_now();
+        let horizon = self
+            .store
+            .history_retention()
+            .map(|retention| now.before(retention));
+        let is_due = self
+            .store
+            .query_local(CallCost::Short, group, subject.clone(), move |rows| {
+                Ok(read::is_history_overdue(rows, horizon)?)
+            });
+        if is_due.await? {
+            let prune = Command::Account(AccountCommand::Support(SupportCommand::PruneHistory));
+            self.store.propose_for(subject, None, prune).await?;
+        }
         Ok(())
     }
 

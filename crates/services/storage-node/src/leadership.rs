@@ -43,7 +43,10 @@ impl Node {
     fn take_over_queues(&self, known: &Leadership, leadership: &Leadership) {
         let led = leadership.iter().filter(|(_, (_, leads))| *leads);
         let taken = led.filter(|(group, leadership)| known.get(group) != Some(leadership));
-        taken.for_each(|(group, _)| self.queues_due.group(*group));
+        for (group, _) in taken {
+            self.queues_due.group(*group);
+            self.store.begin_tallies(Some(*group));
+        }
     }
 
     /// Closes the hint and notice streams of the selected groups.

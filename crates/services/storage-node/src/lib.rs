@@ -35,6 +35,7 @@ mod salvage;
 mod script_admin;
 mod scripts;
 mod steady_clock;
+mod support;
 mod sweep;
 mod takeover;
 mod targets;

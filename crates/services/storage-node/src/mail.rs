@@ -80,7 +80,12 @@ impl Mail for Node {
             .stage_contents(self.store.group_of(caller.owner), contents)
             .await?;
         self.store
-            .propose_for_user(caller.owner, Some(request), command, inline_blobs)
+            .propose_for_user(
+                (caller.owner, self.store.attribution_of(caller)?),
+                Some(request),
+                command,
+                inline_blobs,
+            )
             .await
     }
 
@@ -356,7 +361,7 @@ impl Node {
             .imapsieve
             .with_event_context((caller.owner, caller.actor), command)
             .await?;
-        let proposed = self.store.propose_if(caller.owner, request, command, guard);
+        let proposed = self.store.propose_if(caller, request, command, guard);
         let reply = proposed.await?;
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);

@@ -3,6 +3,7 @@
 use account_store::MailEvent;
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
 use mailstore::query::MailboxRef;
+use mailstore::support::Attribution;
 use mailstore::transfer::{TransferCommand, TransferKind};
 use mailstore::undelete::UndeleteCommand;
 use mailstore::{Reply, RequestId, StoreError};
@@ -17,9 +18,13 @@ impl Node {
         subject: Subject,
         request: Option<RequestId>,
         command: Command,
+        by: Attribution,
     ) -> Result<Reply, StoreError> {
         let (&Subject::Account(account), Some(mut event)) = (&subject, describe(&command)) else {
-            return self.store.propose_for(subject, request, command).await;
+            return self
+                .store
+                .propose_as((subject, by), request, command, Vec::new())
+                .await;
         };
         if let Some(name) = event.mailbox.clone() {
             let found = self.store.read_account(account, move |rows| {
@@ -28,7 +33,10 @@ impl Node {
             event.mailbox_id = found.await.ok().flatten().map(|mailbox| mailbox.id);
         }
         let is_purge = matches!(command, Command::Undelete(_));
-        let reply = self.store.propose_for(subject, request, command).await?;
+        let reply = self
+            .store
+            .propose_as((subject, by), request, command, Vec::new())
+            .await?;
         if let Reply::TransferBegun(begun) = &reply {
             event.uids = Some(begun.uids.clone());
             event.transfer = Some(begun.number.0);

@@ -87,7 +87,18 @@ impl Node {
         let account = info.account.id;
         router.release_addresses(info).await?;
         self.revoke_grants_to(router, account).await?;
-        self.delivery.outbox.discard_all(account).await?;
+        if !info.account.is_team() {
+            self.delivery.outbox.discard_all(account).await?;
+        } else if self
+            .store
+            .read_account(account, |rows| {
+                Ok(read::has_outgoing(rows)? && read::is_outgoing_held(rows)?)
+            })
+            .await?
+        {
+            // Its queue has the only copies, and the purge is refused until they have left.
+            router.release_team_queue(&info.account).await?;
+        }
         self.forget_recalled_packs(account).await?;
         let purge = Command::Account(AccountCommand::Purge);
         self.store

@@ -56,9 +56,9 @@ pub use problem::{Fault, Origin, Problem, ProblemKind};
 pub use s3_login::{S3Login, aws_variable};
 pub use section::OptionInfo;
 pub use sections::{
-    Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Jmap, Ldap, Limits, Listen, Lmtp,
-    Log, OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
-    Telemetry, Tls, Undelete, Webhook,
+    Account, Auth, Autoconfig, Backup, Cluster, Console, Encryption, History, Identity, Imap, Jmap, Ldap,
+    Limits, Listen, Lmtp, Log, OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql,
+    Storage, Submission, Telemetry, Tls, Undelete, Webhook,
 };
 pub use settings::{Settings, options};
 pub use shared::USER_LOOKUP_KEYS;

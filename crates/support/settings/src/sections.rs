@@ -15,7 +15,7 @@ mod sieve;
 mod storage;
 mod webhook;
 
-pub use access::{Account, Auth, OAuth, Quota, Sharing, Undelete};
+pub use access::{Account, Auth, Console, History, OAuth, Quota, Sharing, Undelete};
 pub use autoconfig::Autoconfig;
 pub use backup::Backup;
 pub use identity::{Identity, Ldap, Sql};

@@ -11,9 +11,9 @@ use crate::problem::{Fault, Origin, Problem};
 use crate::reader::Reader;
 use crate::section::SectionInfo;
 use crate::sections::{
-    Account, Auth, Autoconfig, Backup, Cluster, Encryption, Identity, Imap, Jmap, Ldap, Limits, Listen, Lmtp,
-    Log, OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql, Storage, Submission,
-    Telemetry, Tls, Undelete, Webhook,
+    Account, Auth, Autoconfig, Backup, Cluster, Console, Encryption, History, Identity, Imap, Jmap, Ldap,
+    Limits, Listen, Lmtp, Log, OAuth, Offload, Passthrough, Pop3, Quota, Rspamd, Server, Sharing, Sieve, Sql,
+    Storage, Submission, Telemetry, Tls, Undelete, Webhook,
 };
 use crate::show::Effective;
 
@@ -69,6 +69,10 @@ pub struct Settings {
     pub account: Account,
     /// Deleted mail.
     pub undelete: Undelete,
+    /// `[history]`
+    pub history: History,
+    /// `[console]`
+    pub console: Console,
     /// Backups.
     pub backup: Backup,
     /// Old mail in object storage.
@@ -113,6 +117,8 @@ pub fn sections() -> Vec<SectionInfo> {
         Sharing::info(),
         Account::info(),
         Undelete::info(),
+        History::info(),
+        Console::info(),
         Backup::info(),
         Offload::info(),
         Passthrough::info(),
@@ -207,6 +213,8 @@ impl Settings {
             sharing: Sharing::read(reader),
             account: Account::read(reader),
             undelete: Undelete::read(reader),
+            history: History::read(reader),
+            console: Console::read(reader),
             backup: Backup::read(reader),
             offload: Offload::read(reader),
             passthrough: Passthrough::read(reader),

@@ -46,6 +46,7 @@ const SHARED_PREFIXES: &[&str] = &[
     "oauth.other_issuers",
     "oauth.scope",
     "oauth.user_claim",
+    "history.",
     "offload.after",
     "passthrough.servers",
     "quota.",

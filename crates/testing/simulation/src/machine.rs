@@ -109,7 +109,10 @@ fn node_options(name: &str) -> NodeOptions {
         inline_blob_bytes_max: 64 * 1024,
         search_budget: Duration::from_secs(10),
         refresh_timeout: Duration::from_secs(10),
-        policy: mailstore::policy::EntryPolicy::default(),
+        policy: mailstore::policy::EntryPolicy {
+            history: Some(Duration::from_hours(14 * 24)),
+            ..Default::default()
+        },
         sharing: storage_node::SharingOptions::default(),
         budgets: storage_node::BudgetOptions {
             upload_factor: 4,
@@ -117,6 +120,7 @@ fn node_options(name: &str) -> NodeOptions {
             script_cpu: Duration::from_secs(300),
             script_recipients: 1000,
             sent_recipients: 100,
+            tallies_bytes: 1 << 20,
         },
         key_cache_bytes_max: 64 * 1024,
         email_views_bytes_max: 64 * 1024,

@@ -1,5 +1,6 @@
 //! Lets the queues of webhook events and of team addresses work during a cluster run, and checks what they have passed on.
 
+mod postmaster;
 mod receiver;
 mod replay;
 mod team;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use mailstore::StoreError;
 use mailstore::address::Address;
+use mailstore::ports::AccountScope;
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::Replication;
@@ -51,8 +53,9 @@ impl Queues {
             includes_headers: false,
         });
         for name in fixture.world.names().to_vec() {
-            let outgoing = &mut fixture.world.machine_mut(&name).options.node.outgoing;
-            (outgoing.pause_min, outgoing.pause_max) = (PAUSE_MIN, PAUSE_MAX);
+            let node = &mut fixture.world.machine_mut(&name).options.node;
+            node.undelete.retention = Some(Duration::from_hours(24));
+            (node.outgoing.pause_min, node.outgoing.pause_max) = (PAUSE_MIN, PAUSE_MAX);
         }
         Self {
             receiver,
@@ -77,6 +80,13 @@ impl Queues {
             }
             clients.spawn(self.team.mta(session, fixture).run(pace.clone()));
         }
+        let (router, members) = (fixture.world.router(), self.team.members.clone());
+        clients.spawn(postmaster::work(
+            router,
+            members,
+            fixture.random.fork(),
+            pace.clone(),
+        ));
         Ok(())
     }
 
@@ -108,6 +118,10 @@ impl Queues {
 impl ClusterRun {
     /// Waits until all queues are empty, then checks every account.
     pub(crate) async fn verify_queues(&mut self) -> Result<(), AbortReason> {
+        if self.queues.is_some() {
+            let undone = postmaster::undo(&self.fixture.world.router(), &AccountScope::Site).await;
+            undone.map_err(|error| format!("failed to undo the removals: {error}"))?;
+        }
         let end = Instant::now() + DRAIN_TIMEOUT;
         while self.queues.is_some()
             && let Some(backlog) = backlog(&self.fixture.world).await

@@ -1,5 +1,6 @@
 //! A proxy's client for a storage node, over the simulated network.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,6 +25,7 @@ use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 use mailstore::policy::Guard;
+use mailstore::ports::NodeSupport;
 use mailstore::ports::backup::{BackupProgress, BackupRequest};
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::ports::{
@@ -41,6 +43,9 @@ use mailstore::reply::Restored;
 use mailstore::rights::AccountAccess;
 use mailstore::script::{ScriptCommand, ScriptList, ScriptName};
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::support::{
+    Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+};
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::undelete::{DeletedMail, DeletedQuery};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
@@ -314,4 +319,16 @@ forward! {
     fn acl_entries(account: AccountId) -> Vec<AclEntry> = call;
     fn accounts_naming(group: GroupId, name: &DomainName) -> Vec<AccountId> = call;
     fn source_values(account: AccountId) -> SourceValues = call;
+}
+
+forward! {
+    impl NodeSupport;
+
+    fn propose_as(account: AccountId, id: RequestId, command: Command, by: &Attribution) -> Reply = call;
+    fn restore_deleted_as(account: AccountId, id: RequestId, query: &DeletedQuery, by: &Attribution) -> Restored = call;
+    fn inventory(account: AccountId) -> Inventory = call;
+    fn history(account: AccountId, query: &HistoryQuery) -> History = call;
+    fn remove_selected(account: AccountId, removal: &RemovalRequest, by: &Attribution) -> RemovalStep = call;
+    fn undo_removal(account: AccountId, id: RequestId, removal: String, by: &Attribution) -> RemovalStep = call;
+    fn admit_sending(account: AccountId, client: IpAddr, recipients: u32) -> SendingVerdict = call;
 }

@@ -43,6 +43,7 @@ pub fn login_request(user: &str, mechanism: &str) -> LoginRequest {
         handoff_token: None,
         supports_passthrough: false,
         default_backend: None,
+        program: None,
     }
 }
 

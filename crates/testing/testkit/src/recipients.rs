@@ -1,11 +1,14 @@
 //! A fake delivery port whose behaviour depends on the recipient's name.
 
+use std::net::IpAddr;
+
 use async_trait::async_trait;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::ports::{Delivery, DeliveryUpload, MtaDirectory, Recipient, RecipientRefusal};
 use mailstore::subaddress::Delimiters;
+use mailstore::support::SendingVerdict;
 use mailstore::{AccountId, StoreError};
 
 /// Resolves every recipient except these: `nobody` (unknown), `full` (over quota), `nearly-full` (over quota above 1000
@@ -50,6 +53,14 @@ impl MtaDirectory for FakeRecipients {
         match name.as_str() {
             "away.example" => Err(RecipientRefusal::Temporary),
             other => Ok(other == "example.org"),
+        }
+    }
+
+    async fn admit_sender(&self, login: &Address, _: IpAddr, _: u32) -> Result<SendingVerdict, StoreError> {
+        match login.domain() {
+            Some("away.example") => Err(StoreError::Overloaded),
+            Some("example.org") => Ok(SendingVerdict::Allowed),
+            _ => Ok(SendingVerdict::Forbidden),
         }
     }
 

@@ -6,7 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use cluster_tests::jmap::Jmap;
 use cluster_tests::ports::free_address;
 use cluster_tests::server::PASSWORD;
-use cluster_tests::{Imap, mail};
+use cluster_tests::{Imap, mail, wait};
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::peer::{Client, HungServer, connect_narrowly};
@@ -136,6 +137,33 @@ pub fn notified_clients() -> Site {
         client.ok(format!("STORE 1:* {sign}FLAGS.SILENT (\\Seen)"));
     }
     site.holding(readers)
+}
+
+/// Commands that walk all accounts are stopped once they have begun.
+pub fn removals() -> Site {
+    let site = Site::start(|options, _| options);
+    let mut client = Imap::login(site.access());
+    client.append_to_inbox(&mail::message("Verify", "text"));
+    multiply(&mut client, 12);
+    let commands = Vec::from_iter((0..8).map(|number| {
+        let id = format!("ticket-{number}");
+        let mut command = site.begin_command(&[
+            "mail",
+            "remove",
+            "--all",
+            "--subject=Verify",
+            "--since=1h",
+            "--expect=5000",
+            "--id",
+            &id,
+        ]);
+        wait::until("the removal begins", || {
+            command.output().contains(&id).then_some(())
+        });
+        command.signal(Signal::STOP);
+        command
+    }));
+    site.beside(commands)
 }
 
 pub fn export() -> Site {

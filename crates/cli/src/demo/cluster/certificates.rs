@@ -33,12 +33,10 @@ pub fn issue(layout: &DemoLayout) -> Result<(), Failure> {
         let own = layout.data.private(&format!("{}/{DIRECTORY}", member.name()))?;
         copy("ca.pem", &directory, &own)?;
         issue_roles(&authority, member, &own)?;
-        match member.part {
-            ProcessKind::Storage | ProcessKind::SecondSite => {
-                let secret = ClusterKeys::path(Path::new(""));
-                copy(&secret.to_string_lossy(), &directory, &own)?;
-            }
-            ProcessKind::Proxy => issue_server(&authority, member, &own)?,
+        issue_server(&authority, member, &own)?;
+        if member.part != ProcessKind::Proxy {
+            let secret = ClusterKeys::path(Path::new(""));
+            copy(&secret.to_string_lossy(), &directory, &own)?;
         }
     }
     Ok(())
@@ -62,7 +60,7 @@ fn issue_roles(authority: &LocalCa, member: &Member, directory: &Path) -> Result
     Ok(())
 }
 
-/// Issues a proxy's client-facing certificate.
+/// Issues a process's client-facing certificate.
 fn issue_server(authority: &LocalCa, member: &Member, directory: &Path) -> Result<(), Failure> {
     let names = [
         member.address().to_string(),

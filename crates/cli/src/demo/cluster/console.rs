@@ -8,7 +8,7 @@ use host::exit::{Exit, Failure};
 use server::compose::addresses::Addresses;
 use settings::Settings;
 
-use super::super::banner;
+use super::super::banner::{self, Pages};
 use super::layout::DemoLayout;
 use super::member::{Member, SECOND_SITE};
 use super::processes::{ExitedProcess, Started};
@@ -25,7 +25,7 @@ pub struct ClusterBanner {
     nodes: usize,
     has_second_site: bool,
     pub admin_socket: Option<PathBuf>,
-    status_page: Option<SocketAddr>,
+    pages: Pages,
     authority: PathBuf,
     directory: PathBuf,
 }
@@ -44,13 +44,17 @@ impl ClusterBanner {
             proxies.push((member.clone(), addresses(&settings)));
             first_proxy.get_or_insert(settings);
         }
-        let (admin_socket, status_page) = match layout.nodes.first() {
+        let (admin_socket, pages) = match layout.nodes.first() {
             Some(node) => {
-                let listen = settings(node, arguments)?.listen;
+                let Settings { listen, console, .. } = settings(node, arguments)?;
                 let socket = listen.admin_socket.map(|socket| node.directory.join(socket));
-                (socket, listen.metrics.first().copied())
+                let pages = Pages {
+                    status: listen.metrics.first().copied(),
+                    console: listen.api.first().copied().filter(|_| console.enabled),
+                };
+                (socket, pages)
             }
-            None => (None, None),
+            None => (None, Pages::default()),
         };
         Ok(Self {
             first_proxy: first_proxy.ok_or_else(|| Failure::new(Exit::Software, "the demo has no proxy"))?,
@@ -58,7 +62,7 @@ impl ClusterBanner {
             nodes: layout.nodes.len(),
             has_second_site: !layout.second_site.is_empty(),
             admin_socket,
-            status_page,
+            pages,
             authority: layout.data.join("tls/ca.pem"),
             directory: layout.data.path().to_owned(),
         })
@@ -72,7 +76,7 @@ impl ClusterBanner {
             ..first.unwrap_or_default()
         };
         let mut text = banner::banner(
-            (&addresses, self.status_page),
+            (&addresses, self.pages),
             password,
             Some(&self.authority),
             &self.directory,

@@ -154,15 +154,19 @@ impl Member {
             ),
         };
         let rpc = rpc.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
-        let [metrics] = reserved.pick(self.address())?;
+        let [metrics, api] = reserved.pick(self.address())?;
         let mut listen = listen("rpc", rpc);
         listen.push_str(&listen_own(self, "metrics", metrics));
+        listen.push_str(&listen_own(self, "api", api));
         let mut text = self.common_settings(&[Role::Storage], &listen, nodes);
         // Writing to a string cannot fail.
         let _ = write!(
             text,
             "node_id = {}\n\
              {site}\
+             \n\
+             [console]\n\
+             enabled = true\n\
              \n\
              [storage]\n\
              engine = \"fjall\"\n\

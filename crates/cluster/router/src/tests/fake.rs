@@ -201,6 +201,7 @@ impl mailstore::ports::Emails for FakeNode {}
 impl NodeScriptAdmin for FakeNode {}
 
 impl mailstore::ports::NodeTenants for FakeNode {}
+impl mailstore::ports::NodeSupport for FakeNode {}
 
 #[async_trait]
 impl NodeLogin for FakeNode {

@@ -56,6 +56,7 @@ async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
         session: SessionId([1; 16]),
         token: Bytes::new(),
         presenter: "proxy-1".into(),
+        program: None,
     };
     let ticket = ContentTicket {
         signed: Bytes::new(),

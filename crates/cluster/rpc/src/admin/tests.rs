@@ -6,6 +6,7 @@ mod forwarding;
 mod imports;
 mod recorder;
 mod scripts;
+mod support;
 mod tenants;
 
 use std::sync::Arc;

@@ -22,6 +22,9 @@ use mailstore::script::{ScriptList, ScriptName};
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
 use mailstore::sharing::SharingPolicy;
 use mailstore::slots::{MoveId, SlotCommand, SlotSet};
+use mailstore::support::{
+    Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+};
 use mailstore::time::Timestamp;
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
@@ -55,6 +58,17 @@ macro_rules! unchanged {
 }
 
 unchanged!(bool, u32, u64, i64, String, Bytes);
+unchanged!(
+    Attribution,
+    History,
+    HistoryQuery,
+    Inventory,
+    RemovalRequest,
+    RemovalStep
+);
+scalar!(std::sync::Arc<String> => String, |text| Self::unwrap_or_clone(text), |wire| Ok(wire.into()));
+scalar!(std::net::IpAddr => String, |address| address.to_string(), |wire| wire.parse().map_err(|_| DecodeError::Invalid("IP address")));
+scalar!(SendingVerdict => i32, |verdict| verdict.into(), |wire| wire.try_into().map_err(|_| DecodeError::Unknown("verdict")));
 
 macro_rules! newtypes {
     ($($type:ident($wire:ty);)+) => {

@@ -16,9 +16,11 @@ use mailstore::domain::{DomainError, DomainId, DomainName, DomainPolicy};
 use mailstore::error::Rejection;
 use mailstore::ids::{AccountId, ModSeq, UidValidity};
 use mailstore::limits::ALIASES_MAX;
+use mailstore::login::LoginChange;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::reply::Reply;
+use mailstore::support::Safeguards;
 use mailstore::time::Timestamp;
 use mailstore::transfer::TransferNumber;
 
@@ -48,6 +50,7 @@ pub(super) fn workspace_for<'a>(
         domain_policy: DomainPolicy::default(),
         marks: AccountMarks::default(),
         unsettled_address: None,
+        safeguards: Safeguards::default(),
     };
     Workspace::create(rows, empty_counters(time), profile)
 }
@@ -91,6 +94,7 @@ fn empty_counters(time: Timestamp) -> Counters {
 pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<Reply, Abort> {
     forwarding::check_not_for_logins(work, command)?;
     let before = work.profile.clone();
+    let mut reply = Reply::Done;
     match command {
         AccountCommand::Create(account) if work.is_new() => create_initial_mailboxes(work, account)?,
         AccountCommand::Create(account) => {
@@ -145,7 +149,14 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
         }
         AccountCommand::UpdateIndex(update) => super::email_index::update(work, update)?,
         AccountCommand::Webhook(command) => webhook::run(work, *command)?,
+        AccountCommand::Support(command) => reply = super::support::run(work, command)?,
     }
+    follow_change(work, &before, command);
+    Ok(reply)
+}
+
+/// Releases the queue and ends sessions, as far as the change of the profile calls for that.
+fn follow_change(work: &mut Workspace<'_>, before: &Profile, command: &AccountCommand) {
     let is_released = before.holds_outgoing() && !work.profile.holds_outgoing();
     if is_released && work.records_release && work.counters.outgoing > 0 {
         work.counters.outgoing_released = Some(work.counters.log_time);
@@ -160,7 +171,13 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &AccountCommand) -> Result<
     if work.profile.credentials_version != before.credentials_version || work.is_purged() {
         work.notify(WorkEvent::Account);
     }
-    Ok(Reply::Done)
+    let ends_some = matches!(
+        command,
+        AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(_))
+    );
+    if work.has_remedies && (ends_some || work.profile.credentials_version != before.credentials_version) {
+        work.profile.safeguards.access_changed = Some(work.counters.log_time);
+    }
 }
 
 /// Creates and subscribes INBOX and the other initial mailboxes.
@@ -181,6 +198,8 @@ pub(super) fn set_address(work: &mut Workspace<'_>, address: &Address) -> Result
     if DomainName::of(address) != DomainName::of(&work.profile.address) {
         set_domain_policy(work, DomainPolicy::default());
     }
+    work.erases_history |= DomainName::of(address) != DomainName::of(&work.profile.address)
+        || work.profile.marks.has(AccountMarks::FORMER);
     work.profile.address = address.clone();
     work.profile.marks.set(AccountMarks::FORMER, false);
     remove_alias(work, address)
@@ -318,6 +337,7 @@ fn keep_only_packs(work: &mut Workspace<'_>) {
     for range in key::all_but_packs() {
         work.delete_range(range);
     }
+    work.erases_history = true;
     work.counters = Counters {
         index: work.counters.index,
         modseq: work.counters.modseq,

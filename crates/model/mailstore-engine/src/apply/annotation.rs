@@ -152,6 +152,23 @@ pub(super) fn release(work: &mut Workspace<'_>, mailbox: MailboxId) -> Result<()
     Ok(())
 }
 
+/// Removes the annotations that select IMAPSIEVE scripts or hold identities.
+pub(super) fn remove_passing(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    let modseq = work.next_modseq()?;
+    for (found, value) in crate::read::passing_annotations(work.stored())? {
+        work.counters.annotation_bytes = work
+            .counters
+            .annotation_bytes
+            .saturating_sub(cost(&found.entry, &value));
+        work.delete(key::annotation(found.mailbox, found.user, &found.entry));
+        if let Some(mailbox) = found.mailbox {
+            work.touch(mailbox, modseq)?;
+        }
+    }
+    work.counters.has_imapsieve_script = false;
+    Ok(())
+}
+
 /// Copies the annotations of one mailbox to a new one.
 pub(super) fn copy(work: &mut Workspace<'_>, from: MailboxId, to: MailboxId) -> Result<(), Abort> {
     let mut total_bytes = work.counters.annotation_bytes;

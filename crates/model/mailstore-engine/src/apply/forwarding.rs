@@ -11,6 +11,7 @@ use mailstore::codec::proto;
 use mailstore::command::AccountCommand;
 use mailstore::forwarding::{Forwarding, ForwardingCommand, ForwardingError, VacationState, VacationSwap};
 use mailstore::limits::{FORWARD_TARGETS_MAX, TEAM_TARGETS_MAX};
+use mailstore::support::SupportCommand;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Result<(), Abort> {
     work.check_not_removed()?;
@@ -107,6 +108,11 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::SwapStorageLimit { .. }
         | AccountCommand::ChangeBackend(_)
         | AccountCommand::ChangeLogin(_)
+        | AccountCommand::Support(
+            SupportCommand::Secure { .. }
+            | SupportCommand::SetSendingLimit(_)
+            | SupportCommand::SwitchProtocols { .. },
+        )
         | AccountCommand::Border(BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }) => {
             true
         }
@@ -128,6 +134,9 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::Pack(_)
         | AccountCommand::Forwarding(_)
         | AccountCommand::UpdateIndex(_)
+        | AccountCommand::Support(
+            SupportCommand::ReportSendingLimit | SupportCommand::ReleaseQueue | SupportCommand::PruneHistory,
+        )
         | AccountCommand::Webhook(_)
         | AccountCommand::Border(
             BorderCommand::SetSuspended(_)

@@ -4,14 +4,19 @@ use mailstore::annotation::{AnnotationQuery, AnnotationScope, EntryDepth};
 use mailstore::error::Rejection;
 use mailstore::mailbox::Mailbox;
 use mailstore::name::MailboxName;
-use mailstore::policy::{Condition, Guard};
+use mailstore::policy::{Condition, EntryPolicy, Guard};
 use mailstore::query::MailboxRef;
 
 use super::Abort;
 use super::workspace::Workspace;
 use crate::read;
 
-pub(super) fn check(work: &Workspace<'_>, guard: &Guard) -> Result<(), Abort> {
+pub(super) fn check(work: &Workspace<'_>, policy: &EntryPolicy) -> Result<(), Abort> {
+    let version = policy.attribution.as_ref().and_then(|by| by.credentials_version);
+    if version.is_some_and(|version| version < work.profile.safeguards.secured_version) {
+        return Err(Rejection::DecisionConflict.into());
+    }
+    let guard = &policy.guard;
     if guard
         .modseq
         .is_some_and(|expected| expected != work.counters.modseq)

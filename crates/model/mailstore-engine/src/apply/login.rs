@@ -52,6 +52,7 @@ pub(super) fn switch(
         AccountMarks::switched_off_by_customer(changes_hands),
         is_by_customer,
     );
+    marks.set(AccountMarks::switched_off_by_help_desk(switch.off), false);
     rules.protocols = Protocols::from_bits((allowed | on) & !off);
     set_rules(work, &rules)
 }
@@ -60,6 +61,9 @@ fn set_rules(work: &mut Workspace<'_>, rules: &LoginRules) -> Result<(), Abort> 
     work.profile
         .marks
         .set(AccountMarks::switched_off_by_customer(rules.protocols), false);
+    work.profile
+        .marks
+        .set(AccountMarks::switched_off_by_help_desk(rules.protocols), false);
     if read::login_rules(work.stored())? != *rules {
         work.put(key::LOGIN_RULES.to_vec(), encode_rules(rules));
         // End all sessions; clients that are still allowed reconnect automatically.

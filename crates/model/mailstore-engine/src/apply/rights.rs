@@ -319,12 +319,20 @@ pub(super) fn drop_domain(work: &mut Workspace<'_>, domain: DomainId) -> Result<
     )
 }
 
+/// Removes all granted rights. Negative rights stay.
+pub(super) fn drop_all(work: &mut Workspace<'_>) -> Result<(), Abort> {
+    notify_all(work, false)?;
+    drop_rights(work, |_| true)
+}
+
 fn drop_rights(work: &mut Workspace<'_>, is_grantee: impl Fn(&Grantee) -> bool) -> Result<(), Abort> {
     let mut changed = Vec::new();
     each_row(work, |key, mut grants| {
         let count = grants.len();
-        if let Some(own) = grants.iter_mut().find(|grant| is_grantee(&grant.to)) {
-            own.rights = Rights::NONE;
+        if grants.iter().any(|grant| is_grantee(&grant.to)) {
+            for grant in grants.iter_mut().filter(|grant| is_grantee(&grant.to)) {
+                grant.rights = Rights::NONE;
+            }
             grants.retain(|grant| grant.rights.with(grant.denied) != Rights::NONE);
             changed.push((key::mailbox_in(key), count, grants));
         }

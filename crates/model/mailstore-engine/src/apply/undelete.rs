@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::messages::Incoming;
 use super::virtual_mailbox::{self, SourceRefs};
 use super::workspace::{WorkEvent, Workspace};
-use super::{Abort, eviction, expunge, keywords, mailbox};
+use super::{Abort, eviction, expunge, keywords, mailbox, removal};
 use crate::layout::key;
 use crate::layout::row::{MailboxRow, NameRow};
 use crate::layout::undelete::DeletedMailboxRow;
@@ -55,6 +55,8 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result
             deleted_before,
             mailbox,
         } => expire(work, *deleted_before, mailbox.as_ref()),
+        UndeleteCommand::Remove(command) => removal::remove(work, command),
+        UndeleteCommand::Undo(id) => removal::undo(work, id),
         UndeleteCommand::Purge => purge(work),
         UndeleteCommand::Redate { wrong, to } => super::redate::run(work, wrong, *to),
     }
@@ -285,7 +287,11 @@ fn remove_messages(
 }
 
 /// Atomically restores messages to their original mailboxes, and mailboxes with or without their messages.
-fn restore(work: &mut Workspace<'_>, messages: &UidSet, mailboxes: &[MailboxId]) -> Result<Reply, Abort> {
+pub(super) fn restore(
+    work: &mut Workspace<'_>,
+    messages: &UidSet,
+    mailboxes: &[MailboxId],
+) -> Result<Reply, Abort> {
     let states = work.select(DELETED_MAILBOX, messages)?;
     let uids: UidSet = states.iter().map(|state| state.uid).collect();
     let origins = read::origins(work.stored(), &uids)?;
@@ -404,14 +410,21 @@ fn expire(
         DELETED_MAILBOX,
         (deleted_before, EXPIRED_MESSAGES_MAX),
     )?;
+    removal::forget(work, deleted_before, &gone)?;
     expunge::expunge_uids(work, DELETED_MAILBOX, gone)
 }
 
 /// Purges all deleted mail, and the records retained for sessions that have not been notified of recent expunges.
 fn purge(work: &mut Workspace<'_>) -> Result<Reply, Abort> {
-    for range in [key::deleted_mailboxes(), key::all_expunged(), key::all_expiries()] {
+    for range in [
+        key::deleted_mailboxes(),
+        key::all_removals(),
+        key::all_expunged(),
+        key::all_expiries(),
+    ] {
         work.delete_range(range);
     }
+    work.erases_history = true;
     work.counters.expunged_records = 0;
     work.counters.expunged_oldest = None;
     let states = work.select(DELETED_MAILBOX, &UidSet::range(Uid::MIN, Uid::MAX))?;

@@ -76,6 +76,8 @@ pub(super) struct Workspace<'a> {
     pub(super) journal: Journal,
     /// The threads that the command's new messages join.
     pub(super) joined_threads: BTreeMap<EmailId, ThreadId>,
+    /// Whether the command erases the account's history.
+    pub(super) erases_history: bool,
     purged: bool,
 }
 
@@ -181,6 +183,7 @@ impl<'a> Workspace<'a> {
             drops_keywords: false,
             keyword_usage: BTreeMap::new(),
             journal: Journal::default(),
+            erases_history: false,
             purged: false,
         }
     }
@@ -216,6 +219,7 @@ impl<'a> Workspace<'a> {
         self.expunged_now = false;
         self.entry_limits = None;
         self.tracked_now.clear();
+        self.erases_history = false;
         self.purged = false;
     }
 

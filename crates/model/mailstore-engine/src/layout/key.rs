@@ -6,6 +6,7 @@ mod link;
 mod offload;
 mod request;
 mod script;
+mod support;
 mod undelete;
 mod webhook;
 
@@ -27,6 +28,9 @@ pub(crate) use request::{all_requests, request, request_minute_in};
 pub(crate) use script::{
     all_imapsieve_events, all_outgoing, all_outgoing_due, all_tracking_expiries, imapsieve_event, outgoing,
     outgoing_due, outgoing_due_in, script, tracking, tracking_expiry, tracking_expiry_in,
+};
+pub(crate) use support::{
+    HISTORY_RINGS, TALLIES, all_history, all_history_items, all_removals, history_item, removal,
 };
 pub(crate) use undelete::{deleted_mailbox, deleted_mailboxes, deleted_messages, origins};
 pub(crate) use webhook::{WEBHOOK_QUEUE, webhook_event, webhook_events_after};

@@ -1,6 +1,7 @@
 //! Protobuf rows, prefixed with a format version byte.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use mailstore::support::Safeguards;
 use prost::Message;
 
 use super::import::ImportReservations;
@@ -183,6 +184,7 @@ pub(crate) struct Profile {
     pub(crate) domain_policy: DomainPolicy,
     pub(crate) marks: AccountMarks,
     pub(crate) unsettled_address: Option<Address>,
+    pub(crate) safeguards: Safeguards,
 }
 
 impl Profile {
@@ -222,6 +224,10 @@ impl Profile {
                 .filter(|policy| **policy != DomainPolicy::default())
                 .map(Into::into),
             marks: self.marks.0,
+            secured: self.safeguards.secured.map(|time| time.0),
+            secured_version: self.safeguards.secured_version,
+            access_changed: self.safeguards.access_changed.map(|time| time.0),
+            recipients_per_hour: self.safeguards.recipients_per_hour,
             unsettled_address: self.unsettled_address.as_ref().map(Address::to_string),
         })
     }
@@ -240,6 +246,12 @@ impl Profile {
             backend: optional(row.home)?,
             restoration: optional(row.restoration)?,
             domain_policy: optional(row.domain_policy)?.unwrap_or_default(),
+            safeguards: Safeguards {
+                secured: row.secured.map(Timestamp),
+                secured_version: row.secured_version,
+                access_changed: row.access_changed.map(Timestamp),
+                recipients_per_hour: row.recipients_per_hour,
+            },
             marks: AccountMarks(row.marks),
             unsettled_address: row
                 .unsettled_address

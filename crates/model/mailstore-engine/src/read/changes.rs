@@ -71,7 +71,11 @@ pub fn mailbox_tree(rows: &dyn ReadRows) -> Result<MailboxTree, ReadError> {
 }
 
 /// Returns all mailboxes, ascending by ID.
-pub(crate) fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
+///
+/// # Errors
+///
+/// Fails if a row cannot be read.
+pub fn mailboxes(rows: &dyn ReadRows) -> Result<Vec<Mailbox>, ReadError> {
     let mut mailboxes = Vec::new();
     scan(rows, &key::mailboxes(), &mut |_, value| {
         mailboxes.push(MailboxRow::decode(value)?.mailbox);

@@ -1,6 +1,7 @@
 //! Deleted mail that can be restored.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::ReadError;
 use super::changes::{mailbox, scan};
@@ -17,6 +18,9 @@ use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
 use mailstore::undelete::{DeletedMailbox, FoundDeleted};
 
+/// Clients delete a tree mailbox by mailbox, within this time.
+const TREE_TIME: Duration = Duration::from_mins(10);
+
 /// Returns the mail deleted in `since..before`, from one mailbox or from all. See
 /// [`DeletedQuery::mailbox`](mailstore::undelete::DeletedQuery::mailbox).
 ///
@@ -31,10 +35,23 @@ pub fn deleted(
     let messages = saved_before(rows, MailboxId::DELETED, (before, u64::MAX))?.difference(&earlier);
     let mut deleted = deleted_mailbox_rows(rows)?;
     let source_mailboxes = source_mailboxes(rows, &messages, &deleted)?;
-    deleted.retain(|row| {
-        let is_match = row.restored.is_none() && name.is_none_or(|name| row.name == *name);
-        is_match && since <= row.deleted && row.deleted < before
-    });
+    deleted.retain(|row| row.restored.is_none() && since <= row.deleted && row.deleted < before);
+    if let Some(name) = name {
+        let times = Vec::from_iter(
+            deleted
+                .iter()
+                .filter(|row| row.name == *name)
+                .map(|row| row.deleted),
+        );
+        let is_only_parent = times.is_empty() && holder(rows, name)?.is_none();
+        let went_along = |deleted: Timestamp| {
+            is_only_parent
+                || times
+                    .iter()
+                    .any(|time| (time.before(TREE_TIME)..=time.after(TREE_TIME)).contains(&deleted))
+        };
+        deleted.retain(|row| row.name == *name || (row.name.is_below(name) && went_along(row.deleted)));
+    }
     let messages = match name {
         None => messages,
         Some(_) if !deleted.is_empty() => {
@@ -141,6 +158,9 @@ pub fn deleted_maintenance_status(
         Some(name) => !(is_shown && mailbox.name == *name) && holder(rows, name)?.is_none(),
     };
     is_due |= !saved_before(rows, MailboxId::DELETED, (deleted_before, 1))?.is_empty();
+    is_due |= super::all_removals(rows)?
+        .iter()
+        .any(|(_, removal)| removal.time < deleted_before);
     Ok((mailbox.size_bytes, is_due))
 }
 

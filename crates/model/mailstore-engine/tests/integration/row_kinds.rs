@@ -17,7 +17,7 @@ const WITH_NEITHER: &str = "COUNTERS PROFILE MAILBOX HOT EXPUNGE_LOG EXPIRY REQU
     GRANTS SHARING SHARER ACCESS_KEY SOURCE_REFS BACK_REFS SCRIPTS TRACKING TRACKING_EXPIRY OUTGOING_DUE ALIASES IMAPSIEVE_EVENT \
     IMPORTED UIDLS IMPORT_ORIGIN DELETED LOGIN_RULES APP_PASSWORDS BODY_KEYS PACK_COUNTERS LAST_LOGIN FORWARDING \
     OUTGOING_LOCAL_DUE WEBHOOK_QUEUE WEBHOOK_EVENT DOMAIN MEMBER ALIAS_LINK REMOVED_LINK \
-    EMAIL_CHANGES EMAIL_INDEX INDEXED_EMAILS INDEXED_MAILBOXES THREAD_LINKS";
+    EMAIL_CHANGES EMAIL_INDEX INDEXED_EMAILS INDEXED_MAILBOXES THREAD_LINKS HISTORY_RINGS HISTORY_ITEM TALLIES REMOVAL";
 
 /// Empty rows that record the kinds that are scanned.
 #[derive(Default)]
@@ -53,5 +53,30 @@ fn every_row_kind_is_classified_for_encryption_and_the_sweep() {
         );
         assert_eq!(text_in_key(&[*number]).is_some(), is_in(WITH_TEXT), "{kind}");
         assert_eq!(scanned.0.borrow().contains(number), is_in(WITH_BLOBS), "{kind}");
+    }
+}
+
+/// What someone with the password can set up to get or send mail later. `read::inventory` lists it, and securing the account ends it.
+const IN_INVENTORY: &str = "APP_PASSWORDS FORWARDING SCRIPTS ANNOTATION IMAPSIEVE_EVENT GRANTS SHARING ACCESS_KEY OUTGOING OUTGOING_DUE \
+    OUTGOING_LOCAL_DUE";
+/// Mail, bookkeeping, inactive scripts, and what only administrators set.
+const NOT_IN_INVENTORY: &str = "COUNTERS PROFILE NAME MAILBOX HOT FIXED EXPUNGE_LOG EXPUNGED EXPIRY REQUEST ADDRESS ARRIVAL TRANSFER \
+    OUTCOME RECEIPT HEADER SLOT SHARER VIRTUAL SOURCE_REFS BACK_REFS SCRIPT TRACKING TRACKING_EXPIRY ALIASES IMPORTED UIDLS IMPORT_ORIGIN \
+    THREAD_LINKS DELETED EMAIL_INDEX INDEXED_EMAILS INDEXED_MAILBOXES EMAIL_CHANGES LOGIN_RULES BODY_KEYS PACK_COUNTERS PACK LAST_LOGIN \
+    WEBHOOK_QUEUE WEBHOOK_EVENT DOMAIN MEMBER ALIAS_LINK REMOVED_LINK HISTORY_RINGS HISTORY_ITEM TALLIES REMOVAL";
+
+#[test]
+fn every_row_kind_is_classified_for_the_inventory_and_backups() {
+    for (kind, number) in ROW_KINDS {
+        let is_in = |kinds: &str| kinds.split(' ').any(|listed| listed == *kind);
+        assert!(
+            is_in(IN_INVENTORY) != is_in(NOT_IN_INVENTORY),
+            "list whether {kind} rows can pass mail on after a change of password"
+        );
+        assert_eq!(
+            mailstore_engine::rows::is_of_history(&[*number]),
+            is_in("HISTORY_RINGS HISTORY_ITEM TALLIES"),
+            "{kind}"
+        );
     }
 }

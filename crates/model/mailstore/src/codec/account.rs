@@ -135,6 +135,7 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
         }
         AccountCommand::Forwarding(command) => Kind::AccountForwarding(command.into()),
         AccountCommand::UpdateIndex(update) => Kind::AccountUpdateIndex(update.as_ref().into()),
+        AccountCommand::Support(command) => Kind::AccountSupport(command.into()),
         AccountCommand::Webhook(command) => Kind::AccountWebhook(command.into()),
         AccountCommand::Border(command) => Kind::AccountBorder(command.into()),
         AccountCommand::DropShares(user) => Kind::AccountDropShares(bytes_of(&user.0)),

@@ -237,6 +237,7 @@ impl TryFrom<Kind> for Command {
             Kind::AccountUpdateIndex(update) => {
                 Self::Account(AccountCommand::UpdateIndex(Box::new(update.try_into()?)))
             }
+            Kind::AccountSupport(command) => Self::Account(AccountCommand::Support(command.try_into()?)),
             Kind::AccountWebhook(command) => Self::Account(AccountCommand::Webhook(command.try_into()?)),
             Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),
             Kind::AddressTakeOver(command) => Self::Address(command.try_into()?),

@@ -27,6 +27,8 @@ impl From<&EntryPolicy> for proto::EntryPolicy {
             expected_modseq: policy.guard.modseq.map(|modseq| modseq.0),
             conditions: all(&policy.guard.conditions),
             lineages: all(&policy.lineages),
+            history_seconds: policy.history.map(|retention| retention.as_secs()),
+            attribution: policy.attribution.as_deref().cloned(),
         }
     }
 }
@@ -48,6 +50,8 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             has_complete_events: policy.has_complete_events,
             events: EventKinds(policy.events),
             lineages: each(policy.lineages)?,
+            history: policy.history_seconds.map(std::time::Duration::from_secs),
+            attribution: policy.attribution.map(Box::new),
             clock: policy.is_clock_doubted.map(|is_doubted| match is_doubted {
                 true => ClockTrust::Doubted,
                 false => ClockTrust::Trusted,

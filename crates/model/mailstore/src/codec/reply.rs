@@ -50,6 +50,7 @@ impl From<&Reply> for proto::Reply {
                 more: begun.more,
             }),
             Reply::Imported(reply) => Kind::Imported(reply.into()),
+            Reply::Secured(inventory) => Kind::Secured(inventory.clone()),
             Reply::Edited(edited) => Kind::Edited(edited.into()),
         };
         Self { kind: Some(kind) }
@@ -94,6 +95,7 @@ impl TryFrom<proto::Reply> for Reply {
                 more: begun.more,
             }),
             Kind::Imported(imported) => Self::Imported(imported.try_into()?),
+            Kind::Secured(inventory) => Self::Secured(inventory),
             Kind::Edited(edited) => Self::Edited(edited.try_into()?),
         })
     }

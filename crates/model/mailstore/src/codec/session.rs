@@ -67,6 +67,7 @@ impl From<&LoginRequest> for proto::LoginRequest {
             certificate: request.certificate.as_deref().map(Into::into),
             pass: request.handoff_token.clone(),
             forwards: request.supports_passthrough,
+            program: request.program.as_deref().cloned(),
             stranger_home: request.default_backend.as_ref().map(ToString::to_string),
         }
     }
@@ -116,6 +117,7 @@ impl TryFrom<proto::LoginRequest> for LoginRequest {
             certificate: optional(request.certificate)?.map(Arc::new),
             handoff_token: request.pass,
             supports_passthrough: request.forwards,
+            program: request.program.map(Into::into),
             default_backend: optional_server(request.stranger_home)?,
         })
     }
@@ -140,6 +142,7 @@ impl From<&Login> for proto::Login {
             session: bytes_of(&login.session.0),
             token: login.token.clone(),
             proxy: login.proxy.to_string(),
+            credentials_version: login.credentials_version,
             master: login.master.as_ref().map(ToString::to_string),
             home: login.backend.as_ref().map(ToString::to_string),
         }
@@ -156,6 +159,7 @@ impl TryFrom<proto::Login> for Login {
             session: SessionId(fixed(&login.session, "session")?),
             token: login.token,
             proxy: login.proxy.into(),
+            credentials_version: login.credentials_version,
             master: login.master.as_deref().map(address).transpose()?,
             backend: optional_server(login.home)?,
         })

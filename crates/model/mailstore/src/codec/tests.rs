@@ -213,7 +213,7 @@ proptest! {
         server in any_of::backend_server(),
     ) {
         let backend = secure.then(|| server.clone());
-        let login = ports::Login { account, address: address.clone(), session, token: token.clone(), proxy: proxy.as_str().into(), master: secure.then(|| address.clone()), backend: backend.clone() };
+        let login = ports::Login { credentials_version: 7, account, address: address.clone(), session, token: token.clone(), proxy: proxy.as_str().into(), master: secure.then(|| address.clone()), backend: backend.clone() };
         for outcome in [
             ports::SaslOutcome::Challenge(token.clone()),
             ports::SaslOutcome::Success { login, additional: additional.clone() },
@@ -253,6 +253,7 @@ proptest! {
             handoff_token: additional,
             supports_passthrough: secure,
             default_backend: backend.clone(),
+            program: secure.then(|| "Mail".to_owned().into()),
         };
         let bytes = encode_login_request(&request);
         let again = decode_login_request(bytes.clone()).expect("a valid encoding");

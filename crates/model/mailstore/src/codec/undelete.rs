@@ -36,6 +36,8 @@ impl From<&UndeleteCommand> for proto::DeletedChange {
                 deleted_before: deleted_before.0,
                 shown_in: mailbox.as_ref().map(text),
             }),
+            UndeleteCommand::Remove(remove) => Kind::Remove(remove.as_ref().into()),
+            UndeleteCommand::Undo(id) => Kind::Undo(id.clone()),
             UndeleteCommand::Purge => Kind::Purge(proto::Unit {}),
             UndeleteCommand::Redate { wrong, to } => Kind::Redate(proto::RedateDeleted {
                 first: wrong.start().0,
@@ -69,6 +71,8 @@ impl TryFrom<proto::DeletedChange> for UndeleteCommand {
                 deleted_before: Timestamp(expire.deleted_before),
                 mailbox: expire.shown_in.as_deref().map(name).transpose()?,
             },
+            Kind::Remove(remove) => Self::Remove(Box::new(remove.try_into()?)),
+            Kind::Undo(id) => Self::Undo(id),
             Kind::Purge(_) => Self::Purge,
             Kind::Redate(redate) => Self::Redate {
                 wrong: Timestamp(redate.first)..=Timestamp(redate.last),

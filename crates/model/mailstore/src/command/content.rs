@@ -105,6 +105,7 @@ impl Command {
             | AccountCommand::Border(_)
             | AccountCommand::Forwarding(_)
             | AccountCommand::UpdateIndex(_)
+            | AccountCommand::Support(_)
             | AccountCommand::Webhook(_) => self.new_blobs(),
         }
     }

@@ -7,7 +7,7 @@ pub use zeroize::Zeroizing;
 pub use super::BoxStream;
 use super::declare::port;
 pub use super::offload::{OffloadProgress, OffloadTask};
-use super::{ForwardingAdministration, ScriptAdministration, TenantAdministration};
+use super::{ForwardingAdministration, ScriptAdministration, SupportAdministration, TenantAdministration};
 pub use crate::account::{QuotaChange, QuotaLimits};
 pub use crate::address::Address;
 pub use crate::backend::BackendChange;
@@ -199,7 +199,7 @@ port! {
     pub macro administration_calls in admin;
 
     /// Administrative operations.
-    pub trait Administration: ForwardingAdministration + ScriptAdministration + TenantAdministration {
+    pub trait Administration: ForwardingAdministration + ScriptAdministration + SupportAdministration + TenantAdministration {
         /// Creates an account with its special-use mailboxes: reserves the address, creates the account, activates the
         /// address. A retry after a failure completes the remaining steps.
         ///

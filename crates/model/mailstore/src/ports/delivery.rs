@@ -1,6 +1,7 @@
 //! The delivery port: mail that arrives from an MTA.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use crate::domain::DomainName;
 use crate::envelope_address::EnvelopeAddress;
 use crate::error::{Rejection, StoreError};
 use crate::ids::AccountId;
+use crate::support::SendingVerdict;
 
 /// A recipient that mail can be delivered to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -148,6 +150,17 @@ pub trait MtaDirectory: Send + Sync {
     /// # Errors
     /// [`RecipientRefusal::Unknown`] if there is none.
     async fn sender_logins(&self, address: &EnvelopeAddress) -> Result<Vec<Address>, RecipientRefusal>;
+
+    /// Decides whether a user who has logged in to the MTA from `client` may go on sending, and charges the recipients to their budget.
+    ///
+    /// # Errors
+    /// If that is unknown at present.
+    async fn admit_sender(
+        &self,
+        login: &Address,
+        client: IpAddr,
+        recipients: u32,
+    ) -> Result<SendingVerdict, StoreError>;
 }
 
 /// An upload in progress for several recipients.

@@ -33,12 +33,29 @@ const NO_DELETED_MAIL: &str = "this storage implementation does not support unde
 /// One storage node. Calls that concern a group which the node does not lead fail with
 /// [`StoreError::NotLeader`].
 pub trait StorageNode:
-    Mail + super::Emails + Scripts + NodeLogin + NodeDelivery + NodeAdmin + NodeScriptAdmin + NodeTenants
+    Mail
+    + super::Emails
+    + Scripts
+    + NodeLogin
+    + NodeDelivery
+    + NodeAdmin
+    + NodeScriptAdmin
+    + NodeTenants
+    + super::NodeSupport
 {
 }
 
-impl<T: Mail + super::Emails + Scripts + NodeLogin + NodeDelivery + NodeAdmin + NodeScriptAdmin + NodeTenants>
-    StorageNode for T
+impl<
+    T: Mail
+        + super::Emails
+        + Scripts
+        + NodeLogin
+        + NodeDelivery
+        + NodeAdmin
+        + NodeScriptAdmin
+        + NodeTenants
+        + super::NodeSupport,
+> StorageNode for T
 {
 }
 

@@ -51,6 +51,8 @@ pub struct LoginRequest {
     pub supports_passthrough: bool,
     /// The backend to use if the user has no account. Set by the router.
     pub default_backend: Option<BackendServer>,
+    /// What the client calls itself.
+    pub program: Option<Arc<String>>,
 }
 
 /// A successful login.
@@ -60,6 +62,8 @@ pub struct Login {
     pub account: AccountId,
     /// The account's login address.
     pub address: Address,
+    /// The version of the credentials that were checked; zero from an earlier version.
+    pub credentials_version: u64,
     /// The new session.
     pub session: SessionId,
     /// Its token.
@@ -83,6 +87,7 @@ impl Login {
             session: self.session,
             token: self.token.clone(),
             presenter: Arc::clone(&self.proxy),
+            program: None,
         }
     }
 }

@@ -31,6 +31,26 @@ const AUTOMATIC: [&str; 7] = [
     "do-not-reply",
 ];
 
+/// Returns the original of a sender, in lower case, that SRS or BATV has rewritten. Their tags change every day.
+fn without_tag(sender: &str) -> Option<String> {
+    if let Some(tagged) = sender.strip_prefix("prvs=") {
+        return tagged.split_once('=').map(|(_, original)| original.to_owned());
+    }
+    let (local, _) = sender.rsplit_once('@')?;
+    let tagged = match local.split_at_checked(4)? {
+        ("srs0", rest) => rest,
+        // A hash and the first forwarder come before it.
+        ("srs1", rest) => rest.get(1..)?.splitn(3, '=').nth(2)?,
+        _ => return None,
+    };
+    let (domain, local) = tagged
+        .strip_prefix(['=', '+', '-'])?
+        .splitn(3, '=')
+        .nth(2)?
+        .split_once('=')?;
+    Some(format!("{local}@{domain}"))
+}
+
 impl Run<'_, '_> {
     pub(super) fn vacation(&mut self, vacation: &Vacation) -> Result<(), Halt> {
         if !self.check_delivery_only("vacation")? {
@@ -61,6 +81,7 @@ impl Run<'_, '_> {
             None => (b"text".as_slice(), vacation.identity.as_slice()),
         };
         let sender = envelope.from.to_lowercase();
+        let sender = without_tag(&sender).unwrap_or(sender);
         let key = TrackingKey::new(&[b"vacation", kind, name, sender.as_bytes()]);
         if seconds > 0 {
             if self.context.is_remembered(key)? {

@@ -38,7 +38,9 @@ pub(super) fn begin<'a>(
 ) -> Exchange<'a> {
     let visitor = (connection.protocol, connection.peer);
     let (logins, connections) = (&services.logins, &services.connections);
-    logins.begin(connections, visitor, &connection.security, mechanism)
+    logins
+        .begin(connections, visitor, &connection.security, mechanism)
+        .with_program(connection.session.program.clone())
 }
 
 /// RFC 5530 §3: the client may try again once the connection is encrypted.

@@ -508,6 +508,7 @@ impl mailstore::ports::Emails for Replica {}
 impl NodeScriptAdmin for Replica {}
 
 impl mailstore::ports::NodeTenants for Replica {}
+impl mailstore::ports::NodeSupport for Replica {}
 
 #[async_trait]
 impl NodeLogin for Replica {

@@ -177,6 +177,7 @@ async fn inbox(server: &Server) -> (Caller, MailboxId) {
         handoff_token: None,
         supports_passthrough: false,
         default_backend: None,
+        program: None,
     };
     let mut exchange = server.store.begin_login(request).await.unwrap();
     let outcome = exchange.respond(format!("\0{USER}\0{PASSWORD}").into()).await;

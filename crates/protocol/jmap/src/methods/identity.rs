@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use mailstore::annotation::EntryName;
 use mailstore::emails::Profile;
 use mailstore::policy::{Condition, Guard};
+use mailstore::support::IDENTITIES_ENTRY as ENTRY;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -21,8 +22,7 @@ use crate::error::{Failure, MethodError, SetError};
 use crate::ids;
 use crate::login::User;
 
-const ENTRY: &str = "/private/vendor/facteur/jmap/identities";
-/// Its member whose `email` is the login address at the last change. After a rename, the new address starts with that one's name and signature.
+/// The annotation's member whose `email` is the login address at the last change. After a rename, the new address starts with that one's name and signature.
 const LOGIN_KEY: &str = "login";
 const PROPERTIES: [&str; 8] = [
     "id",

@@ -9,6 +9,7 @@ use mailstore::envelope_address::EnvelopeAddress;
 use mailstore::subaddress::Delimiters;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
 
+use super::sending::SendingQuery;
 use crate::channel::CloseReason;
 
 /// Maximum number of digits in a netstring's length.
@@ -23,6 +24,8 @@ pub(crate) struct LookupRequest {
     form: Form,
     /// Set if it is not about a recipient.
     pub(crate) directory: Option<DirectoryQuery>,
+    /// Set if it is about a user who sends.
+    pub(crate) sending: Option<SendingQuery>,
     /// The recipient; `None` if the key is not a valid address.
     pub(crate) recipient: Option<EnvelopeAddress>,
     /// The message size in bytes, or 0 if the MTA did not give it.
@@ -178,11 +181,13 @@ fn lines(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
         let key: Vec<u8> = percent_decode(key).collect();
         return Ok(Some((LookupRequest::new(Form::Table, &key), remaining)));
     }
+    let mut sending = SendingQuery::default();
     let (mut rest, mut recipient, mut size) = (unread, &b""[..], 0);
     while let Some((line, remaining)) = split(rest, b'\n') {
         if line.is_empty() {
             let request = LookupRequest {
                 size,
+                sending: sending.is_asked.then_some(sending),
                 ..LookupRequest::new(Form::Policy, recipient)
             };
             return Ok(Some((request, remaining)));
@@ -191,7 +196,7 @@ fn lines(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
         match name {
             b"recipient" => recipient = value,
             b"size" => size = number(value),
-            _ => {}
+            _ => sending.read(name, value),
         }
         rest = remaining;
     }
@@ -204,6 +209,7 @@ impl LookupRequest {
         Self {
             form,
             directory: None,
+            sending: None,
             recipient: key.and_then(EnvelopeAddress::parse),
             size: 0,
         }

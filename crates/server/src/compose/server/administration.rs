@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use admin_access::TokenStore;
 use admin_access::{Authority, Guard, Ports};
-use admin_http::ApiParts;
+use admin_http::{ApiParts, SingleSignOn};
 use async_trait::async_trait;
 use host::exit::Failure;
 use host::tcp_socket::Socket;
@@ -47,7 +47,7 @@ impl Server {
         let router = Arc::new(Router::clone(&router));
         let privileged = options::admin::privileged_accounts(&self.context.settings);
         let ports = Arc::new(Ports::new(
-            move |agent| acting.acting_for(agent),
+            move |agent, by| acting.acting_for(agent).attributed_to(by),
             Arc::new(backups),
             privileged,
         ));
@@ -81,9 +81,17 @@ impl Server {
             return;
         };
         let known = self.access.known().clone();
+        let console = &self.context.settings.console;
+        let provider = self
+            .clients
+            .issuers
+            .clone()
+            .zip(console.client_id.clone())
+            .filter(|_| console.enabled);
         let parts = ApiParts {
             ports,
             authentication: router,
+            single_sign_on: provider.map(|(issuers, client_id)| SingleSignOn { issuers, client_id }),
             topology: Box::new(move || known.get()),
             tokens: Box::new(Tokens(self.access.clone())),
             environment: Arc::new(Machine),

@@ -14,6 +14,7 @@ use mailstore::login::{AppPasswordName, LoginRules, Protocols, RulesChange};
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval};
+use mailstore::ports::AccountScope;
 use mailstore::ports::backup::{BackupQuery, RestoreDestination, RestoreRequest, RestoreSelection};
 use mailstore::ports::offload::OffloadTask;
 use mailstore::ports::{
@@ -21,6 +22,7 @@ use mailstore::ports::{
     SecretChange, TransferRequest,
 };
 use mailstore::script::{Script, ScriptName};
+use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
 use mailstore::transfer::{TransferKind, TransferNumber};
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, ClusterId, GroupId, MailboxId, ModSeq, SessionId, Uid, UidSet, UidValidity};
@@ -61,12 +63,14 @@ samples! {
     default: bool, QuotaChange, RulesChange, DeletedQuery, DomainSettings, AccountPage, QueueFilter, QueueRemoval, UidSet,
         AccountExtras, Option<Duration>, Option<SessionId>, Option<GroupId>, Option<&str>, Option<ScriptName>,
         Option<MailboxId>, Option<ClusterId>, Option<u32>, Option<u64>, Option<Address>, Option<Vacation>,
-        Targets, TargetChange;
+        Targets, TargetChange, HistoryQuery, Option<SecretChange>, String;
     _at:
     Address = Address::parse(&format!("anna@{_at}")).expect("an address");
     DomainName = DomainName::parse(_at).expect("a domain");
     AccountSelector = AccountId::from_hex(_at).map_or_else(|| Self::Address(Sample::sample(_at)), Self::Id);
     Option<&AccountSelector> = Some(Sample::sample(_at));
+    AccountScope = Self::Account(Sample::sample(_at));
+    RemovalRequest = Self { selection: Some(MailSelection { is_duplicate: true, ..Default::default() }), ..Self::default() };
     OffloadTask = Self::Run;
     SecretChange = Self::password("secret");
     AccountAdd = Self {

@@ -177,6 +177,7 @@ impl SessionIdentity {
             authenticator.master_admitted.notify_one();
         }
         let login = Login {
+            credentials_version: self.credentials_version,
             account: self.account,
             address: self.address,
             session,

@@ -21,6 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// An exchange whose success is recorded. A failure to do so does not fail the login.
 pub(super) struct Recorded {
     pub(super) store: AccountStore,
+    pub(super) attempt: super::Attempt,
     pub(super) exchange: Box<dyn SaslExchange>,
 }
 
@@ -28,6 +29,7 @@ pub(super) struct Recorded {
 impl SaslExchange for Recorded {
     async fn respond(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError> {
         let outcome = self.exchange.respond(message).await?;
+        Box::pin(self.attempt.count(&self.store, &outcome)).await;
         if let SaslOutcome::Success { login, .. } = &outcome
             && login.master.is_none()
             && self.store.feature_level() >= FeatureLevel::BORDERS

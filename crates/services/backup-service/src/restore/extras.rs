@@ -308,6 +308,9 @@ fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Resu
     if is_copy && !tables::account_info(rows)?.forwarding.forward.targets.is_empty() {
         target.note("the copy is an account that passes no mail on: it has neither the forward nor the targets of a team address");
     }
+    if is_copy && !read::scripts(rows)?.sizes.is_empty() {
+        target.note("the scripts of the copy are inactive; check where they send mail before `facteur sieve activate`");
+    }
     if read::has_events(rows)? {
         target.note("webhook events that were still queued are not sent");
     }

@@ -18,6 +18,7 @@ use mailstore::ports::{AccountExtras, ImportedAnnotation, ImportedGrant};
 use mailstore::query::AccountInfo;
 use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptCommand};
+use mailstore::support::{SupportCommand, passes_mail_on};
 use mailstore::virtual_mailbox::SearchChange;
 use mailstore::{AccountId, StoreError, TableError};
 use mailstore_engine::rows::MemoryRows;
@@ -48,7 +49,7 @@ pub(super) enum Part {
 /// Parts by a description that identifies them, in the order in which they can be restored.
 pub(super) type Parts = Vec<(String, Part)>;
 
-/// Returns the parts of an account as changes to `target`. A copy gets no aliases and is not shared. Rights and
+/// Returns the parts of an account as changes to `target`. A copy gets no aliases, is not shared and runs no script. Rights and
 /// annotations of a mailbox that has a counterpart apply to the counterpart.
 pub(super) fn parts_of(
     rows: &MemoryRows,
@@ -90,6 +91,12 @@ pub(super) fn parts_of(
         }
     }
     add_virtual_mailboxes(rows, target, &mut parts)?;
+    if is_copy {
+        extras.active_script = None;
+        extras
+            .annotations
+            .retain(|annotation| !passes_mail_on(&annotation.entry));
+    }
     add_extras(extras, &mut parts);
     if is_copy {
         parts.retain(|(_, part)| !matches!(part, Part::Grant(_)));
@@ -106,6 +113,16 @@ pub(super) fn parts_of(
         );
     }
     add_settings(&tables::account_info(rows)?, is_copy, &mut parts);
+    add_restrictions(rows, &mut parts)?;
+    Ok(parts)
+}
+
+fn add_restrictions(rows: &MemoryRows, parts: &mut Parts) -> Result<(), StoreError> {
+    let account = tables::account(rows)?;
+    if let limit @ Some(_) = read::safeguards(rows)?.recipients_per_hour {
+        let set = AccountCommand::Support(SupportCommand::SetSendingLimit(limit));
+        parts.push(change("sending limit".to_owned(), Command::Account(set)));
+    }
     if is_suspended_itself(rows)? {
         let suspend = match account.marks.has(AccountMarks::SUSPENDED_BY_CUSTOMER) {
             true => AccountCommand::Border(BorderCommand::SetSuspended(true)),
@@ -120,7 +137,7 @@ pub(super) fn parts_of(
         });
         parts.push(change(TEMPORARY_PASSWORD.to_owned(), Command::Account(mark)));
     }
-    Ok(parts)
+    Ok(())
 }
 
 /// Adds what its owner and its customer have set. A copy passes no mail on, so that of a team address is a plain account.

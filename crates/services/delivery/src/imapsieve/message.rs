@@ -24,7 +24,7 @@ use super::ImapSieve;
 use crate::copies::{attach_fallbacks, delivery_of, store_generated_content};
 use crate::decision::{DECISIONS_MAX, Decision, Keep};
 use crate::incoming::{Incoming, Owner};
-use crate::mail_log::{DecisionLog, log_committed};
+use crate::mail_log::{DecisionLog, attribution, log_committed};
 use crate::sieve_filter::{ScriptSet, ScriptTrigger, SieveFilter, flag_names};
 
 /// A message to run scripts on.
@@ -146,11 +146,13 @@ impl ImapSieve {
                 return Ok((Outcome::Untouched, spent));
             }
             let events = script_target.events(&log, &outcome);
+            let version = script_target.script_set.account.account.credentials_version;
+            let by = attribution(&incoming, &events, version);
             let command = Command::ImapSieveEvent(ImapSieveCommand::ScriptDecision(Box::new(outcome)));
             let request = script_target.reason.request();
             match self
                 .store
-                .propose_for_user(incoming.account, request, command, made)
+                .propose_for_user((incoming.account, by), request, command, made)
                 .await
             {
                 Ok(_) => {

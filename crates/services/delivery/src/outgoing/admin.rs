@@ -158,6 +158,23 @@ impl Outbox {
         Ok(())
     }
 
+    /// Removes what securing an account has left in its queue: reports, and mail from before feature level 7.
+    ///
+    /// # Errors
+    /// When it cannot be committed.
+    pub async fn remove_remainder(&self, account: AccountId) -> Result<(), StoreError> {
+        let next = |rows: &dyn ReadRows| {
+            Ok(read::outgoing_after(rows, None, 1)?
+                .pop()
+                .filter(|oldest| oldest.mail.fallback.is_none()))
+        };
+        while let Some(outgoing) = self.store.read_account(account, next).await? {
+            self.remove(account, outgoing.number, QueueRemoval::default())
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Ends an attempt that an earlier leader has begun, so that the mail can be retried before its claim expires.
     ///
     /// # Errors
@@ -185,7 +202,7 @@ impl Outbox {
             .map(drop)
     }
 
-    async fn entry(
+    pub(super) async fn entry(
         &self,
         account: AccountId,
         number: OutgoingNumber,

@@ -5,6 +5,7 @@ use mailstore::account::AccountState;
 use mailstore::command::{InlineBlob, Subject};
 use mailstore::fallback::{Fallback, FallbackCopy};
 use mailstore::limits::OUTGOING_MAX;
+use mailstore::login::Protocols;
 use mailstore::message::EmailId;
 use mailstore::outgoing::{Outgoing, OutgoingMail};
 use mailstore::ports::DeliveryContent;
@@ -20,6 +21,43 @@ use crate::copies::copy_for;
 use crate::decision::{Decision, Keep, failure_of};
 
 impl Outbox {
+    /// Drops the replies and notifications of an account whose sending is switched off. They carry its user's own text.
+    ///
+    /// # Errors
+    /// When the tables cannot be read.
+    pub(crate) async fn drop_forbidden(
+        &self,
+        account: AccountId,
+        decision: &mut Decision,
+    ) -> Result<(), StoreError> {
+        let is_authored = |mail: &OutgoingMail| !mail.notify_owner && mail.expansion.is_none();
+        if decision.outgoing.iter().any(is_authored) {
+            let rules = self
+                .store
+                .read_account(account, |rows| Ok(read::login_rules(rows)?));
+            if !rules.await?.protocols.contains(Protocols::SUBMISSION) {
+                let dropped = Vec::from_iter(decision.outgoing.extract_if(.., |mail| is_authored(mail)));
+                let cause = "The message was not sent: sending is switched off for the account.";
+                self.record_dropped(decision, dropped, cause);
+                // The sender is not told of the rejection, so the message must not vanish.
+                if decision.origins.is_rejected && !decision.keeps_it() {
+                    decision.keeps.push(Keep::inbox());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the cause for the script, and drops what belongs to mail that is not sent.
+    fn record_dropped(&self, decision: &mut Decision, dropped: Vec<OutgoingMail>, cause: &str) {
+        let source = dropped.into_iter().find_map(|mail| mail.fallback?.source);
+        let failed = source.map(|source| failure_of(source, cause, self.store.steady_now()));
+        decision.failed_action = decision.failed_action.take().or(failed);
+        decision.copies.clear();
+        decision.shared.retain(|shared| !shared.is_fcc);
+        decision.reply_records.clear();
+    }
+
     /// Counts the recipients of a decision's outgoing mail. Returns the reason, worded for the user, if the account may not send
     /// it now.
     ///
@@ -80,12 +118,7 @@ impl Outbox {
             "The message was not sent: the outgoing queue of the account is full."
         };
         let dropped: Vec<_> = decision.outgoing.extract_if(.., is_dropped).collect();
-        let source = dropped.into_iter().find_map(|mail| mail.fallback?.source);
-        let failed = source.map(|source| failure_of(source, cause, self.store.steady_now()));
-        decision.failed_action = decision.failed_action.or(failed);
-        decision.copies.clear();
-        decision.shared.retain(|shared| !shared.is_fcc);
-        decision.reply_records.clear();
+        self.record_dropped(&mut decision, dropped, cause);
         if !decision.keeps_it() {
             decision.keeps.push(usual);
         }

@@ -128,9 +128,11 @@ impl Outbox {
         };
         let _sending = Sending::begin(self, (queue.account, attempt.outgoing.number));
         // Claims the message, so that no other leader sends it.
-        if let Err(error) = self.commit_attempt(queue, &attempt, (attempt.until, None)).await {
+        let claimed = self.commit_attempt(queue, &attempt, (attempt.until, None)).await;
+        // It may have been removed while the connection was made.
+        if claimed.is_err() || self.entry(queue.account, attempt.outgoing.number).await == Ok(None) {
             *kept = Some(connection);
-            return Err(SendFailure::Storage(error));
+            return claimed.map(drop).map_err(SendFailure::Storage);
         }
         let mail = &attempt.outgoing.mail;
         if mail.is_of_team() && attempt.count == 1 {

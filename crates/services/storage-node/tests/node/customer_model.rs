@@ -3,6 +3,7 @@
 
 mod mail;
 mod portal;
+mod thief;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

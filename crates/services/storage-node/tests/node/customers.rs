@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use accounts::AccountRouter;
 use admin_access::{Authority, Guard, Ports};
@@ -47,7 +48,9 @@ impl Site {
             ..WorldOptions::single(seed)
         });
         for name in world.names().to_vec() {
-            world.machine_mut(&name).options.feature_level = level;
+            let options = &mut world.machine_mut(&name).options;
+            options.feature_level = level;
+            options.node.undelete.retention = Some(Duration::from_hours(24));
         }
         let smarthost = FakeSmarthost::default();
         world.send_through(&(Arc::new(smarthost.clone()) as _));
@@ -61,7 +64,7 @@ impl Site {
         let backups = BackupService::new(world.first_running().node.clone(), router.clone());
         let acting = router.clone();
         let ports = Ports::new(
-            move |agent| acting.acting_for(agent),
+            move |agent, by| acting.acting_for(agent).attributed_to(by),
             Arc::new(backups),
             BTreeSet::new(),
         );
@@ -82,7 +85,7 @@ impl Site {
         self.ports.guard(actor, authority)
     }
 
-    fn admin(&self, role: AdminRole, domains: &[&str]) -> Guard {
+    pub(crate) fn admin(&self, role: AdminRole, domains: &[&str]) -> Guard {
         self.guard(Authority::Admin(
             role,
             domains.iter().copied().map(domain).collect(),

@@ -25,6 +25,7 @@ mod external_credentials;
 mod failed_actions;
 mod filtering;
 mod forwards;
+mod help_desk;
 mod hosting;
 mod imapsieve;
 mod imports;

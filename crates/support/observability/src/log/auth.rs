@@ -61,6 +61,7 @@ struct Attempt {
     suppressed: u64,
     address: Option<IpAddr>,
     tls: bool,
+    is_repeated: bool,
     backend: String,
     account: String,
     user: String,
@@ -72,6 +73,9 @@ impl Attempt {
             .address
             .map_or_else(|| "-".to_owned(), |address| address.to_string());
         let mut reason = word(&self.reason);
+        if self.is_repeated {
+            reason.push_str(" repeated=true");
+        }
         if !self.limit.is_empty() {
             reason.push_str(" limit=");
             reason.push_str(&setting(&self.limit));
@@ -119,6 +123,9 @@ impl Attempt {
         }
         if !self.account.is_empty() {
             object["account"] = self.account.as_str().into();
+        }
+        if self.is_repeated {
+            object["repeated"] = true.into();
         }
         format!("{object}\n")
     }
@@ -174,6 +181,7 @@ impl Visit for Attempt {
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {
+        self.is_repeated |= value && field.name() == "repeated";
         if field.name() == "tls" {
             self.tls = value;
         }

@@ -191,3 +191,23 @@ section! {
         purge_by_users: bool = "false";
     }
 }
+
+section! {
+    /// The history of each account: arrivals, changes, settings and logins. It is personal data; see `docs/operate/support.md`. Must
+    /// match on all storage nodes.
+    History = "history" {
+        /// How long an item is kept. 0 switches the history off, and erases it within a day.
+        retention: Duration = "14d" in "0" to "3650d";
+    }
+}
+
+section! {
+    /// The web console for the help desk, domain administrators and users (`docs/operate/console.md`).
+    Console = "console" {
+        /// Whether `listen.api` serves it at `/console`.
+        enabled: bool = "false";
+        /// The console's client ID at `oauth.issuer`, for logins with OpenID Connect. It needs `oauth.keys_url`, and must not be among
+        /// `oauth.audiences`. Empty disables such logins.
+        client_id: Option<String> = "";
+    }
+}

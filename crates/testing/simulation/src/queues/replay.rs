@@ -115,7 +115,7 @@ impl Mailboxes {
             }
             EventKind::MailboxCreate => true,
             EventKind::MailboxDelete => return Some(()),
-            EventKind::QuotaExceed | EventKind::QuotaWithin => false,
+            EventKind::QuotaExceed | EventKind::QuotaWithin | EventKind::SendingExceed => false,
         };
         mailbox.counts = (after.messages, after.unseen);
         self.0.insert(after.id, mailbox);

@@ -194,6 +194,7 @@ impl MemoryExchange {
         state.sessions.insert(session, None);
         SaslOutcome::Success {
             login: Login {
+                credentials_version: 1,
                 account,
                 backend: state.backends.get(&authenticated.authcid).cloned(),
                 address: authenticated.authcid,

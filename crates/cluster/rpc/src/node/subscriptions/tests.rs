@@ -97,6 +97,7 @@ struct FakeExchange(Arc<str>);
 impl SaslExchange for FakeExchange {
     async fn respond(&mut self, message: bytes::Bytes) -> Result<SaslOutcome, StoreError> {
         let login = Login {
+            credentials_version: 1,
             account: ACCOUNT,
             address: Address::parse("anna@example.org").expect("an address"),
             session: SessionId([2; 16]),
@@ -149,6 +150,7 @@ impl Pair {
             handoff_token: None,
             supports_passthrough: false,
             default_backend: None,
+            program: None,
         };
         self.client.log_in(account, request, self.call()).await
     }
@@ -187,6 +189,7 @@ fn caller(account: AccountId) -> Caller {
         session: SessionId([2; 16]),
         token: "token".into(),
         presenter: "whatever the client says".into(),
+        program: None,
     }
 }
 

@@ -91,6 +91,16 @@ pub(in crate::apply) fn refused(work: &mut Workspace<'_>, command: &Command) -> 
     queue_all(work, &Outline::of(work), Vec::new(), false)
 }
 
+/// Queues an event of the account itself, for a command that has no other.
+pub(in crate::apply) fn plain(work: &mut Workspace<'_>, kind: EventKind) -> Result<(), TableError> {
+    let event = work
+        .journal
+        .kinds
+        .contains(kind)
+        .then(|| journal::bare_event(work, kind));
+    queue_all(work, &Outline::of(work), Vec::from_iter(event), false)
+}
+
 fn queue_all(
     work: &mut Workspace<'_>,
     before: &Outline,

@@ -69,4 +69,9 @@ kinds! {
     MEMBER = 101,
     ALIAS_LINK = 102,
     REMOVED_LINK = 103,
+    // More account rows.
+    HISTORY_RINGS = 110,
+    HISTORY_ITEM = 111,
+    TALLIES = 112,
+    REMOVAL = 113,
 }

@@ -294,10 +294,10 @@ mod tests {
         ] {
             let address = Address {
                 name: None,
-                email: given.to_owned(),
+                email: Some(given.to_owned()),
             };
             let expected = Written::new_address(None::<String>, expected);
-            assert_eq!(written(vec![address]), Some(vec![expected]));
+            assert_eq!(written(vec![address]), [expected]);
         }
     }
 }

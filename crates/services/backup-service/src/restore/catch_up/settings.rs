@@ -13,6 +13,7 @@ use mailstore::login::LoginChange;
 use mailstore::numbering::LOST_NUMBERS;
 use mailstore::ports::Administration;
 use mailstore::script::ScriptCommand;
+use mailstore::support::SupportCommand;
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
@@ -238,6 +239,9 @@ fn account_removal(command: &AccountCommand, present: &MemoryRows) -> Result<Acc
     Ok(match command {
         AccountCommand::SetSuspended(_) | AccountCommand::Border(BorderCommand::SetSuspended(_)) => {
             AccountCommand::SetSuspended(false)
+        }
+        AccountCommand::Support(SupportCommand::SetSendingLimit(_)) => {
+            AccountCommand::Support(SupportCommand::SetSendingLimit(None))
         }
         AccountCommand::Forwarding(ForwardingCommand::SetVacation(_)) => {
             AccountCommand::Forwarding(ForwardingCommand::SetVacation(None))

@@ -1,4 +1,4 @@
-//! The steps of the model for team addresses, forwards, switches, purges and the lists of a domain.
+//! The steps of the model for team addresses, forwards, switches, purges, support and the lists of a domain.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,14 @@ use mailstore::forwarding::{Forward, TargetChange};
 use mailstore::links::Link;
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::ports::{
-    AccountPage, AccountSelector, Administration, ForwardingAdministration, TenantAdministration,
+    AccountPage, AccountScope, AccountSelector, Administration, ForwardingAdministration, SecretChange,
+    SupportAdministration, TenantAdministration,
 };
+use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
 
 use super::{Broken, Call, Model};
 use crate::domains::domain;
-use crate::support::address;
+use crate::support::{PASSWORD, address};
 use crate::teams::targets;
 
 impl Model {
@@ -33,7 +35,8 @@ impl Model {
                 );
                 return Ok(());
             }
-            25 => return self.check_lists(call).await,
+            25 if self.random.chance(50) => return self.check_lists(call).await,
+            25 | 31 => return self.give_support(call).await,
             _ => {}
         }
         let before = self.site.router.account_show(account).await?.account.state;
@@ -78,6 +81,57 @@ impl Model {
         if kind == 29 || (kind == 26 && !is_on) {
             self.accounts.remove(&call.account);
         }
+        Ok(())
+    }
+
+    async fn give_support(&mut self, call: &Call) -> Result<(), StoreError> {
+        let (guard, account) = (&call.guard, &AccountSelector::Id(call.account));
+        let scope = &AccountScope::Account(account.clone());
+        let selection = MailSelection {
+            is_duplicate: true,
+            ..MailSelection::default()
+        };
+        let removal = RemovalRequest {
+            selection: Some(selection),
+            expected: Some(1000),
+            id: "ticket".to_owned(),
+        };
+        match self.random.below(6) {
+            0 => drop(guard.account_inventory(account).await?),
+            1 => drop(guard.account_history(account, &HistoryQuery::default()).await?),
+            2 => drop(
+                guard
+                    .mail_remove(scope, removal)
+                    .await?
+                    .try_collect::<Vec<_>>()
+                    .await?,
+            ),
+            3 => drop(
+                guard
+                    .mail_undo(scope, removal.id)
+                    .await?
+                    .try_collect::<Vec<_>>()
+                    .await?,
+            ),
+            4 => {
+                guard.account_set_sending_limit(account, Some(0)).await?;
+                self.require(call.customer.is_none(), Broken::EscapedTheSite);
+            }
+            _ => {
+                guard
+                    .account_secure(account, Some(SecretChange::password(PASSWORD.to_owned())))
+                    .await?;
+                self.accounts
+                    .entry(call.account)
+                    .or_default()
+                    .has_temporary_password = call.is_help_desk;
+            }
+        }
+        self.require(
+            call.customer
+                .is_none_or(|caller| caller == self.accounts[&call.account].customer),
+            Broken::ChangedForeignAccount,
+        );
         Ok(())
     }
 

@@ -69,7 +69,9 @@ fn rule(kind: &str) -> Rule {
             "WEBHOOK_EVENT",
         ],
         // Deleted mail, as are the rows of `MailboxId::DELETED`; reported.
-        &["DELETED"],
+        &["DELETED", "REMOVAL"],
+        // Personal data with a shorter life than backups.
+        &["HISTORY_RINGS", "HISTORY_ITEM", "TALLIES"],
         // Secrets that the new account generates itself.
         &["ACCESS_KEY", "BODY_KEYS"],
         // Offloaded mail is restored to the nodes.

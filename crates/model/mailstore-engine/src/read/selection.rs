@@ -1,0 +1,198 @@
+//! Selects the messages that an administrator removes or restores.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::account::profile_and_counters;
+use super::changes::{changes, mailbox, mailboxes, scan};
+use super::{ReadError, deleted_mailbox_rows, messages, origins, with_records};
+use crate::layout::{key, row};
+use crate::rows::ReadRows;
+use mailstore::account::QuotaUsage;
+use mailstore::codec::{proto, required};
+use mailstore::error::DecodeError;
+use mailstore::flags::{FlagBits, SystemFlag};
+use mailstore::ids::{MailboxId, ModSeq};
+use mailstore::mailbox::{Mailbox, SpecialUse};
+use mailstore::message::MessageRecord;
+use mailstore::query::MailboxRef;
+use mailstore::support::MailSelection;
+use mailstore::time::Timestamp;
+use mailstore::uid_set::UidSet;
+use mailstore::undelete::FoundDeleted;
+
+/// Some messages of one mailbox.
+pub struct Candidates {
+    /// The mailbox.
+    pub mailbox: Mailbox,
+    /// The messages with their flags, ascending by UID.
+    pub messages: Vec<(FlagBits, MessageRecord)>,
+}
+
+/// What an administrator has removed from an account.
+#[derive(Clone, Default)]
+pub struct Removal {
+    pub(crate) time: Timestamp,
+    pub(crate) is_hidden: bool,
+    /// The lowest rank that may undo it.
+    pub rank: u32,
+    /// The deleted messages that no undo has restored.
+    pub uids: UidSet,
+}
+
+impl Removal {
+    pub(crate) fn encode(&self) -> Bytes {
+        row::write(&proto::RemovalRow {
+            time: self.time.0,
+            rank: self.rank,
+            is_hidden: self.is_hidden,
+            uids: Some((&self.uids).into()),
+        })
+    }
+
+    fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+        let row: proto::RemovalRow = row::read(bytes)?;
+        Ok(Self {
+            time: Timestamp(row.time),
+            rank: row.rank,
+            is_hidden: row.is_hidden,
+            uids: required(row.uids, "uids")?,
+        })
+    }
+}
+
+/// Returns the removal with this ID.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn removal(rows: &dyn ReadRows, id: &str) -> Result<Option<Removal>, ReadError> {
+    Ok(rows
+        .get(&key::removal(id))?
+        .as_ref()
+        .map(Removal::decode)
+        .transpose()?)
+}
+
+/// Returns all removals with their keys.
+pub(crate) fn all_removals(rows: &dyn ReadRows) -> Result<Vec<(Vec<u8>, Removal)>, ReadError> {
+    let mut all = Vec::new();
+    scan(rows, &key::all_removals(), &mut |key, row| {
+        all.push((key.to_vec(), Removal::decode(row)?));
+        Ok(true)
+    })?;
+    Ok(all)
+}
+
+/// Returns whether this much more deleted mail would evict none.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn deleted_has_room(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<bool, ReadError> {
+    if let Some(deleted) = mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {
+        more.storage_bytes += deleted.size_bytes;
+        more.messages += u64::from(deleted.messages);
+    }
+    let limits = profile_and_counters(rows)?
+        .map(|(profile, _)| profile.limits)
+        .unwrap_or_default();
+    Ok(limits
+        .storage_bytes
+        .is_none_or(|limit| more.storage_bytes <= limit)
+        && limits.messages.is_none_or(|limit| more.messages <= limit))
+}
+
+/// Returns the messages that match the mailbox, the period and the flag of a selection.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<Candidates>, ReadError> {
+    // An internal date has whole seconds.
+    let period = selection.since.map_or(0, |since| since / 1000 * 1000)..selection.before.unwrap_or(u64::MAX);
+    let mut found = Vec::new();
+    for mailbox in mailboxes(rows)?
+        .into_iter()
+        .filter(|mailbox| selection.covers(mailbox))
+    {
+        let mut messages = Vec::new();
+        each_message(rows, &mailbox, &mut |flags, record| {
+            let dated = u64::try_from(record.internal_date.seconds)
+                .unwrap_or(0)
+                .saturating_mul(1000);
+            if period.contains(&dated.min(record.saved.0))
+                && (!selection.is_marked_deleted || flags.has(SystemFlag::Deleted))
+            {
+                messages.push((flags, record));
+            }
+        })?;
+        found.extend((!messages.is_empty()).then_some(Candidates { mailbox, messages }));
+    }
+    Ok(found)
+}
+
+/// Returns those of the deleted messages that the user has lost: all of a deleted mailbox, and otherwise one copy of each that the
+/// account no longer has, preferably from outside Trash. What an administrator has removed by its header is left out.
+///
+/// # Errors
+/// If the tables cannot be read.
+pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadError> {
+    let hidden = all_removals(rows)?
+        .into_iter()
+        .filter(|(_, removal)| removal.is_hidden);
+    let wanted = hidden.fold(found.messages.clone(), |wanted, (_, removal)| {
+        wanted.difference(&removal.uids)
+    });
+    let returning = BTreeSet::from_iter(found.mailboxes.iter().map(|mailbox| mailbox.id));
+    let mut lost = BTreeSet::new();
+    for row in deleted_mailbox_rows(rows)?
+        .iter()
+        .filter(|row| returning.contains(&row.id))
+    {
+        lost.extend(row.messages.intersection(&wanted).iter());
+    }
+    let (mailboxes, origins) = (mailboxes(rows)?, origins(rows, &wanted)?);
+    let trash = mailboxes
+        .iter()
+        .find(|mailbox| mailbox.special_use.contains(SpecialUse::TRASH));
+    let mut records = messages(rows, MailboxId::DELETED, &wanted, usize::MAX)?;
+    // The last copy wins.
+    records.sort_by_key(|record| {
+        (
+            lost.contains(&record.uid),
+            trash.is_none_or(|trash| origins.get(&record.uid) != Some(&trash.id)),
+        )
+    });
+    let mut missing = BTreeMap::new();
+    missing.extend(
+        records
+            .iter()
+            .map(|record| ((record.email_id, record.size), record.uid)),
+    );
+    for mailbox in mailboxes
+        .iter()
+        .filter(|mailbox| !mailbox.is_virtual && !records.is_empty())
+    {
+        each_message(rows, mailbox, &mut |flags, record| {
+            if !flags.has(SystemFlag::Deleted) {
+                missing.remove(&(record.email_id, record.size));
+            }
+        })?;
+    }
+    lost.extend(missing.into_values());
+    Ok(lost.into_iter().collect())
+}
+
+fn each_message(
+    rows: &dyn ReadRows,
+    mailbox: &Mailbox,
+    visit: &mut dyn FnMut(FlagBits, MessageRecord),
+) -> Result<(), ReadError> {
+    if mailbox.messages > 0
+        && let Some(all) = changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?
+    {
+        with_records(rows, mailbox.id, &all.changed, &mut |state, record| {
+            visit(state.flags, record)
+        })?;
+    }
+    Ok(())
+}

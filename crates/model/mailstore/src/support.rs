@@ -1,0 +1,111 @@
+//! The tools of a help desk: an account's inventory, its history, and the removal of selected mail.
+//!
+//! Their reports are plain data, so rows, nodes and the admin API all use the messages of `proto/facteur/support` as they are.
+
+mod history;
+mod removal;
+
+mod generated {
+    #![allow(
+        clippy::all,
+        clippy::pedantic,
+        clippy::too_many_lines,
+        missing_docs,
+        reason = "generated from proto/facteur/support/v1"
+    )]
+    include!("../generated/facteur.support.v1.rs");
+}
+
+pub use generated::*;
+pub use history::{Ring, Tallies, clipped};
+pub use removal::{RemoveMail, check_removal_id};
+
+use crate::account::Credentials;
+use crate::annotation::EntryName;
+use crate::error::StoreError;
+use crate::imapsieve_event::IMAPSIEVE_SCRIPT_ENTRY;
+use crate::login::ProtocolSwitch;
+use crate::time::Timestamp;
+
+/// The error of these tools below feature level 13.
+pub const NOT_FINALIZED: StoreError =
+    StoreError::unavailable("this needs `facteur cluster finalize-upgrade`");
+
+/// The owner's annotation that holds the identities of JMAP.
+pub const IDENTITIES_ENTRY: &str = "/private/vendor/facteur/jmap/identities";
+
+impl Eq for Inventory {}
+impl Eq for Attribution {}
+
+/// Returns whether an annotation can make an account pass mail on.
+#[must_use]
+pub fn passes_mail_on(entry: &EntryName) -> bool {
+    [IMAPSIEVE_SCRIPT_ENTRY, IDENTITIES_ENTRY].contains(&entry.as_str())
+}
+
+/// The commands of these tools on an account, from feature level 13 on.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SupportCommand {
+    /// Ends all sessions and disables the [`Inventory`], which is the reply.
+    Secure {
+        /// The new credentials. They are ignored if an identity source holds the password.
+        credentials: Option<Credentials>,
+        /// Whether a help desk sets them.
+        is_temporary: bool,
+    },
+    /// Sets [`Safeguards::recipients_per_hour`].
+    SetSendingLimit(Option<u32>),
+    /// Tells the webhook and the history that the sending budget is used up.
+    ReportSendingLimit,
+    /// A help desk switches protocols off, or undoes the switch of a help desk.
+    SwitchProtocols {
+        /// The change.
+        switch: ProtocolSwitch,
+        /// Whether it is a customer's help desk.
+        is_by_customer: bool,
+    },
+    /// Ends the hold on the queue of a removed team address.
+    ReleaseQueue,
+    /// Drops the part of the history whose retention is over.
+    PruneHistory,
+}
+
+/// What limits the use of an account by someone who has, or had, its password.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Safeguards {
+    /// When the account was last secured.
+    pub secured: Option<Timestamp>,
+    /// The version that this gave its credentials.
+    pub secured_version: u64,
+    /// When a change last ended sessions.
+    pub access_changed: Option<Timestamp>,
+    /// Replaces the site's sending budget; zero for no limit.
+    pub recipients_per_hour: Option<u32>,
+}
+
+macro_rules! labelled {
+    ($($type:ident: $prefix:literal;)+) => {$(
+        impl $type {
+            /// Returns its name in commands and JSON.
+            #[must_use]
+            pub fn label(self) -> String {
+                self.as_str_name().trim_start_matches($prefix).to_ascii_lowercase()
+            }
+        }
+    )+};
+}
+
+labelled! {
+    HistoryKind: "HISTORY_KIND_";
+    InventoryKind: "INVENTORY_KIND_";
+    Party: "PARTY_";
+}
+
+impl From<InventoryKind> for InventoryItem {
+    fn from(kind: InventoryKind) -> Self {
+        Self {
+            kind: kind.into(),
+            ..Self::default()
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! The items of an account's history, and how they are merged and bounded.
+
+use std::cmp::Reverse;
+
+use super::{Actor, HistoryItem, HistoryKind};
+use crate::ids::Uid;
+use crate::uid_set::UidSet;
+
+const TEXT_BYTES_MAX: usize = 100;
+const UID_RANGES_MAX: usize = 16;
+
+/// A part of the history with a limit of its own, so that a flood of one sort erases nothing of another.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ring {
+    /// Mail that comes and goes.
+    Arrivals,
+    /// What happens to stored mail.
+    Changes,
+    /// The password, the state and the inventory.
+    Settings,
+}
+
+impl Ring {
+    /// All rings, in their stored order.
+    pub const ALL: [Self; 3] = [Self::Arrivals, Self::Changes, Self::Settings];
+
+    /// Returns how many items it holds.
+    #[must_use]
+    pub fn capacity(self) -> u64 {
+        match self {
+            Self::Arrivals | Self::Changes => 1000,
+            Self::Settings => 200,
+        }
+    }
+}
+
+impl HistoryKind {
+    /// Parses a [label](Self::label).
+    ///
+    /// # Errors
+    /// A list of all labels.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let all = || (1..).map_while(|number: i32| Self::try_from(number).ok());
+        let wanted = text.trim().to_ascii_lowercase().replace('-', "_");
+        all().find(|kind| kind.label() == wanted).ok_or_else(|| {
+            format!(
+                "expected one of {}",
+                Vec::from_iter(all().map(Self::label)).join(", ")
+            )
+        })
+    }
+
+    /// Returns its ring, or `None` if it is among the [`Tallies`].
+    #[must_use]
+    pub fn ring(self) -> Option<Ring> {
+        match self {
+            Self::Delivered
+            | Self::Discarded
+            | Self::Duplicate
+            | Self::Redirected
+            | Self::Uploaded
+            | Self::Imported
+            | Self::Received
+            | Self::Sent
+            | Self::SendingLimit => Some(Ring::Arrivals),
+            Self::Moved
+            | Self::Copied
+            | Self::MarkedDeleted
+            | Self::Expunged
+            | Self::Expired
+            | Self::Restored
+            | Self::Removed
+            | Self::MailboxCreated
+            | Self::MailboxRenamed
+            | Self::MailboxDeleted => Some(Ring::Changes),
+            Self::Account
+            | Self::Password
+            | Self::AppPassword
+            | Self::LoginRules
+            | Self::Forward
+            | Self::Vacation
+            | Self::Script
+            | Self::Grant
+            | Self::UrlauthKey
+            | Self::Identity
+            | Self::Secured => Some(Ring::Settings),
+            Self::Login | Self::LoginFailed | Self::OverQuota | Self::Rejected | Self::Unspecified => None,
+        }
+    }
+}
+
+/// Returns the start of a text, without control characters.
+#[must_use]
+pub fn clipped(text: &str) -> String {
+    let start = text
+        .char_indices()
+        .take_while(|(at, character)| at + character.len_utf8() <= TEXT_BYTES_MAX);
+    start
+        .map(|(_, character)| character)
+        .filter(|character| !character.is_control())
+        .collect()
+}
+
+impl From<HistoryKind> for HistoryItem {
+    fn from(kind: HistoryKind) -> Self {
+        Self {
+            kind: kind.into(),
+            count: 1,
+            ..Self::default()
+        }
+    }
+}
+
+impl HistoryItem {
+    /// Returns it with a detail.
+    #[must_use]
+    pub fn with_detail(self, detail: &str) -> Self {
+        Self {
+            detail: clipped(detail),
+            ..self
+        }
+    }
+
+    /// Returns the UIDs that it names, which may be fewer than its count.
+    #[must_use]
+    pub fn uids(&self) -> UidSet {
+        let mut uids = UidSet::new();
+        for [first, last] in self.uid_ranges.as_chunks().0 {
+            if let Some((first, last)) = Uid::new(*first).zip(Uid::new(*last)) {
+                uids.insert_range(first, last);
+            }
+        }
+        uids
+    }
+
+    /// Names the first of these UIDs.
+    pub fn set_uids(&mut self, uids: &UidSet) {
+        let ranges = uids.ranges().take(UID_RANGES_MAX);
+        self.uid_ranges = ranges
+            .flat_map(|(first, last)| [first.get(), last.get()])
+            .collect();
+    }
+
+    /// Returns whether both tell of the same thing by the same actor.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        fn device(actor: &Actor) -> impl PartialEq {
+            (
+                actor.party,
+                &actor.name,
+                &actor.protocol,
+                &actor.address,
+                actor.app_password_number,
+            )
+        }
+        fn subject(item: &HistoryItem) -> impl PartialEq {
+            let actor = item.actor.as_ref();
+            // A client must not push other logins out by changing its name.
+            let program = item.kind().ring().and(actor).map(|actor| &actor.program);
+            let texts = [
+                &item.mailbox,
+                &item.to_mailbox,
+                &item.sender,
+                &item.transaction,
+                &item.script,
+                &item.recipient,
+                &item.detail,
+            ];
+            (
+                item.kind,
+                item.mailbox_id,
+                item.line,
+                actor.map(device),
+                program,
+                texts,
+            )
+        }
+        subject(self) == subject(other)
+    }
+
+    /// Adds the occurrences of a like item.
+    pub fn absorb(&mut self, other: &Self) {
+        self.time = self.time.min(other.time);
+        self.until = self.until.max(other.until);
+        self.count = self.count.saturating_add(other.count);
+        self.uid_ranges.extend(&other.uid_ranges);
+        self.set_uids(&self.uids());
+        if let Some((own, other)) = self.actor.as_mut().zip(other.actor.as_ref())
+            && !other.program.is_empty()
+        {
+            own.program.clone_from(&other.program);
+        }
+    }
+}
+
+/// The counts of an account's logins and refusals, which have no log entries of their own.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Tallies {
+    /// The most recent first.
+    pub items: Vec<HistoryItem>,
+    /// When the last item that was dropped had ended.
+    pub dropped: u64,
+}
+
+impl Tallies {
+    /// Adds occurrences, and returns whether they are of a new sort. That may drop the oldest item of the same kind.
+    pub fn add(&mut self, new: &HistoryItem) -> bool {
+        let known = self.items.iter_mut().find(|item| item.is_like(new));
+        let is_new = known.is_none();
+        match known {
+            Some(item) if item.count > 0 => item.absorb(new),
+            Some(item) => item.clone_from(new),
+            None => {
+                self.items.reserve_exact(1);
+                self.items.insert(0, new.clone());
+            }
+        }
+        self.items.sort_by_key(|item| Reverse(item.until));
+        let capacity = if new.kind() == HistoryKind::Login { 32 } else { 16 };
+        let mut of_kind = self
+            .items
+            .iter()
+            .enumerate()
+            .filter(|(_, item)| item.kind == new.kind);
+        if let Some((surplus, _)) = of_kind.nth(capacity) {
+            self.dropped = self.dropped.max(self.items.remove(surplus).until);
+        }
+        is_new
+    }
+}

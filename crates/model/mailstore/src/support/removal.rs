@@ -1,0 +1,130 @@
+//! The removal of selected mail by an administrator.
+
+use super::{MailSelection, RemovalRequest};
+use crate::ids::{MailboxId, UidValidity};
+use crate::mailbox::{Mailbox, SpecialUse};
+use crate::name::MailboxName;
+use crate::uid_set::UidSet;
+use crate::undelete::SelfServicePolicy;
+
+const ID_BYTES_MAX: usize = 64;
+const TEXT_BYTES_MAX: usize = 998;
+
+/// Moves messages to the deleted mail. It is rejected with `OverQuota` if that would evict any, and with `DecisionConflict` if the
+/// mailbox is not as expected. Missing messages are skipped.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RemoveMail {
+    /// Names the removal.
+    pub id: String,
+    /// The lowest [rank](super::Attribution::rank) that may undo it.
+    pub rank: u32,
+    /// Whether an ordinary undelete skips the messages.
+    pub is_hidden: bool,
+    /// The mailbox.
+    pub mailbox: MailboxId,
+    /// Its expected UIDVALIDITY.
+    pub uid_validity: UidValidity,
+    /// The messages.
+    pub uids: UidSet,
+    /// The messages that they duplicate, which must still be there.
+    pub originals: UidSet,
+    /// Whether messages without `\Deleted` are skipped.
+    pub is_marked_deleted: bool,
+    /// What the owner may do with deleted mail.
+    pub self_service: SelfServicePolicy,
+}
+
+/// Checks the name of a removal.
+///
+/// # Errors
+/// What is expected.
+pub fn check_removal_id(id: &str) -> Result<(), &'static str> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+    match (1..=ID_BYTES_MAX).contains(&id.len()) && id.bytes().all(is_allowed) {
+        true => Ok(()),
+        false => Err("the ID of a removal must have 1 to 64 letters, digits and .-_"),
+    }
+}
+
+impl RemovalRequest {
+    /// Checks that it is meaningful and narrow enough.
+    ///
+    /// # Errors
+    /// Why it is not.
+    pub fn check(&self, spans_accounts: bool) -> Result<(), &'static str> {
+        if self.expected.is_some() {
+            check_removal_id(&self.id)?;
+        }
+        let selection = self.selection.clone().unwrap_or_default();
+        let mut texts = [&selection.message_id, &selection.sender, &selection.subject]
+            .into_iter()
+            .flatten();
+        let is_telling = |character: char| !character.is_whitespace() && !character.is_ascii_punctuation();
+        let mailbox = selection.mailbox.as_deref();
+        let is_unknown = |name: &str| {
+            SpecialUse::named(name).is_none() && (name.starts_with('\\') || MailboxName::parse(name).is_err())
+        };
+        if texts.any(|text| text.len() > TEXT_BYTES_MAX || !text.contains(is_telling)) {
+            Err("a Message-ID, sender or subject must have a letter or digit, and at most 998 bytes")
+        } else if mailbox.is_some_and(is_unknown) {
+            Err("the mailbox is neither a valid name nor a special use such as \\Junk")
+        } else if selection
+            .since
+            .zip(selection.before)
+            .is_some_and(|(since, before)| before <= since)
+        {
+            Err("the end of the period is not after its start")
+        } else if !(selection.has_header() || mailbox.is_some() || selection.is_clutter()) {
+            Err(
+                "the selection is too wide: give a Message-ID, sender, subject or mailbox, or select duplicates or mail \
+                 that is marked as deleted",
+            )
+        } else if spans_accounts && !selection.is_narrow() {
+            Err(
+                "the selection is too wide for several accounts: give a start time with a Message-ID, sender or subject, \
+                 or an end time with \\Junk or \\Trash, or select duplicates",
+            )
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl MailSelection {
+    /// Returns whether it has a condition on a header field.
+    #[must_use]
+    pub fn has_header(&self) -> bool {
+        self.message_id.is_some() || self.sender.is_some() || self.subject.is_some()
+    }
+
+    /// Returns whether it selects only Trash, Junk, duplicates or messages with `\Deleted`.
+    #[must_use]
+    pub fn is_clutter(&self) -> bool {
+        self.is_duplicate
+            || self.is_marked_deleted
+            || matches!(self.special_use(), Some(SpecialUse::TRASH | SpecialUse::JUNK))
+    }
+
+    /// Returns whether it looks into a mailbox.
+    #[must_use]
+    pub fn covers(&self, mailbox: &Mailbox) -> bool {
+        !mailbox.is_virtual
+            && match self.special_use() {
+                Some(wanted) => mailbox.special_use.contains(wanted),
+                None => self
+                    .mailbox
+                    .as_deref()
+                    .is_none_or(|name| MailboxName::parse(name).is_ok_and(|name| name == mailbox.name)),
+            }
+    }
+
+    fn is_narrow(&self) -> bool {
+        (self.has_header() && self.since.is_some())
+            || (self.is_clutter() && self.before.is_some())
+            || self.is_duplicate
+    }
+
+    fn special_use(&self) -> Option<SpecialUse> {
+        SpecialUse::named(self.mailbox.as_deref()?)
+    }
+}

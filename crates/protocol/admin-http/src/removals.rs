@@ -1,0 +1,179 @@
+//! Removes selected mail from an account or from a page of a domain's accounts, and undoes that.
+
+use admin_access::Guard;
+use admin_access::reports::Removal;
+use axum::Json;
+use axum::extract::{Path, Query};
+use futures::TryStreamExt;
+use mailstore::StoreError;
+use mailstore::ports::{AccountPage, AccountScope, BoxStream, SupportAdministration};
+use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use crate::callers::Admin;
+use crate::input::{self, AccountPath, Body, DomainPath, Paging};
+use crate::problem::Problem;
+use crate::routes::Routes;
+
+/// Selects messages. All conditions must match.
+#[derive(Default, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct NewRemoval {
+    /// The whole Message-ID. Not for a help desk.
+    message_id: Option<String>,
+    /// A part of `From:`. Only for site administrators.
+    sender: Option<String>,
+    /// A part of `Subject:`. Only for site administrators.
+    subject: Option<String>,
+    /// Arrived at or after this time, in RFC 3339 format.
+    since: Option<String>,
+    /// Arrived before this time; now if left out.
+    before: Option<String>,
+    /// A name, or a special use such as `\Junk`.
+    mailbox: Option<String>,
+    /// Only messages with `\Deleted`.
+    marked_deleted: bool,
+    /// Only messages whose mailbox has an older one with the same content, which gets their flags.
+    duplicates: bool,
+    /// The most messages that this request may remove. Without it, they are only counted.
+    #[serde(deserialize_with = "input::amount")]
+    expect: Option<u64>,
+    /// With `expect`: 1 to 64 letters, digits and `.-_`, which name the removal for an undo.
+    id: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RemovalName {
+    #[schema(example = "ticket-4711")]
+    id: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RemovalPage {
+    #[serde(flatten)]
+    totals: Removal,
+    /// The `after` of the next page; `null` on the last one.
+    next: Option<String>,
+}
+
+type Totals = Result<Json<RemovalPage>, Problem>;
+
+pub(crate) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(remove_mail))
+        .routes(routes!(undo_removal))
+        .routes(routes!(remove_domain_mail))
+        .routes(routes!(undo_domain_removal))
+}
+
+fn page_of(path: &DomainPath, paging: &Paging) -> Result<AccountScope, Problem> {
+    Ok(AccountScope::Domain(
+        path.name()?,
+        AccountPage {
+            limit: Some(paging.limit()?.into()),
+            ..input::account_page(paging)?
+        },
+    ))
+}
+
+async fn remove(ports: &Guard, scope: &AccountScope, new: NewRemoval) -> Totals {
+    let selection = MailSelection {
+        message_id: new.message_id,
+        sender: new.sender,
+        subject: new.subject,
+        since: input::millis("since", new.since)?,
+        before: input::millis("before", new.before)?,
+        mailbox: new.mailbox,
+        is_marked_deleted: new.marked_deleted,
+        is_duplicate: new.duplicates,
+    };
+    let request = RemovalRequest {
+        selection: Some(selection),
+        expected: new.expect,
+        id: new.id,
+    };
+    totals(
+        ports.mail_remove(scope, request).await?,
+        scope,
+        new.expect.is_none(),
+    )
+    .await
+}
+
+async fn totals(
+    mut steps: BoxStream<Result<RemovalStep, StoreError>>,
+    scope: &AccountScope,
+    is_count: bool,
+) -> Totals {
+    let (mut totals, mut last) = (Removal::default(), None);
+    while let Some(step) = steps.try_next().await? {
+        if let Some(failure) = step.failure.as_ref().filter(|_| step.account.is_empty()) {
+            // The end of the page is not known.
+            return Err(Problem::unavailable(format!("{failure}; repeat the request")));
+        }
+        if step.is_count == is_count {
+            last = Some(step.account.clone());
+            totals.add(step);
+        }
+    }
+    let is_full = matches!(scope, AccountScope::Domain(_, page) if page.limit == Some(totals.searched));
+    Ok(Json(RemovalPage {
+        totals,
+        next: last.filter(|_| is_full),
+    }))
+}
+
+/// Count or remove selected mail of an account
+///
+/// The messages become deleted mail. A help desk may select `\Trash`, `\Junk`, `marked_deleted` and `duplicates`.
+#[utoipa::path(post, path = "/v1/accounts/{account}/mail/remove", tag = "support", params(AccountPath), request_body = NewRemoval,
+    responses((status = 200, description = "The totals; see `failed`.", body = RemovalPage)))]
+async fn remove_mail(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(new): Body<NewRemoval>,
+) -> Totals {
+    remove(&ports, &AccountScope::Account(path.selector()?), new).await
+}
+
+/// Undo a removal in an account
+#[utoipa::path(post, path = "/v1/accounts/{account}/mail/undo", tag = "support", params(AccountPath), request_body = RemovalName,
+    responses((status = 200, description = "The totals; see `failed` and `gone`.", body = RemovalPage)))]
+async fn undo_removal(
+    Admin(ports): Admin,
+    Path(path): Path<AccountPath>,
+    Body(name): Body<RemovalName>,
+) -> Totals {
+    let scope = AccountScope::Account(path.selector()?);
+    totals(ports.mail_undo(&scope, name.id).await?, &scope, false).await
+}
+
+/// Count or remove selected mail in a page of a domain's accounts
+///
+/// It needs `since` with a header condition, `before` with `\Trash` or `\Junk`, or `duplicates`. Repeating a request is safe.
+#[utoipa::path(post, path = "/v1/domains/{domain}/mail/remove", tag = "support", params(DomainPath, Paging), request_body = NewRemoval,
+    responses((status = 200, description = "The totals of the page; see `failed`.", body = RemovalPage)))]
+async fn remove_domain_mail(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+    Query(paging): Query<Paging>,
+    Body(new): Body<NewRemoval>,
+) -> Totals {
+    remove(&ports, &page_of(&path, &paging)?, new).await
+}
+
+/// Undo a removal in a page of a domain's accounts
+#[utoipa::path(post, path = "/v1/domains/{domain}/mail/undo", tag = "support", params(DomainPath, Paging), request_body = RemovalName,
+    responses((status = 200, description = "The totals of the page; see `failed` and `gone`.", body = RemovalPage)))]
+async fn undo_domain_removal(
+    Admin(ports): Admin,
+    Path(path): Path<DomainPath>,
+    Query(paging): Query<Paging>,
+    Body(name): Body<RemovalName>,
+) -> Totals {
+    let scope = page_of(&path, &paging)?;
+    totals(ports.mail_undo(&scope, name.id).await?, &scope, false).await
+}

@@ -1,0 +1,146 @@
+//! Decides whether a user may go on sending. An MTA authenticates a connection only once, so it asks before each recipient.
+
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use lru::LruCache;
+use mailstore::account::AccountState;
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::emails::SendRefusal;
+use mailstore::login::{AppPasswordNumber, Protocols};
+use mailstore::ports::Login;
+use mailstore::support::{SendingVerdict, SupportCommand};
+use mailstore::{AccountId, StoreError};
+use mailstore_engine::read;
+use parking_lot::Mutex;
+use throttle::Cost;
+
+use crate::budgets::{AccountLimit, Bucket};
+use crate::store::AccountStore;
+
+const HOUR: Duration = Duration::from_hours(1);
+/// For how long after a change of access a client without a known login must log in again.
+const DISTRUST_TIME: Duration = Duration::from_hours(1);
+const SENDERS_MAX: NonZeroUsize = NonZeroUsize::new(32_768).expect("not zero");
+
+/// The last login for sending from each address of an account.
+pub(crate) struct Senders(Mutex<LruCache<(AccountId, IpAddr), Proof>>);
+
+#[derive(Clone, Copy)]
+struct Proof {
+    credentials_version: u64,
+    app_password: Option<AppPasswordNumber>,
+}
+
+impl Default for Senders {
+    fn default() -> Self {
+        let mut senders = LruCache::unbounded();
+        senders.resize(SENDERS_MAX);
+        Self(Mutex::new(senders))
+    }
+}
+
+impl AccountStore {
+    /// Notes a login for sending.
+    pub fn record_sender(&self, login: &Login, client: IpAddr) {
+        if let Ok(claims) = self.any_session(&login.caller()) {
+            let proof = Proof {
+                credentials_version: claims.credentials_version,
+                app_password: claims.app_password,
+            };
+            self.senders()
+                .0
+                .lock()
+                .put((login.account, client.to_canonical()), proof);
+        }
+    }
+
+    /// Decides for a client of an MTA, and charges its recipients. A user of a backend may have no account, and has only the budget.
+    pub async fn admit_sending(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+        recipients: u32,
+    ) -> Result<SendingVerdict, StoreError> {
+        let (info, safeguards) = self
+            .read_account(account, |rows| {
+                Ok((read::account_info(rows)?, read::safeguards(rows)?))
+            })
+            .await?;
+        if let Some(info) = info {
+            if info.account.state != AccountState::Active
+                || info.account.is_team()
+                || !info.login_rules.protocols.contains(Protocols::SUBMISSION)
+            {
+                return Ok(SendingVerdict::Forbidden);
+            }
+            let exists = |number| info.app_passwords.iter().any(|known| known.number == number);
+            let proof = self
+                .senders()
+                .0
+                .lock()
+                .get(&(account, client.to_canonical()))
+                .copied();
+            let is_current = match proof {
+                Some(proof) => {
+                    proof.credentials_version >= info.account.credentials_version
+                        && proof.app_password.is_none_or(exists)
+                }
+                None => safeguards
+                    .access_changed
+                    .is_none_or(|changed| changed.after(DISTRUST_TIME) <= self.steady_now()),
+            };
+            if !is_current {
+                return Ok(SendingVerdict::LogInAgain);
+            }
+        }
+        let refusal = self.admit_submission(account, recipients as usize).await?;
+        Ok(refusal.map_or(SendingVerdict::Allowed, |_| SendingVerdict::OverBudget))
+    }
+
+    /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible.
+    pub async fn admit_submission(
+        &self,
+        account: AccountId,
+        recipients: usize,
+    ) -> Result<Option<SendRefusal>, StoreError> {
+        let own = self
+            .read_account(account, |rows| Ok(read::safeguards(rows)?.recipients_per_hour))
+            .await?;
+        let (capacity, recipients) = (
+            u64::from(own.unwrap_or(self.options().budgets.sent_recipients)),
+            recipients as u64,
+        );
+        if capacity == 0 || recipients == 0 {
+            return Ok(None);
+        }
+        if recipients > capacity {
+            return Ok(Some(SendRefusal::TooManyRecipients));
+        }
+        let (key, now) = ((account, Bucket::SentRecipients), self.environment().uptime());
+        if self
+            .budgets()
+            .buckets
+            .lock()
+            .try_take(key, Cost::of(recipients, capacity, HOUR), now)
+        {
+            return Ok(None);
+        }
+        let report = Command::Account(AccountCommand::Support(SupportCommand::ReportSendingLimit));
+        if self.report_limit(account, AccountLimit::SentRecipients)
+            && let Err(error) = self.propose_for(Subject::Account(account), None, report).await
+        {
+            tracing::debug!(%account, %error, "failed to record that the sending budget is used up");
+        }
+        Ok(Some(SendRefusal::Budget))
+    }
+
+    /// Refills the sending budget of an account.
+    pub fn refill_sending(&self, account: AccountId) {
+        self.budgets()
+            .buckets
+            .lock()
+            .refill((account, Bucket::SentRecipients));
+    }
+}

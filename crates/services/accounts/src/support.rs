@@ -1,0 +1,179 @@
+//! The port of a help desk, and what each agent sees of its reports.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use mailstore::account::Account;
+use mailstore::border::{Agent, BorderError};
+use mailstore::command::{AccountCommand, Command};
+use mailstore::domain::DomainError;
+use mailstore::ports::{AccountScope, AccountSelector, SecretChange, SecretOwner, SupportAdministration};
+use mailstore::support::{
+    Actor, History, HistoryQuery, Inventory, InventoryKind, Party, RemovalRequest, SupportCommand,
+};
+use mailstore::{AccountId, Rejection, Reply, StoreError};
+
+use crate::AccountRouter;
+use crate::removal::Steps;
+
+#[async_trait]
+impl SupportAdministration for AccountRouter {
+    async fn account_inventory(&self, account: &AccountSelector) -> Result<Inventory, StoreError> {
+        self.check_support()?;
+        let account = self.select(account).await?;
+        let inventory = self.at_leader(account, |node| async move { node.inventory(account).await });
+        Ok(self.visible_inventory(inventory.await?))
+    }
+
+    async fn account_secure(
+        &self,
+        account: &AccountSelector,
+        secret: Option<SecretChange>,
+    ) -> Result<Inventory, StoreError> {
+        self.check_support()?;
+        let account = self.select(account).await?;
+        // The salt of the app passwords is not needed, since they end.
+        let credentials = match &secret {
+            Some(secret) => Some(self.derive(account, SecretOwner::NewAccount, secret).await?),
+            None => None,
+        };
+        let is_temporary = self.agent == Agent::HelpDesk;
+        match self
+            .propose_support(
+                account,
+                SupportCommand::Secure {
+                    credentials,
+                    is_temporary,
+                },
+            )
+            .await
+        {
+            Ok(Reply::Secured(ended)) => Ok(self.visible_inventory(ended)),
+            Ok(other) => Err(StoreError::Internal(format!(
+                "unexpected reply to securing an account: {other:?}"
+            ))),
+            Err(StoreError::Rejected(Rejection::Secret)) => {
+                Err(StoreError::limit("securing this account needs a new password"))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn account_set_sending_limit(
+        &self,
+        account: &AccountSelector,
+        recipients_per_hour: Option<u32>,
+    ) -> Result<(), StoreError> {
+        self.propose_support(
+            self.select(account).await?,
+            SupportCommand::SetSendingLimit(recipients_per_hour),
+        )
+        .await
+        .map(drop)
+    }
+
+    async fn account_history(
+        &self,
+        selector: &AccountSelector,
+        query: &HistoryQuery,
+    ) -> Result<History, StoreError> {
+        self.check_support()?;
+        let sees_senders = match self.check_password_is_own(selector).await {
+            Err(error) if error == BorderError::TemporaryPassword.into() && query.sender.is_none() => false,
+            checked => checked.map(|()| matches!(self.agent, Agent::Site | Agent::Owner))?,
+        };
+        let account = self.select(selector).await?;
+        let mut history = self
+            .at_leader(account, |node| async move { node.history(account, query).await })
+            .await?;
+        let mut users = BTreeMap::new();
+        for item in &mut history.items {
+            if !sees_senders {
+                item.sender.clear();
+                // A script may have computed it from the message.
+                item.recipient.clear();
+            }
+            if let Some(actor) = &mut item.actor {
+                self.show_actor(actor, &mut users).await;
+            }
+        }
+        Ok(history)
+    }
+
+    async fn mail_remove(&self, scope: &AccountScope, removal: RemovalRequest) -> Result<Steps, StoreError> {
+        self.remove_mail_in(scope, removal).await
+    }
+
+    async fn mail_undo(&self, scope: &AccountScope, id: String) -> Result<Steps, StoreError> {
+        self.undo_removal_in(scope, id).await
+    }
+}
+
+impl AccountRouter {
+    /// Lets a removed team address pass on the mail that a suspension has held.
+    ///
+    /// # Errors
+    /// While its domain is suspended.
+    pub async fn release_team_queue(&self, team: &Account) -> Result<(), StoreError> {
+        if self
+            .domain_of(&team.address)
+            .await?
+            .is_some_and(|domain| domain.settings.is_suspended)
+        {
+            return Err(Rejection::from(DomainError::Suspended).into());
+        }
+        self.propose_support(team.id, SupportCommand::ReleaseQueue)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn propose_support(
+        &self,
+        account: AccountId,
+        command: SupportCommand,
+    ) -> Result<Reply, StoreError> {
+        self.propose_attributed(account, &Command::Account(AccountCommand::Support(command)))
+            .await
+    }
+
+    /// Returns whether the caller belongs to the site's staff.
+    pub(crate) fn is_of_site(&self) -> bool {
+        self.agent == Agent::Site
+            || self
+                .attribution()
+                .actor
+                .is_some_and(|actor| actor.party() == Party::Site)
+    }
+
+    /// The recipients of queued mail are part of that mail.
+    fn visible_inventory(&self, mut inventory: Inventory) -> Inventory {
+        for item in &mut inventory.items {
+            if item.kind() == InventoryKind::QueuedMail && self.agent != Agent::Site {
+                item.targets.clear();
+            }
+        }
+        inventory
+    }
+
+    /// Hides who of the staff has acted, and gives another user their address. `users` caches those.
+    async fn show_actor(&self, actor: &mut Actor, users: &mut BTreeMap<AccountId, String>) {
+        match (actor.party(), AccountId::from_hex(&actor.name)) {
+            (Party::Site, _) if !self.is_of_site() => {
+                *actor = Actor {
+                    party: actor.party,
+                    ..Actor::default()
+                }
+            }
+            (Party::Customer, _) if self.agent == Agent::Owner => actor.address.clear(),
+            (Party::OtherUser, Some(user)) => {
+                if let Some(known) = users.get(&user) {
+                    actor.name.clone_from(known);
+                } else if let Ok(Some(info)) = self.existing_account(user).await {
+                    actor.name = info.account.address.to_string();
+                }
+                users.insert(user, actor.name.clone());
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The targets of a user's script, for the account's inventory.
+
+use std::collections::BTreeSet;
+
+use mailstore::StoreError;
+use mailstore::script::ScriptName;
+use mailstore::support::clipped;
+use mailstore_engine::read;
+use sieve::Location;
+
+use super::SieveFilter;
+use crate::incoming::Owner;
+
+const TARGETS_MAX: usize = 50;
+
+impl SieveFilter {
+    /// Returns the literal targets of a script and of all that it includes, and whether there may be others.
+    pub(crate) async fn targets(
+        &self,
+        owner: Owner<'_>,
+        name: &str,
+    ) -> Result<(Vec<String>, bool), StoreError> {
+        let mut open = vec![(Location::Personal, name.to_owned())];
+        let (mut seen, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        while let Some((location, name)) = open.pop() {
+            let is_personal = location == Location::Personal;
+            let Some(name) = ScriptName::parse(&name).filter(|_| seen.insert((is_personal, name.clone())))
+            else {
+                continue;
+            };
+            let script = match is_personal {
+                true => match owner.query(move |rows| Ok(read::script(rows, &name)?)).await? {
+                    Some(content) => self.compile(owner.store, content).await?.ok(),
+                    None => continue,
+                },
+                false => self.site.current().included(name.as_str()),
+            };
+            let found = script
+                .as_ref()
+                .map_or_else(|| vec![None], |script| script.targets());
+            targets.extend(found.into_iter().map(|target| target.as_deref().map(clipped)));
+            open.extend(script.iter().flat_map(|script| script.includes()).cloned());
+        }
+        let has_others = targets.remove(&None) || targets.len() > TARGETS_MAX;
+        Ok((
+            targets.into_iter().flatten().take(TARGETS_MAX).collect(),
+            has_others,
+        ))
+    }
+}

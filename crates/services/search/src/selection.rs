@@ -1,0 +1,147 @@
+//! Finds the messages that an administrator wants to remove, by rows and headers. It searches no body and queues no indexing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use account_store::GroupContent;
+use mail_message::entity::fields_named;
+use mailstore::account::QuotaUsage;
+use mailstore::flags::{FlagBits, SystemFlag};
+use mailstore::mailbox::Mailbox;
+use mailstore::message::MessageRecord;
+use mailstore::support::MailSelection;
+use mailstore::{AccountId, StoreError, Uid};
+use mailstore_engine::read::{self, Candidates};
+
+use crate::candidate::Content;
+use crate::service::SearchService;
+
+/// Number of headers that are read in one turn of the search pool.
+const BATCH_MESSAGES: usize = 1024;
+
+type Message = (FlagBits, MessageRecord);
+
+/// The messages of an account that match a selection.
+#[derive(Default)]
+pub struct SelectedMail {
+    /// The messages of each mailbox, ascending by UID.
+    pub mailboxes: Vec<(Mailbox, Vec<Selected>)>,
+    /// Their number and size.
+    pub usage: QuotaUsage,
+    /// The number of messages whose header could not be read. They do not match.
+    pub unreadable: u64,
+}
+
+/// One of them.
+pub struct Selected {
+    /// Its UID.
+    pub uid: Uid,
+    /// For a duplicate, the message that stays, and the flags that only the duplicate has.
+    pub original: Option<(Uid, FlagBits)>,
+}
+
+impl SearchService {
+    /// Finds the messages that match a selection at one point in time.
+    ///
+    /// # Errors
+    /// If the account cannot be read.
+    pub async fn select(
+        &self,
+        account: AccountId,
+        selection: &MailSelection,
+    ) -> Result<SelectedMail, StoreError> {
+        let by_rows = selection.clone();
+        let candidates = self.store.read_messages(account, u64::MAX, move |rows| {
+            Ok(read::candidates(rows, &by_rows)?)
+        });
+        let mut found = SelectedMail::default();
+        for Candidates {
+            mailbox,
+            mut messages,
+        } in candidates.await?
+        {
+            if selection.has_header() {
+                let verdicts = self.match_headers(account, selection, &messages).await?;
+                found.unreadable += verdicts.iter().filter(|verdict| verdict.is_none()).count() as u64;
+                let mut verdicts = verdicts.into_iter();
+                messages.retain(|_| verdicts.next().flatten() == Some(true));
+            }
+            let (mut oldest, mut selected) = (BTreeMap::new(), Vec::new());
+            for (flags, MessageRecord { uid, blob, size, .. }) in messages {
+                // The next EXPUNGE would take a message with `\Deleted`, so it is neither kept nor gives its flags.
+                let original = (selection.is_duplicate && !flags.has(SystemFlag::Deleted))
+                    .then(|| *oldest.entry(blob).or_insert((uid, flags)));
+                if !selection.is_duplicate || original.is_some_and(|(first, _)| first != uid) {
+                    selected.push(Selected {
+                        uid,
+                        original: original.map(|(first, its_flags)| (first, flags.without(its_flags))),
+                    });
+                    found.usage.messages += 1;
+                    found.usage.storage_bytes += u64::from(size);
+                }
+            }
+            found.mailboxes.push((mailbox, selected));
+        }
+        Ok(found)
+    }
+
+    /// Returns whether each message matches; `None` for one that cannot be read.
+    async fn match_headers(
+        &self,
+        account: AccountId,
+        selection: &MailSelection,
+        messages: &[Message],
+    ) -> Result<Vec<Option<bool>>, StoreError> {
+        let mut verdicts = Vec::with_capacity(messages.len());
+        for batch in messages.chunks(BATCH_MESSAGES) {
+            let (batch, selection) = (Arc::<[Message]>::from(batch), selection.clone());
+            let scan = move |content: &GroupContent| {
+                batch
+                    .iter()
+                    .map(|(_, record)| verdict(content, record, &selection))
+                    .collect::<Result<Vec<_>, _>>()
+            };
+            verdicts.extend(
+                self.store
+                    .search_content((self.store.group_of(account), account), scan)
+                    .await?,
+            );
+        }
+        Ok(verdicts)
+    }
+}
+
+fn verdict(
+    content: &GroupContent,
+    record: &MessageRecord,
+    selection: &MailSelection,
+) -> Result<Option<bool>, StoreError> {
+    // A lost message reads as empty.
+    let judge = |header: &[u8]| (!header.is_empty() || record.size == 0).then(|| is_match(header, selection));
+    match Content::new(record.blob, content).with_header(judge) {
+        Err(StoreError::ContentUnavailable) => Ok(None),
+        verdict => verdict,
+    }
+}
+
+fn is_match(header: &[u8], selection: &MailSelection) -> bool {
+    let contains = |name, part: &String| {
+        fields_named(header, name).any(|field| field.text().to_lowercase().contains(&part.to_lowercase()))
+    };
+    let has_id =
+        |id: &String| fields_named(header, "message-id").any(|field| bare_id(&field.text()) == bare_id(id));
+    selection.message_id.as_ref().is_none_or(has_id)
+        && selection
+            .sender
+            .as_ref()
+            .is_none_or(|part| contains("from", part))
+        && selection
+            .subject
+            .as_ref()
+            .is_none_or(|part| contains("subject", part))
+}
+
+fn bare_id(text: &str) -> &str {
+    let opened = text.split_once('<').map_or(text, |(_, rest)| rest);
+    opened.split_once('>').map_or(opened, |(id, _)| id).trim()
+}

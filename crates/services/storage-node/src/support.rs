@@ -1,0 +1,146 @@
+//! The `NodeSupport` port.
+
+mod inventory;
+mod removal;
+
+use std::net::IpAddr;
+
+use account_store::tables;
+use async_trait::async_trait;
+use mailstore::command::{AccountCommand, Command, Subject};
+use mailstore::ports::NodeSupport;
+use mailstore::reply::Restored;
+use mailstore::support::{
+    Attribution, History, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SendingVerdict,
+    SupportCommand,
+};
+use mailstore::undelete::{DeletedQuery, UndeleteCommand};
+use mailstore::{AccountId, Reply, RequestId, StoreError};
+use mailstore_engine::read;
+
+use crate::node::Node;
+
+#[async_trait]
+impl NodeSupport for Node {
+    async fn propose_as(
+        &self,
+        account: AccountId,
+        id: RequestId,
+        command: Command,
+        by: &Attribution,
+    ) -> Result<Reply, StoreError> {
+        let sets_limit = matches!(
+            command,
+            Command::Account(AccountCommand::Support(SupportCommand::SetSendingLimit(_)))
+        );
+        let reply = self
+            .propose_admin(Subject::Account(account), Some(id), command, by.clone())
+            .await?;
+        if sets_limit {
+            self.store.refill_sending(account);
+        }
+        let Reply::Secured(ended) = reply else {
+            return Ok(reply);
+        };
+        self.delivery.outbox.remove_remainder(account).await?;
+        self.with_targets(account, ended).await.map(Reply::Secured)
+    }
+
+    async fn restore_deleted_as(
+        &self,
+        account: AccountId,
+        id: RequestId,
+        query: &DeletedQuery,
+        by: &Attribution,
+    ) -> Result<Restored, StoreError> {
+        let found = self.search.find_deleted(account, query).await?;
+        // Proposed even if nothing matches, since the call may be a retry whose first response was lost.
+        let restore = UndeleteCommand::Restore {
+            messages: found.messages,
+            mailboxes: found.mailboxes.iter().map(|mailbox| mailbox.id).collect(),
+        };
+        self.commit_restore(account, id, restore, by).await
+    }
+
+    async fn inventory(&self, account: AccountId) -> Result<Inventory, StoreError> {
+        let stored = self.store.read_messages(account, u64::MAX, |rows| {
+            tables::account(rows)?;
+            Ok(read::inventory(rows)?)
+        });
+        self.with_targets(account, stored.await?).await
+    }
+
+    async fn history(&self, account: AccountId, query: &HistoryQuery) -> Result<History, StoreError> {
+        self.store.history(account, query.clone()).await
+    }
+
+    async fn remove_selected(
+        &self,
+        account: AccountId,
+        removal: &RemovalRequest,
+        by: &Attribution,
+    ) -> Result<RemovalStep, StoreError> {
+        removal::Remover::begin(self, account, removal, by)?.run().await
+    }
+
+    async fn undo_removal(
+        &self,
+        account: AccountId,
+        id: RequestId,
+        removal: String,
+        by: &Attribution,
+    ) -> Result<RemovalStep, StoreError> {
+        let stored = || {
+            let removal = removal.clone();
+            self.store
+                .read_account(account, move |rows| Ok(read::removal(rows, &removal)?))
+        };
+        let mut step = RemovalStep::default();
+        match stored().await? {
+            Some(known) if known.rank > by.rank => {
+                step.failure = Some("an administrator with more rights has made this removal".to_owned())
+            }
+            Some(_) => {
+                step.messages = self
+                    .commit_restore(account, id, UndeleteCommand::Undo(removal.clone()), by)
+                    .await?
+                    .messages;
+                step.gone = stored().await?.map_or(0, |left| left.uids.len());
+            }
+            None => {}
+        }
+        Ok(step)
+    }
+
+    async fn admit_sending(
+        &self,
+        account: AccountId,
+        client: IpAddr,
+        recipients: u32,
+    ) -> Result<SendingVerdict, StoreError> {
+        self.store.admit_sending(account, client, recipients).await
+    }
+}
+
+impl Node {
+    async fn commit_restore(
+        &self,
+        account: AccountId,
+        id: RequestId,
+        command: UndeleteCommand,
+        by: &Attribution,
+    ) -> Result<Restored, StoreError> {
+        match self
+            .propose_as(account, id, Command::Undelete(command), by)
+            .await?
+        {
+            Reply::Restored(restored) => {
+                self.counters.restored(restored.messages);
+                Ok(restored)
+            }
+            other => Err(StoreError::Internal(format!(
+                "unexpected reply to a restore of deleted mail: {other:?}"
+            ))),
+        }
+    }
+}

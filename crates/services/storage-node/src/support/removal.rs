@@ -1,0 +1,192 @@
+//! Counts or removes the selected messages of one account.
+
+use std::collections::BTreeMap;
+
+use account_store::{MailEvent, tables};
+use mailstore::command::{Command, MessageCommand, Subject};
+use mailstore::flags::{FlagBits, FlagOperation};
+use mailstore::mailbox::Mailbox;
+use mailstore::plural::counted;
+use mailstore::support::{Attribution, MailSelection, RemovalRequest, RemovalStep, RemoveMail};
+use mailstore::undelete::{SelfServicePolicy, UndeleteCommand};
+use mailstore::{AccountId, Rejection, Reply, StoreError, UidSet};
+use mailstore_engine::read;
+use search::{Selected, SelectedMail};
+
+use crate::node::Node;
+
+const ENTRY_MESSAGES: usize = 1000;
+/// How often an account is searched for messages that its user has moved in the meantime.
+const SEARCHES_MAX: usize = 5;
+
+pub(super) struct Remover<'a> {
+    node: &'a Node,
+    account: AccountId,
+    request: &'a RemovalRequest,
+    selection: MailSelection,
+    by: &'a Attribution,
+    self_service: &'a SelfServicePolicy,
+}
+
+impl<'a> Remover<'a> {
+    pub(super) fn begin(
+        node: &'a Node,
+        account: AccountId,
+        request: &'a RemovalRequest,
+        by: &'a Attribution,
+    ) -> Result<Self, StoreError> {
+        node.store.check_support()?;
+        request.check(false).map_err(StoreError::limit)?;
+        let is_off = StoreError::limit(
+            "undelete is switched off (`undelete.retention`), so a removal could not be undone",
+        );
+        let self_service = node.store.undelete_policy().ok_or(is_off)?;
+        Ok(Self {
+            node,
+            account,
+            request,
+            selection: request.selection.clone().unwrap_or_default(),
+            by,
+            self_service,
+        })
+    }
+
+    /// A removal reports all that its ID has removed from the account, so that a retry gives the same number.
+    pub(super) async fn run(&self) -> Result<RemovalStep, StoreError> {
+        let Some(expected) = self.request.expected else {
+            let found = self.search().await?;
+            let failure = self
+                .obstacle(&found)
+                .await?
+                .map(str::to_owned)
+                .or(unreadable(&found));
+            return Ok(RemovalStep {
+                is_count: true,
+                messages: found.usage.messages,
+                failure,
+                ..RemovalStep::default()
+            });
+        };
+        let (failure, id) = (self.remove_all(expected).await?, self.request.id.clone());
+        let removal = self
+            .node
+            .store
+            .read_account(self.account, move |rows| Ok(read::removal(rows, &id)?));
+        Ok(RemovalStep {
+            messages: removal.await?.map_or(0, |removal| removal.uids.len()),
+            failure,
+            ..RemovalStep::default()
+        })
+    }
+
+    async fn search(&self) -> Result<SelectedMail, StoreError> {
+        self.node.search.select(self.account, &self.selection).await
+    }
+
+    /// Returns why the account has to be skipped.
+    async fn obstacle(&self, found: &SelectedMail) -> Result<Option<&'static str>, StoreError> {
+        let (usage, now) = (found.usage, self.node.store.steady_now());
+        self.node
+            .store
+            .read_account(self.account, move |rows| {
+                let account = tables::account(rows)?;
+                Ok(if account.active_backend(now) != Ok(None) {
+                    Some("a backend has its mail")
+                } else if account.is_being_restored() {
+                    Some("it is being restored")
+                } else if usage.messages > 0 && !read::deleted_has_room(rows, usage)? {
+                    Some("its deleted mail has no room; raise its quota, or select less")
+                } else {
+                    None
+                })
+            })
+            .await
+    }
+
+    /// Returns why messages are left.
+    async fn remove_all(&self, mut allowed: u64) -> Result<Option<String>, StoreError> {
+        for _ in 0..SEARCHES_MAX {
+            let found = self.search().await?;
+            if found.usage.messages == 0 {
+                return Ok(unreadable(&found));
+            }
+            let surplus =
+                (found.usage.messages > allowed).then_some("more messages match than were expected");
+            if let Some(obstacle) = self.obstacle(&found).await?.or(surplus) {
+                return Ok(Some(obstacle.to_owned()));
+            }
+            for (mailbox, messages) in &found.mailboxes {
+                for some in messages.chunks(ENTRY_MESSAGES) {
+                    match self.remove(mailbox, some).await {
+                        // The next search finds out what has changed.
+                        Err(StoreError::Rejected(
+                            Rejection::DecisionConflict | Rejection::NoSuchMailbox | Rejection::OverQuota,
+                        )) => {}
+                        removed => allowed = allowed.saturating_sub(removed?),
+                    }
+                }
+            }
+        }
+        Ok(Some("its mail keeps changing".to_owned()))
+    }
+
+    async fn remove(&self, mailbox: &Mailbox, messages: &[Selected]) -> Result<u64, StoreError> {
+        let originals = || messages.iter().filter_map(|message| message.original);
+        let mut inherited = BTreeMap::<_, UidSet>::new();
+        for (uid, flags) in originals().filter(|(_, flags)| *flags != FlagBits::EMPTY) {
+            inherited.entry(flags).or_default().insert(uid);
+        }
+        for (flags, uids) in inherited {
+            let store = MessageCommand::Store {
+                mailbox: mailbox.id,
+                uids,
+                operation: FlagOperation::Add,
+                flags: mailbox.named_flags(flags),
+                unchanged_since: None,
+            };
+            self.commit(Command::Message(store)).await?;
+        }
+        let remove = RemoveMail {
+            id: self.request.id.clone(),
+            rank: self.by.rank,
+            is_hidden: self.selection.has_header(),
+            mailbox: mailbox.id,
+            uid_validity: mailbox.uid_validity,
+            uids: messages.iter().map(|message| message.uid).collect(),
+            originals: originals().map(|(uid, _)| uid).collect(),
+            is_marked_deleted: self.selection.is_marked_deleted,
+            self_service: self.self_service.clone(),
+        };
+        let Reply::Expunged(gone) = self
+            .commit(Command::Undelete(UndeleteCommand::Remove(Box::new(remove))))
+            .await?
+        else {
+            return Err(StoreError::Internal("unexpected reply to a removal".to_owned()));
+        };
+        let count = gone.uids.len();
+        MailEvent {
+            mailbox: Some(mailbox.name.clone()),
+            mailbox_id: Some(mailbox.id),
+            uids: Some(gone.uids),
+            ..MailEvent::new("expunged", "admin")
+        }
+        .log(self.account);
+        Ok(count)
+    }
+
+    async fn commit(&self, command: Command) -> Result<Reply, StoreError> {
+        self.node
+            .store
+            .propose_as(
+                (Subject::Account(self.account), self.by.clone()),
+                None,
+                command,
+                Vec::new(),
+            )
+            .await
+    }
+}
+
+fn unreadable(found: &SelectedMail) -> Option<String> {
+    (found.unreadable > 0).then(|| format!("{} could not be read", counted(found.unreadable, "message")))
+}

@@ -1,0 +1,223 @@
+//! Removing mail across accounts, and getting mail back.
+
+use futures::TryStreamExt;
+use mailstore::StoreError;
+use mailstore::ports::{AccountScope, Administration, SupportAdministration};
+use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
+use mailstore::undelete::DeletedQuery;
+
+use super::{run, site};
+use crate::customers::Site;
+use crate::filtering::deliver_to;
+use crate::support::{by_address, mail, messages_at_most, name};
+use crate::teams::{ANNA, BEN, Office};
+
+fn phishing() -> MailSelection {
+    MailSelection {
+        subject: Some("VERIFY".to_owned()),
+        since: Some(0),
+        ..MailSelection::default()
+    }
+}
+
+/// Returns the number of messages, and the accounts that failed.
+async fn remove(
+    caller: &impl SupportAdministration,
+    selection: MailSelection,
+    expected: Option<u64>,
+) -> Result<(u64, Vec<String>), StoreError> {
+    let request = RemovalRequest {
+        selection: Some(selection),
+        expected,
+        id: "ticket".to_owned(),
+    };
+    let mut steps: Vec<RemovalStep> = caller
+        .mail_remove(&AccountScope::Site, request)
+        .await?
+        .try_collect()
+        .await?;
+    steps.retain(|step| step.is_count == expected.is_none());
+    let messages = steps.iter().map(|step| step.messages).sum();
+    Ok((
+        messages,
+        steps
+            .into_iter()
+            .filter_map(|step| step.failure.and(Some(step.address)))
+            .collect(),
+    ))
+}
+
+/// Returns how many messages were restored, and how many are gone.
+async fn undo(site: &Site) -> (u64, u64) {
+    let steps = site
+        .router
+        .mail_undo(&AccountScope::Site, "ticket".to_owned())
+        .await
+        .expect("a walk");
+    let sums = steps.try_fold((0, 0), async |sums, step| {
+        Ok((sums.0 + step.messages, sums.1 + step.gone))
+    });
+    sums.await.expect("all steps")
+}
+
+async fn stored(site: &Site) -> [u64; 2] {
+    let count = async |user| {
+        site.router
+            .account_show(&by_address(user))
+            .await
+            .expect("an account")
+            .account
+            .usage
+            .messages
+    };
+    [count(ANNA).await, count(BEN).await]
+}
+
+async fn deliver(site: &Site, first: u8, subjects: &[&str]) {
+    for (number, subject) in (first..).zip(subjects) {
+        for user in [ANNA, BEN] {
+            deliver_to(&site.world, user, number, &mail(subject, "text")).await;
+        }
+    }
+}
+
+async fn undelete(site: &Site, query: DeletedQuery) -> u64 {
+    site.router
+        .deleted_restore(&by_address(ANNA), &query)
+        .await
+        .expect("restored")
+        .messages
+}
+
+#[tokio::test(start_paused = true)]
+async fn counts_removes_and_undoes() {
+    let (site, mut anna) = site(1, 3).await;
+    deliver(&site, 1, &["Verify your account", "Lunch"]).await;
+    run(
+        &mut anna,
+        r"CREATE Bank; SELECT INBOX; STORE 1 FLAGS \Flagged; MOVE 1 Bank",
+    )
+    .await;
+    assert_eq!(remove(&site.router, phishing(), None).await, Ok((2, vec![])));
+    for (selection, expected) in [
+        (phishing(), 1),
+        (MailSelection::default(), 4),
+        (
+            MailSelection {
+                since: None,
+                ..phishing()
+            },
+            2,
+        ),
+        (
+            MailSelection {
+                subject: Some(" ".to_owned()),
+                ..phishing()
+            },
+            4,
+        ),
+    ] {
+        let refused = remove(&site.router, selection, Some(expected)).await;
+        assert!(matches!(refused, Err(StoreError::Limit(_))), "{refused:?}");
+    }
+    assert_eq!(stored(&site).await, [2, 2]);
+
+    for removed in [2, 0] {
+        assert_eq!(
+            remove(&site.router, phishing(), Some(2)).await,
+            Ok((removed, vec![]))
+        );
+    }
+    assert_eq!(
+        undelete(&site, DeletedQuery::default()).await,
+        0,
+        "an undelete brings no phishing back"
+    );
+    assert_eq!(stored(&site).await, [1, 1]);
+    assert_eq!([undo(&site).await, undo(&site).await], [(2, 0), (0, 0)]);
+    anna.ok("SELECT Bank").await;
+    assert_eq!(anna.flags("1:*").await, [r"\Flagged"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn needs_undelete() {
+    let refused = remove(&Office::new().await.router, phishing(), Some(1))
+        .await
+        .expect_err("refused");
+    assert!(refused.to_string().contains("undelete.retention"), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn evicts_nothing_and_reports_a_later_eviction() {
+    let (site, mut anna) = site(1, 1).await;
+    let allow = async |count| {
+        site.router
+            .account_set_limits(&by_address(ANNA), messages_at_most(count).into())
+            .await
+            .expect("set")
+    };
+    let delete_all = r"SELECT INBOX; STORE 1:* FLAGS \Deleted; EXPUNGE";
+    allow(1).await;
+    deliver(&site, 1, &["Lunch"]).await;
+    run(&mut anna, delete_all).await;
+    deliver(&site, 2, &["Verify"]).await;
+    assert_eq!(
+        remove(&site.router, phishing(), Some(2)).await,
+        Ok((1, vec![ANNA.to_owned()]))
+    );
+    allow(2).await;
+    assert_eq!(remove(&site.router, phishing(), Some(2)).await, Ok((1, vec![])));
+
+    deliver(&site, 3, &["Tea", "Dinner"]).await;
+    run(&mut anna, delete_all).await;
+    assert_eq!(undo(&site).await, (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicates_leave_their_flags_to_the_original() {
+    let (site, mut anna) = site(1, 1).await;
+    deliver(&site, 1, &["Lunch", "Tea"]).await;
+    run(
+        &mut anna,
+        r"CREATE Old; SELECT INBOX; COPY 1 Old; COPY 1 INBOX; NOOP; STORE 3 FLAGS \Flagged",
+    )
+    .await;
+    let duplicates = MailSelection {
+        is_duplicate: true,
+        ..MailSelection::default()
+    };
+    assert_eq!(remove(&site.router, duplicates, Some(9)).await, Ok((1, vec![])));
+    anna.ok("NOOP").await;
+    assert_eq!(anna.flags("1:*").await, [r"\Flagged", ""]);
+}
+
+/// Case 222.
+#[tokio::test(start_paused = true)]
+async fn undelete_returns_what_was_lost_once() {
+    let (site, mut anna) = site(1, 1).await;
+    deliver(&site, 1, &["a", "b", "c", "d", "e"]).await;
+    run(
+        &mut anna,
+        "CREATE Clients; CREATE Clients/A; CREATE Clients/B; CREATE Bin; SELECT INBOX",
+    )
+    .await;
+    run(&mut anna, r"COPY 1 Clients; COPY 2 Clients/A; COPY 3 Clients/B; COPY 4:5 Bin; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
+    run(&mut anna, r"SELECT Bin; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
+    for restored in [2, 0] {
+        assert_eq!(undelete(&site, DeletedQuery::default()).await, restored);
+    }
+    run(&mut anna, "DELETE Clients/A; DELETE Clients/B; DELETE Clients").await;
+    assert_eq!(
+        undelete(
+            &site,
+            DeletedQuery {
+                mailbox: Some(name("Clients")),
+                ..DeletedQuery::default()
+            }
+        )
+        .await,
+        3
+    );
+    assert_eq!(anna.ok("LIST \"\" Clients*").await.len(), 3);
+    assert_eq!(stored(&site).await, [5, 5]);
+}

@@ -1,0 +1,64 @@
+//! A postmaster who removes the mail of the team's members, undoes that, and secures their accounts. None of it may change what
+//! they have in the end.
+
+use accounts::AccountRouter;
+use futures::{StreamExt, TryStreamExt};
+use mailstore::StoreError;
+use mailstore::address::Address;
+use mailstore::ports::{AccountScope, AccountSelector, SecretChange, SupportAdministration};
+use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
+
+use crate::fixture::PASSWORD;
+use crate::pace::Pace;
+use crate::random::Random;
+
+const REMOVAL: &str = "ticket";
+const CALLS: usize = 20;
+
+/// Makes random calls, each of which may fail.
+pub(super) async fn work(router: AccountRouter, members: Vec<Address>, mut random: Random, pace: Pace) {
+    for member in members.into_iter().cycle().take(CALLS) {
+        pace.pause(&mut random).await;
+        let account = AccountSelector::Address(member);
+        let _ = match random.below(8) {
+            0..4 => remove(&router, account).await,
+            4 | 5 => undo(&router, &AccountScope::Account(account)).await,
+            6 => router
+                .account_secure(&account, Some(SecretChange::password(PASSWORD.to_owned())))
+                .await
+                .map(drop),
+            _ => router
+                .account_history(&account, &HistoryQuery::default())
+                .await
+                .map(drop),
+        };
+    }
+}
+
+async fn remove(router: &AccountRouter, account: AccountSelector) -> Result<(), StoreError> {
+    let selection = MailSelection {
+        subject: Some("1".to_owned()),
+        ..MailSelection::default()
+    };
+    let request = RemovalRequest {
+        selection: Some(selection),
+        expected: Some(u64::MAX),
+        id: REMOVAL.to_owned(),
+    };
+    router
+        .mail_remove(&AccountScope::Account(account), request)
+        .await?
+        .count()
+        .await;
+    Ok(())
+}
+
+pub(super) async fn undo(router: &AccountRouter, scope: &AccountScope) -> Result<(), StoreError> {
+    let mut steps = router.mail_undo(scope, REMOVAL.to_owned()).await?;
+    while let Some(step) = steps.try_next().await? {
+        if step.failure.is_some() || step.gone > 0 {
+            return Err(StoreError::Internal(format!("{step:?}")));
+        }
+    }
+    Ok(())
+}
