@@ -1,0 +1,141 @@
+// Calls the REST API with the credentials of the login, which exist only in memory.
+
+/** @typedef {{authorization: string, name: string, role: string, queue: Promise<unknown>}} Login */
+/** @typedef {Record<string, string | null | undefined>} Query */
+
+/** @type {{selfService: boolean, issuer: string?, clientId: string?}} */
+const SITE = JSON.parse(byId("site").textContent);
+const PAGE_ITEMS = "50";
+/** The login, or why there is none. @type {{login: Login?, failure: unknown}} */
+const current = { login: null, failure: null };
+
+/** The roles that meet each `Need`. This only hides actions; the server decides. */
+const ROLES = {
+  support: ["help-desk", "domain-admin", "site-admin"],
+  provision: ["domain-admin", "site-admin"],
+  site: ["site-admin"],
+};
+
+/** What to do about an error, by its code. @type {Record<string, string>} */
+const REMEDIES = {
+  account_removed: "Search for its address to restore it.",
+  address_taken: "Choose another address, or search for this one to see who has it.",
+  app_password_exists: "Choose another name, or revoke the old one first.",
+  expired_token: "Ask your administrator for a new token.",
+  forbidden: "Ask your administrator if you need this.",
+  invalid: "Check what you entered.",
+  invalid_token: "Ask your administrator if this happens again.",
+  limit_reached: "Remove what is no longer needed, or ask your administrator to raise the limit.",
+  no_such_account: "Search for its whole address.",
+  no_such_domain: "Check the spelling. To find an account, enter its whole address.",
+  not_offered: "Ask your administrator if you need this.",
+  temporary_password: "Change the password first.",
+  throttled: "Wait a minute, and try again.",
+  unavailable: "Try again in a moment, and tell your administrator if it lasts.",
+  weak_password: "Try several unrelated words.",
+  wrong_password: "Check what you typed, or ask your help desk for a new password.",
+};
+
+/** An error response (RFC 9457). */
+class Problem extends Error {
+  /** @param {number} status @param {string} code @param {string} detail */
+  constructor(status, code, detail) {
+    // The API names the JSON field, which people do not see.
+    const cause = detail.replace(/^`\w+\[(\d+)\]`/, (_, index) => `entry ${Number(index) + 1}`).replace(/^`\w+` is/, "that is");
+    super(`${capitalised(cause).replace(/\.$/, "")}. ${REMEDIES[code] ?? ""}`.trim());
+    this.status = status;
+    this.code = code;
+  }
+}
+
+/** @param {keyof typeof ROLES} need */
+function may(need) {
+  return ROLES[need].includes(current.login?.role ?? "");
+}
+
+function isOwner() {
+  return current.login?.role === "owner";
+}
+
+/** @param {keyof typeof ROLES} need */
+function mayOrOwns(need) {
+  return isOwner() || may(need);
+}
+
+/** @param {string[]} segments */
+function pathOf(...segments) {
+  return segments.map((segment) => `/${encodeURIComponent(segment)}`).join("");
+}
+
+/** An account has the same path in the API and in the console's links. @param {{id: string}} account @param {string[]} rest */
+function accountPath(account, ...rest) {
+  return isOwner() ? pathOf("me", ...rest) : pathOf("accounts", account.id, ...rest);
+}
+
+/** Appends the parameters that have a value. @param {string} path @param {Query} query */
+function withQuery(path, query) {
+  const given = Object.entries(query).flatMap(([name, value]) => (value ? [[name, value]] : []));
+  return given.length ? `${path}?${new URLSearchParams(given)}` : path;
+}
+
+/** @param {string} user @param {string} password */
+function basic(user, password) {
+  return `Basic ${base64(new TextEncoder().encode(`${user}:${password}`))}`;
+}
+
+/** @param {Record<string, string>} headers @param {string} method @param {string} path @param {object} [body] */
+async function send(headers, method, path, body) {
+  const response = await fetch(`/v1${path}`, {
+    method,
+    headers: body ? { ...headers, "content-type": "application/json" } : headers,
+    body: JSON.stringify(body),
+    // Otherwise a 401 opens the browser's own password dialog.
+    credentials: "omit",
+  }).catch(() => {
+    const outcome = method === "GET" ? "" : " The change may have been made.";
+    throw new Error(`The server did not respond.${outcome} Check your connection, and try again.`);
+  });
+  if (response.ok) return response.status === 204 ? null : response.json();
+  // A reverse proxy's errors are not JSON.
+  const problem = await response.json().catch(() => ({}));
+  throw new Problem(response.status, problem.code ?? "unavailable", problem.detail ?? `the server answered ${response.status}`);
+}
+
+/** @param {Login?} login @returns {asserts login is Login} */
+function checkCurrent(login) {
+  if (!login || login !== current.login) throw new Error("You are logged out. Log in again.");
+}
+
+/** Sends a request as the person who is logged in. @param {string} method @param {string} path @param {object} [body] */
+function call(method, path, body) {
+  const login = current.login;
+  checkCurrent(login);
+  const attempt = async () => {
+    checkCurrent(login);
+    const result = await send({ authorization: login.authorization }, method, path, body).catch((error) => {
+      if (error.status === 401 && login === current.login) logOut(error);
+      throw error;
+    });
+    checkCurrent(login);
+    return result;
+  };
+  // Requests take turns, so that outdated credentials fail only once: fail2ban counts each failure.
+  const result = login.queue.then(attempt);
+  login.queue = result.catch(() => {});
+  return result;
+}
+
+/** @param {string} path @param {Query} query */
+function get(path, query = {}) {
+  return call("GET", withQuery(path, query));
+}
+
+/** Returns the page of a list that the location selects. @param {string} path @param {Query} query */
+function getPage(path, query = {}) {
+  return get(path, { ...query, after: route().query.after, limit: PAGE_ITEMS });
+}
+
+/** Returns `null` for 404. @param {string} path */
+function getOptional(path) {
+  return get(path).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+}

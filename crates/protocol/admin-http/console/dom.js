@@ -1,0 +1,39 @@
+// Builds elements. Strings become text nodes, so that no name can become markup.
+
+/** @typedef {Node | string | false | null | undefined} Part */
+/** @typedef {Part | Part[]} Content */
+/** @typedef {Record<string, string | boolean | null | undefined>} Attributes */
+
+/** Drops the parts whose condition did not hold. @param {Content[]} content */
+function present(content) {
+  return content.flat().flatMap((part) => part || []);
+}
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag @param {Attributes} attributes @param {Content[]} content
+ */
+function element(tag, attributes = {}, ...content) {
+  const created = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value === true) created.setAttribute(name, "");
+    if (typeof value === "string") created.setAttribute(name, value);
+  }
+  created.append(...present(content));
+  return created;
+}
+
+/** @param {string} classes @param {Content[]} content */
+function box(classes, ...content) {
+  return element("div", { class: classes }, ...content);
+}
+
+/** @param {Element} parent @param {Content[]} content */
+function fill(parent, ...content) {
+  parent.replaceChildren(...present(content));
+}
+
+/** Returns an element of page.html. @param {"banner" | "screen" | "announcement" | "site"} id */
+function byId(id) {
+  return /** @type {HTMLElement} */ (document.getElementById(id));
+}

@@ -16,13 +16,23 @@ use crate::role::Shared;
 const STYLE: &str = include_str!("../console/style.css");
 const SCRIPT: &str = concat!(
     include_str!("../console/dom.js"),
+    include_str!("../console/format.js"),
     include_str!("../console/api.js"),
     include_str!("../console/ui.js"),
+    include_str!("../console/forms.js"),
+    include_str!("../console/oidc.js"),
     include_str!("../console/login.js"),
     include_str!("../console/history.js"),
+    include_str!("../console/passwords.js"),
+    include_str!("../console/access.js"),
     include_str!("../console/settings.js"),
+    include_str!("../console/undelete.js"),
+    include_str!("../console/removals.js"),
+    include_str!("../console/lifecycle.js"),
     include_str!("../console/account.js"),
+    include_str!("../console/teams.js"),
     include_str!("../console/domain.js"),
+    include_str!("../console/search.js"),
     include_str!("../console/main.js"),
 );
 

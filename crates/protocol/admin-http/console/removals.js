@@ -1,0 +1,148 @@
+// Removes mail from an account or a domain: count, confirm, and undo.
+
+/** @typedef {{name: string, path: string}} Scope An account or a domain. */
+
+const FAILURES_SHOWN_MAX = 20;
+/** What a help desk may clear. */
+const CLUTTER = [
+  { label: "Trash", phrase: "in Trash", selection: { mailbox: "\\Trash" } },
+  { label: "Junk", phrase: "in Junk", selection: { mailbox: "\\Junk" } },
+  { label: "Marked as deleted", phrase: "marked as deleted", selection: { marked_deleted: true } },
+  { label: "Duplicates", phrase: "with an older copy in the same folder", selection: { duplicates: true } },
+];
+
+/**
+ * Sends a request for each page of the scope's accounts, and adds up the results.
+ * @param {string} path @param {(sum: Totals) => object} bodyAfter @param {Element} [progress]
+ */
+async function walk(path, bodyAfter, progress) {
+  /** @type {Totals} */
+  const sum = { accounts: 0, messages: 0, gone: 0, failures: [] };
+  let searched = 0;
+  let after = null;
+  do {
+    /** @type {Totals & {searched: number, next: string?}} */
+    const page = await call("POST", withQuery(path, { after }), bodyAfter(sum));
+    sum.accounts += page.accounts;
+    sum.messages += page.messages;
+    sum.gone += page.gone;
+    sum.failures.push(...page.failures);
+    searched += page.searched;
+    after = page.next;
+    if (progress && after) fill(progress, `Searched ${counted(searched, "account")} so far. Keep this page open.`);
+  } while (after);
+  return sum;
+}
+
+function progressLine() {
+  return element("p", { role: "status" });
+}
+
+/** @param {Totals} totals */
+function failureList({ failures }) {
+  if (!failures.length) return [];
+  return [
+    notice("warning", `This failed in ${counted(failures.length, "account")}. Repeat it when the cause is gone.`),
+    table(failures.slice(0, FAILURES_SHOWN_MAX), "", ({ account, reason }) => ({ Account: account, Cause: reason })),
+  ];
+}
+
+/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Element} [progress] */
+async function countMail(scope, selection, phrase, progress) {
+  const found = await walk(`${scope.path}/mail/remove`, () => selection, progress);
+  if (found.messages) confirmRemoval(scope, selection, phrase, found);
+  else tell("Nothing to remove", paragraph(`No message ${phrase} was found in ${scope.name}.`), failureList(found));
+}
+
+/** @param {Scope} scope @param {object} selection @param {string} phrase @param {Totals} found */
+function confirmRemoval(scope, selection, phrase, found) {
+  const progress = progressLine();
+  const name = { value: `removal-${randomCode(2)}`, pattern: "[A-Za-z0-9._\\-]{1,64}" };
+  ask({
+    title: `Remove ${counted(found.messages, "message")} from ${scope.name}?`,
+    text: `This is the mail ${phrase}${found.accounts > 1 ? `, in ${counted(found.accounts, "account")}` : ""}. You can undo this as long as deleted mail is kept.`,
+    fields: [...failureList(found), field("Removal ID", "id", name, "An undo needs it. Letters, digits and . - _"), progress],
+    verb: "Remove",
+    isDestructive: true,
+    action: async ({ id }) => {
+      const bodyAfter = (/** @type {Totals} */ sum) => ({ ...selection, id, expect: found.messages - sum.messages });
+      const removed = await walk(`${scope.path}/mail/remove`, bodyAfter, progress).catch((error) => {
+        throw new Error(`${error.message} Count again to see what is left. The ID ${id} undoes any part that was removed.`);
+      });
+      tell(
+        `Removed ${counted(removed.messages, "message")} from ${scope.name}`,
+        failureList(removed),
+        paragraph("This ID undoes the removal. Note it in the ticket."),
+        copyable(id),
+        box(
+          "row",
+          button("Undo now", () => undoRemoval(scope, id)),
+        ),
+      );
+    },
+  });
+}
+
+/** @param {Scope} scope */
+function undoRemoval(scope, knownId = "") {
+  const progress = progressLine();
+  ask({
+    title: `Undo a removal in ${scope.name}`,
+    fields: [field("Removal ID", "id", { value: knownId }, "The history of an affected account shows it."), progress],
+    verb: "Undo",
+    action: async ({ id }) => {
+      const undone = await walk(`${scope.path}/mail/undo`, () => ({ id: id.trim() }), progress);
+      if (!undone.messages && !undone.gone && !undone.failures.length) throw new Error("There is nothing to undo. Check the ID.");
+      const gone =
+        undone.gone > 0 && notice("warning", `${counted(undone.gone, "message")} had expired or been restored already.`);
+      tell(`Restored ${counted(undone.messages, "message")} to ${scope.name}`, gone, failureList(undone));
+    },
+  });
+}
+
+/** @param {Scope} scope */
+function findMessage(scope) {
+  const progress = progressLine();
+  ask({
+    title: `Find a message in ${scope.name}`,
+    text: "This only counts its copies. You confirm their removal next.",
+    fields: [
+      field("Message-ID", "id", {}, "The whole value of that header, such as <1234@example.net>."),
+      field("Arrived since", "since", { type: "datetime-local", value: toLocalTime(Date.now() - 7 * DAY_MS) }),
+      progress,
+    ],
+    verb: "Count",
+    action: ({ id, since }) => {
+      // With a fixed end, copies that arrive after the count cannot exceed it.
+      const selection = { message_id: id.trim(), since: fromLocalTime(since), before: new Date().toISOString() };
+      return countMail(scope, selection, `with the Message-ID ${id.trim()}`, progress);
+    },
+  });
+}
+
+/** @param {Account} account */
+function clutterCard(account) {
+  const scope = { name: account.address, path: accountPath(account) };
+  const choices = CLUTTER.map(({ label, phrase, selection }) => button(label, () => countMail(scope, selection, phrase)));
+  return card(
+    "Free up space",
+    button("Undo a removal", () => undoRemoval(scope)),
+    hint("Choose what to clear. You see the number of messages before anything is removed."),
+    box("row", choices, may("provision") && button("By Message-ID", () => findMessage(scope))),
+  );
+}
+
+/** @param {Domain} domain */
+async function removalTab({ name }) {
+  const scope = { name, path: pathOf("domains", name) };
+  return card(
+    "Remove a message from all accounts",
+    null,
+    hint("For phishing, or mail that was sent by mistake. Ask a recipient for the Message-ID in its headers."),
+    box(
+      "row",
+      button("Find message", () => findMessage(scope), "primary"),
+      button("Undo a removal", () => undoRemoval(scope)),
+    ),
+  );
+}

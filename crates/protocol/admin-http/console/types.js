@@ -1,0 +1,47 @@
+// The parts of the REST API's objects that the console reads. Only the type checker uses this file.
+
+/** @template T @typedef {{items: T[], next: string?}} Page */
+/** @typedef {{storage_bytes: number?, messages: number?}} Quota */
+/** @typedef {{storage_bytes: number, messages: number}} Usage */
+/** @typedef {{name: string, role: string}} Token */
+/**
+ * @typedef {{id: string, address: string, state: "active" | "suspended" | "removed", suspended_by_domain: boolean,
+ *   aliases: string[], quota: Quota, usage: Usage, created: string, last_login: string?, from_source: boolean,
+ *   protocols: Record<string, boolean>, networks: string[], temporary_password: boolean, purge_after: string?}} Account
+ */
+/**
+ * @typedef {{name: string, default_quota: Quota, accounts_max: number?, assigned_bytes_max: number?, suspended: boolean,
+ *   alias_of: string?, hosted: boolean, accounts: number, teams: number, assigned_bytes: number}} Domain
+ */
+/** @typedef {{id: string, address: string, team: boolean, removed: boolean}} Holder */
+/** @typedef {{address: string, holder: Holder?}} HeldAddress */
+/** @typedef {{targets: string[], pending?: string[], inactive?: string[]}} Targets */
+/** @typedef {Targets & {id: string, address: string, from_source: boolean}} Team */
+/** @typedef {Targets & {keep_copy: boolean}} Forward */
+/** @typedef {{subject: string?, text: string, start: string?, end: string?}} Vacation */
+/** @typedef {{name: string, protocols: string[], created: string, used: string?}} AppPassword */
+/** @typedef {{id: string, protocol: string, client: string, master: string?, since: string}} MailSession */
+/** @typedef {Usage & {name: string, special_use: string[], marked_deleted: number}} Mailbox */
+/**
+ * @typedef {{kind: string, name: string?, mailbox: string?, targets: string[], unknown_targets: boolean, detail: string?,
+ *   count: number?}} InventoryItem
+ */
+/**
+ * @typedef {{items: InventoryItem[], omitted: number, external_password: boolean, recipients_per_hour: number?,
+ *   secured: string?}} Inventory
+ */
+/**
+ * @typedef {{party: string?, name: string?, protocol: string?, address: string?, program: string?,
+ *   app_password: string?}} Actor
+ */
+/**
+ * @typedef {{kind: string, time: string, until: string, count: number, actor: Actor, mailbox: string?, to_mailbox: string?,
+ *   size_bytes: number?, sender: string?, recipient: string?, transaction: string?, script: string?, line: number?,
+ *   detail: string?}} HistoryItem
+ */
+/** @typedef {Page<HistoryItem> & {complete_since: Record<string, string>}} HistoryPage */
+/**
+ * @typedef {{messages: number, mailboxes: {name: string, deleted: string, messages: number}[],
+ *   latest: {mailbox: string?, deleted: string, size_bytes: number, sender: string, subject: string}[]}} DeletedMail
+ */
+/** @typedef {{accounts: number, messages: number, gone: number, failures: {account: string?, reason: string}[]}} Totals */

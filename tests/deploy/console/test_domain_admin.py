@@ -1,0 +1,94 @@
+"""A customer administers a domain."""
+
+import pytest
+from playwright.sync_api import expect
+
+from .server import Server
+from .visitor import Visitor
+
+
+@pytest.fixture
+def admin(visitor: Visitor, server: Server, domain: str) -> Visitor:
+    """The administrator, at the domain's screen."""
+    visitor.log_in_staff(server.token(domain, "domain-admin", "--domain", domain), f"/domains/{domain}")
+    return visitor
+
+
+def test_account_is_added_changed_removed_and_restored(admin: Visitor, server: Server, domain: str, anna: str) -> None:
+    admin.press("Add account")
+    admin.answer("Add", {"Address": anna})
+    expect(admin.dialog.get_by_role("alert")).to_contain_text("Choose another address")
+    admin.answer("Add", {"Address": "ben"})
+    password = admin.take_code()
+    admin.press("Edit quota")
+    admin.answer("Save", {"Storage in GiB": "1.5"})
+    admin.tab("Settings")
+    admin.press("Rename")
+    admin.answer("Rename", {"New address": "benno"})
+    benno = f"benno@{domain}"
+    for verb, state in (("Suspend", "Suspended"), ("Resume", "Active")):
+        admin.press(verb)
+        admin.answer(verb, about=benno)
+        admin.sees(state)
+    admin.press("Remove account")
+    admin.answer("Remove", about=benno)
+    admin.sees("Kept until")
+    admin.find(benno)
+    admin.press(f"Restore {benno}")
+    admin.answer("Restore")
+    admin.sees("of 1.5 GiB")
+    server.imap(benno, password).logout()
+
+
+def test_aliases_and_teams_are_managed(admin: Visitor, server: Server, domain: str, anna: str) -> None:
+    ben = server.add_account(f"ben@{domain}")
+    admin.tab("Aliases")
+    admin.press("Add alias")
+    admin.answer("Add", {"Alias": "sales", "Account or team address": "anna"})
+    server.deliver(f"sales@{domain}")
+    admin.press(f"Remove sales@{domain}")
+    admin.answer("Remove", about=f"sales@{domain}")
+    admin.sees("None.")
+    admin.tab("Usage")
+    admin.sees("in 1 message")
+    admin.tab("Team addresses")
+    admin.press("Add team address")
+    admin.answer("Add", {"Address": "info", "Members": anna})
+    admin.press("Add members")
+    admin.answer("Add", {"Members": ben})
+    admin.press(f"Remove {anna}")
+    admin.answer("Remove", about=anna)
+    admin.audit()
+    assert server.call("GET", f"/teams/info@{domain}")["targets"] == [ben]
+    admin.press("Remove team address")
+    admin.answer("Remove", about=f"info@{domain}")
+    admin.sees("None.")
+
+
+def test_large_domain_is_shown_and_cleaned_by_pages(admin: Visitor, server: Server, domain: str) -> None:
+    # One more than a page of a removal. A ready hash saves the time of hashing.
+    addresses = [f"user{number}@{domain}" for number in range(101)]
+    for address in addresses:
+        server.call("POST", "/accounts", {"address": address, "password_hash": "{SHA256}" + "A" * 43 + "="})
+    server.deliver(*addresses, name="phishing")
+    server.deliver(addresses[0])
+    earlier = len(admin.requests)
+    admin.press("Refresh")
+    assert [url.split(domain)[1] for url in admin.requests[earlier:]] == ["", "/accounts?limit=50"]
+    first = admin.main.locator("td").first.inner_text()
+    admin.page.get_by_role("link", name="Next page").click()
+    expect(admin.main).not_to_contain_text(first)
+    admin.page.go_back()
+    admin.sees(first)
+
+    admin.tab("Remove mail")
+    admin.press("Find message")
+    admin.answer("Count", {"Message-ID": "<phishing@example.net>"})
+    admin.answer("Remove", about=f"101 messages from {domain}")
+    assert server.call("GET", f"/domains/{domain}/usage")["messages"] == 1
+    admin.press("Undo now")
+    admin.answer("Undo")
+    admin.answer("Close", about="Restored 101 messages")
+    admin.tab("Usage")
+    admin.press("Add up")
+    admin.sees("in 102 messages")

@@ -1,0 +1,95 @@
+"""Logins through oidc-provider, an independent implementation of OpenID Connect."""
+
+import base64
+import hashlib
+import time
+from urllib.parse import parse_qs, urlencode, urlsplit
+
+import pytest
+import requests
+from monitoring.demo import wait_until
+
+from .server import Server
+from .visitor import Visitor
+
+
+@pytest.fixture(autouse=True)
+def allow_provider(visitor: Visitor, server: Server) -> None:
+    """Only these tests may reach the provider."""
+    visitor.other_origins.append(server.issuer)
+
+
+def authenticate(visitor: Visitor, name: str) -> None:
+    """Fills in the provider's form."""
+    visitor.page.get_by_label("Who").fill(name)
+    visitor.page.keyboard.press("Enter")
+
+
+def sign_on(visitor: Visitor, name: str) -> None:
+    """Logs in at the provider, which must ask who it is."""
+    visitor.page.get_by_role("button", name="Use single sign-on").click()
+    authenticate(visitor, name)
+
+
+def test_staff_need_a_role_and_return_to_their_link(visitor: Visitor, server: Server, anna: str) -> None:
+    visitor.open(f"/accounts/{anna}/folders")
+    sign_on(visitor, "staff-17")
+    visitor.sees("staff-17 has no role here")
+    server.token("carla", "help-desk", "--issuer", server.issuer, "--subject", "staff-17")
+    sign_on(visitor, "staff-17")
+    visitor.sees(anna, "Free up space")
+    assert visitor.page.evaluate("[location.search, sessionStorage.length, localStorage.length]") == ["", 0, 0]
+    server.call("DELETE", "/tokens/carla")
+    visitor.press("Refresh")
+    visitor.sees("Log in")
+
+
+def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, server: Server, anna: str) -> None:
+    visitor.open("/me")
+    sign_on(visitor, anna)
+    visitor.sees(anna)
+    server.call("POST", f"/accounts/{anna}/secure", {"password": "another long password"})
+    secured = time.time()
+    visitor.press("Refresh")
+    visitor.sees("the account was secured since")
+    wait_until(lambda: int(time.time()) > secured, 5, "the next second, which is the unit of auth_time")
+    for _ in range(2):
+        sign_on(visitor, anna)
+        visitor.sees(anna)
+        visitor.press("Log out")
+
+
+@pytest.mark.parametrize("name", ["state", "nonce", "verifier"])
+def test_response_to_another_login_is_refused(visitor: Visitor, anna: str, name: str) -> None:
+    visitor.page.add_init_script(f"""
+        const key = "facteur.pending-login";
+        if (location.search.includes("code="))
+            sessionStorage[key] = sessionStorage[key].replace('"{name}":"', '$&other');
+    """)
+    visitor.open("/me")
+    sign_on(visitor, anna)
+    visitor.sees("Single sign-on failed")
+    assert not any("/v1/" in url for url in visitor.requests)
+
+
+def test_token_of_a_mail_client_opens_nothing(visitor: Visitor, server: Server, domain: str, anna: str) -> None:
+    server.token(domain, "site-admin", "--issuer", server.issuer, "--subject", anna)
+    verifier = "v" * 43
+    challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=")
+    client = {"client_id": "mail", "redirect_uri": f"{server.issuer}/mail-client"}
+    query = {
+        "response_type": "code",
+        "scope": "openid email",
+        "code_challenge": challenge,
+        "code_challenge_method": "S256",
+    }
+    visitor.page.goto(f"{server.issuer}/auth?{urlencode(client | query)}")
+    authenticate(visitor, anna)
+    visitor.page.wait_for_url("**/mail-client?*")
+    (code,) = parse_qs(urlsplit(visitor.page.url).query)["code"]
+    grant = {"grant_type": "authorization_code", "code": code, "code_verifier": verifier}
+    token = requests.post(f"{server.issuer}/token", client | grant, timeout=30).json()["id_token"]
+    with server.connect() as imap:
+        imap.authenticate("XOAUTH2", lambda _: f"user={anna}\1auth=Bearer {token}\1\1".encode())
+    for path in ("/me", "/whoami"):
+        assert server.request(token, "GET", path).json()["code"] == "invalid_token"

@@ -1,0 +1,115 @@
+"""Users manage their own accounts, also through the reverse proxy of docs/operate/console.md."""
+
+import http.client
+import re
+import ssl
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from monitoring.demo import wait_until
+from playwright.sync_api import Route, expect
+
+from .server import PASSWORD, ROOT, Server, free_port
+from .visitor import Visitor
+
+
+@pytest.fixture
+def proxy(server: Server, tmp_path: Path) -> Iterator[str]:
+    """The address of nginx, with the manual's configuration."""
+    address = f"127.0.0.1:{free_port()}"
+    (recipe,) = re.findall(r"```nginx\n(.*?)```", (ROOT / "docs/operate/console.md").read_text(), re.S)
+    replacements = {
+        "listen 443": f"listen {address}",
+        "https://storage-1.example.org:8443": server.origin,
+        "/etc/nginx/tls/account": f"{server.directory}/tls/server",
+        "/etc/ssl/certs/ca-certificates.crt": server.trusted,
+        "mail.example.org": "localhost",
+    }
+    for example, actual in replacements.items():
+        assert example in recipe
+        recipe = recipe.replace(example, actual)
+    paths = "".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    config = f"daemon off; master_process off; pid pid; events {{}} http {{ access_log off; {paths} {recipe} }}"
+    (tmp_path / "nginx.conf").write_text(config)
+    with subprocess.Popen(["/usr/sbin/nginx", "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]) as process:
+        try:
+            wait_until((tmp_path / "pid").exists, 30, "nginx listens")
+            yield address
+        finally:
+            process.kill()
+
+
+def test_proxy_publishes_nothing_for_staff(server: Server, proxy: str) -> None:
+    context = ssl.create_default_context(cafile=server.trusted)
+    for path in ("/v1/whoami", "/v1/domains", "/v1/me/../domains", "/v1/accounts/x%2F..%2F..%2Fme/history"):
+        with closing(http.client.HTTPSConnection(proxy, context=context)) as connection:
+            connection.request("GET", path, headers={"authorization": f"Bearer {server.site_token}"})
+            response = connection.getresponse()
+            assert (response.status, response.getheader("content-type")) == (404, "text/html"), path
+
+
+def test_user_manages_the_account(visitor: Visitor, server: Server, proxy: str, domain: str, anna: str) -> None:
+    server.lose_message(anna)
+    ben = server.add_account(f"ben@{domain}")
+    visitor.origin = f"https://{proxy}"
+    visitor.log_in_user(anna)
+    visitor.sees("Recent logins", "Thunderbird")
+    new = "zwölf Boxkämpfer jagen"
+    visitor.press("Change password")
+    visitor.answer(
+        "Change password", {"Current password": PASSWORD, "New password": new, "Repeat the new password": new}
+    )
+    server.imap(anna, new).logout()
+
+    visitor.tab("Access")
+    visitor.press("Add app password")
+    visitor.answer("Add", {"Name": "phone/2?"})
+    server.imap(anna, visitor.take_code()).logout()
+    visitor.press("Revoke phone/2?")
+    visitor.answer("Revoke", about="phone/2?")
+    assert server.call("GET", f"/accounts/{anna}/app-passwords")["items"] == []
+
+    visitor.tab("Settings")
+    visitor.press("Set forward")
+    visitor.answer("Save", {"Forward to": f"{ben}, @"})
+    expect(visitor.dialog).to_contain_text("Entry 2 is not an address")
+    visitor.answer("Save", {"Forward to": ben})
+    assert server.call("GET", f"/accounts/{anna}/forward") == {"targets": [ben], "keep_copy": True}
+    visitor.press("Set reply")
+    visitor.answer("Save", {"Text": "Back soon.", "End": "2099-01-10T09:00"})
+    assert server.call("GET", f"/accounts/{anna}/vacation")["end"] == "2099-01-10T08:00:00Z"
+    visitor.audit_tabs()
+    for name in ("forward", "reply"):
+        visitor.press(f"Remove {name}")
+        visitor.answer("Remove", about=anna)
+    visitor.sees("No forward is set", "No vacation reply is set")
+
+    visitor.tab("Deleted mail")
+    visitor.press("Restore these")
+    visitor.answer("Restore")
+    assert server.messages(anna) == 1
+    assert all(re.match(r"/console|/v1/me\b", url.removeprefix(visitor.origin)) for url in visitor.requests)
+    assert visitor.page.evaluate("[localStorage.length, sessionStorage.length, document.cookie]") == [0, 0, ""]
+    visitor.press("Log out")
+    expect(visitor.page.locator("body")).not_to_contain_text(anna)
+
+
+def test_outdated_password_is_sent_only_once(visitor: Visitor, server: Server, anna: str) -> None:
+    visitor.log_in_user(anna)
+    statuses = []
+    visitor.page.on("response", lambda response: statuses.append(response.status))
+
+    # This is the first of the tab's two cards.
+    def reset_meanwhile(route: Route) -> None:
+        server.call("PUT", f"/accounts/{anna}/password", {"password": "another long password"})
+        route.continue_()
+
+    visitor.page.route("**/v1/me/forward", reset_meanwhile)
+    visitor.page.get_by_role("link", name="Settings").click()
+    visitor.sees("Log in", "ask your help desk")
+    visitor.log_in_user(anna, "another long password")
+    assert statuses.count(401) == 1
+    assert not any(url.endswith("/vacation") for url in visitor.requests)
