@@ -24,7 +24,7 @@ pub enum MailCommand {
     /// Count the messages that match all conditions; with --expect, remove them
     ///
     /// They become deleted mail, which `mail undo` restores. Several accounts need --since with a Message-ID, sender or subject,
-    /// --before with \Junk or \Trash, or --duplicates. After an interruption, repeat the command with the same --id.
+    /// --before with \Junk, \Trash or --marked-deleted, or --duplicates. After an interruption, repeat the command with the same --id.
     Remove(Box<RemoveArguments>),
     /// Restore the messages of a removal, in all accounts unless one account or domain is given
     Undo {
@@ -192,10 +192,13 @@ async fn remove(
     }
     writeln!(console.errors, "This removal has the ID {id}.")?;
     let totals = follow(steps, false, console).await?;
-    let sentence = format!(
-        "Removed {}. `facteur mail undo {id}` reverses that.",
-        amount(&totals)
-    );
+    let sentence = match totals.messages {
+        0 => "Nothing was removed.".to_owned(),
+        _ => format!(
+            "Removed {}. `facteur mail undo {id}` reverses that.",
+            amount(&totals)
+        ),
+    };
     report(&totals, Some(&id), &sentence, format, console)
 }
 

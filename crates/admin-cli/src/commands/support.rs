@@ -99,7 +99,7 @@ async fn secure(
     let is_given = secret.password_stdin || secret.hash.is_some();
     let is_needed = is_given || !service.account_inventory(account).await?.has_external_password;
     let secret = is_needed.then(|| password::secret(secret, console)).transpose()?;
-    let ended = service
+    let mut ended = service
         .account_secure(account, secret.clone())
         .await
         .map_err(|error| match &secret {
@@ -107,13 +107,23 @@ async fn secure(
             None => refused(error),
         })?;
     let (name, is_external) = (named(account), ended.has_external_password);
+    let is_bare = format == Format::Table && ended.items.is_empty();
     if format == Format::Table {
+        // It stays in force.
+        ended.recipients_per_hour = None;
+        let rest = if is_bare {
+            "there was nothing to disable"
+        } else {
+            "the following is disabled"
+        };
         writeln!(
             console.output,
-            "Secured {name}. Its sessions are terminated, and the following is disabled."
+            "Secured {name}. Its sessions are terminated, and {rest}."
         )?;
     }
-    print(ended.into(), format, console)?;
+    if !is_bare {
+        print(ended.into(), format, console)?;
+    }
     if is_external {
         writeln!(
             console.errors,

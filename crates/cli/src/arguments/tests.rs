@@ -25,7 +25,7 @@ recover*
 import
 export
 completions
-account: add list show passwd allow app-password suspend resume rename remove* restore purge* proxy freeze cutover rollback
+account: add list show passwd allow app-password suspend resume rename remove* restore purge* history inventory secure sending-limit proxy freeze cutover rollback
 alias: add list remove
 team: add list show set include exclude remove*
 forward: set show remove
@@ -35,6 +35,7 @@ domain: add list show usage set suspend resume remove*
 mailbox: list create delete* transfer
 acl: list set delete
 undelete: list restore purge*
+mail: remove undo
 backup: list show verify catch-up* claim*
 restore
 offload: status run verify recall resume*

@@ -47,7 +47,7 @@ pub async fn find_moved_nodes(book: &AddressBook, sources: &dyn AddressSources) 
         if !nodes.is_empty() {
             tracing::warn!(
                 nodes,
-                "storage nodes are unreachable; if their addresses changed, `cluster.seeds` must reach \
+                "storage nodes are unreachable; check the network; if their addresses changed, `cluster.seeds` must reach \
                  one of them and each must have the right `cluster.advertise`"
             );
         }

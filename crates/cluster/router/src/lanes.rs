@@ -106,13 +106,13 @@ mod tests {
             );
             let deadline = Instant::now() + Duration::from_millis(300);
             let entered =
-                futures::future::join_all((0..10).map(|_| lanes.enter(work, AccountId([1; 16]), deadline)))
+                futures::future::join_all((0..20).map(|_| lanes.enter(work, AccountId([1; 16]), deadline)))
                     .await;
             let failed = entered.iter().filter(|place| place.is_err()).count();
             assert_eq!(
                 failed,
                 if work == Work::Delivery {
-                    10 - PLACES_MIN
+                    20 - PLACES_MIN * DELIVERY_FACTOR
                 } else {
                     0
                 }

@@ -25,6 +25,7 @@ mod options;
 mod outcome;
 mod program;
 mod run;
+mod srs;
 mod syntax;
 mod targets;
 mod tracking;

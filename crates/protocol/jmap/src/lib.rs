@@ -21,6 +21,7 @@ mod memory;
 mod message_memory;
 mod methods;
 mod references;
+mod replacement;
 mod request;
 mod server;
 mod session;

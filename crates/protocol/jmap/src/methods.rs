@@ -82,11 +82,11 @@ const METHODS: &[Method] = methods! {
 const CONTENT_READERS: [&str; 2] = ["Email/get", "SearchSnippet/get"];
 
 impl Method {
-    /// Returns a method of a capability that the request uses. Mail implies the core and submission, which clients leave out.
+    /// Returns a method of a capability that the request uses. Mail implies the core, submission and quotas, which clients leave out.
     pub(crate) fn named(name: &str, call: &Call<'_>) -> Option<Self> {
         let uses = |capability: &str| call.using.iter().any(|used| used == capability);
         let is_usable = |method: &Self| {
-            uses(method.capability) || ([CORE, SUBMISSION].contains(&method.capability) && uses(MAIL))
+            uses(method.capability) || ([CORE, SUBMISSION, QUOTA].contains(&method.capability) && uses(MAIL))
         };
         METHODS
             .iter()

@@ -19,7 +19,7 @@ use crate::limits::{CALLS_MAX, REQUEST_BYTES_MAX, REQUEST_TIME_MAX, REQUEST_VALU
 use crate::login::{User, turn};
 use crate::memory::Reservation;
 use crate::methods::{self, Method};
-use crate::{message_memory, references, session};
+use crate::{message_memory, references, replacement, session};
 
 pub(crate) const PATH: &str = "/jmap/api";
 /// Upper bound on the memory of one parsed value without its text.
@@ -89,13 +89,27 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
         request.created_ids.unwrap_or_default(),
     );
     let (mut method_responses, until) = (Vec::new(), Instant::now() + REQUEST_TIME_MAX);
-    for (name, arguments, id) in request.method_calls {
-        let responses = Box::pin(run(&mut call, (&name, arguments), &method_responses, until)).await;
-        method_responses.extend(
-            responses
-                .into_iter()
-                .map(|(name, response)| (name.to_owned(), response, id.clone())),
-        );
+    let mut calls = request.method_calls.into_iter().peekable();
+    while let Some(first) = calls.next() {
+        let creation = calls.next_if(|next| replacement::is_pair(&first, next));
+        let (name, mut arguments, id) = first;
+        let creation_id = creation.map(|(_, more, id)| {
+            arguments.extend(more);
+            id
+        });
+        for (name, mut response) in
+            Box::pin(run(&mut call, (&name, arguments), &method_responses, until)).await
+        {
+            let second = creation_id.clone().map(|id| {
+                (
+                    name.to_owned(),
+                    replacement::split_off_creation(&mut response),
+                    id,
+                )
+            });
+            method_responses.push((name.to_owned(), response, id.clone()));
+            method_responses.extend(second);
+        }
     }
     let responses = Responses {
         method_responses,

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures::future::{BoxFuture, ready};
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::plural::counted;
-use mailstore::ports::{AccountScope, BoxStream, TenantAdministration};
+use mailstore::ports::{AccountScope, Administration, BoxStream, TenantAdministration};
 use mailstore::query::AccountInfo;
 use mailstore::support::{RemovalRequest, RemovalStep, check_removal_id};
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
@@ -36,8 +36,19 @@ impl AccountRouter {
         request
             .check(!matches!(scope, AccountScope::Account(_)))
             .map_err(StoreError::limit)?;
-        // Mail that arrives during the walks must not use up what the first one has counted.
         let selection = request.selection.get_or_insert_default();
+        if let (AccountScope::Account(account), Some(_)) = (scope, &selection.mailbox) {
+            let tree = self.mailbox_list(account).await?;
+            if !tree
+                .entries
+                .iter()
+                .filter_map(|entry| entry.mailbox.as_ref())
+                .any(|mailbox| selection.covers(mailbox))
+            {
+                return Err(Rejection::NoSuchMailbox.into());
+            }
+        }
+        // Mail that arrives during the walks must not use up what the first one has counted.
         let end = self.now().0.max(selection.since.unwrap_or(0)).saturating_add(1);
         selection.before.get_or_insert(end);
         let expected = request.expected;

@@ -18,6 +18,7 @@ mod parts;
 mod present;
 mod queue;
 mod removed;
+mod secured;
 mod share;
 mod spread;
 mod successor;
@@ -148,16 +149,16 @@ impl Restorer {
         let is_in_use = existing
             .as_ref()
             .is_some_and(|existing| !existing.is_being_restored());
+        if !is_in_use {
+            self.repeat_securing(&mut state, &mut target, *address != account.address)
+                .await?;
+        }
+        let account = tables::account(&state.rows)?;
         // An account in use gets new UIDs, and no client has seen the UIDs of a copy under another address.
         let is_known = *address == account.address && !is_in_use;
-        let latest = match self.at.filter(|_| is_known) {
-            Some(_) => match self.repository.account_at(id, None).await {
-                // For a purged account, this may come from a run before the requested time.
-                Ok((latest, _)) => Some(latest).filter(|latest| latest.as_of >= state.as_of),
-                Err(backup::Error::NoSuchAccount | backup::Error::Unrestorable(_)) => None,
-                Err(error) => return Err(store_error(error)),
-            },
-            None => None,
+        let latest = match is_known {
+            true => self.latest_after(id, &state).await?,
+            false => None,
         };
         let saved = Saved {
             id,
@@ -189,6 +190,23 @@ impl Restorer {
         let outcome = self.restore(&mut target, saved, existing.as_ref(), wanted).await;
         target.finish(outcome.as_ref().err()).await?;
         outcome
+    }
+
+    /// Returns an account's last state in the backup, if an earlier one is being restored.
+    async fn latest_after(
+        &self,
+        id: AccountId,
+        state: &AccountState,
+    ) -> Result<Option<AccountState>, StoreError> {
+        if self.at.is_none() {
+            return Ok(None);
+        }
+        match self.repository.account_at(id, None).await {
+            // For a purged account, this may come from a run before the requested time.
+            Ok((latest, _)) => Ok(Some(latest).filter(|latest| latest.as_of >= state.as_of)),
+            Err(backup::Error::NoSuchAccount | backup::Error::Unrestorable(_)) => Ok(None),
+            Err(error) => Err(store_error(error)),
+        }
     }
 
     /// Returns the traces of a lost last run or log file in another cluster's backup without manifests.

@@ -80,7 +80,7 @@ impl Queues {
             }
             clients.spawn(self.team.mta(session, fixture).run(pace.clone()));
         }
-        let (router, members) = (fixture.world.router(), self.team.members.clone());
+        let (router, members) = (postmaster::router(&fixture.world), self.team.members.clone());
         clients.spawn(postmaster::work(
             router,
             members,
@@ -119,7 +119,8 @@ impl ClusterRun {
     /// Waits until all queues are empty, then checks every account.
     pub(crate) async fn verify_queues(&mut self) -> Result<(), AbortReason> {
         if self.queues.is_some() {
-            let undone = postmaster::undo(&self.fixture.world.router(), &AccountScope::Site).await;
+            let undone =
+                postmaster::undo(&postmaster::router(&self.fixture.world), &AccountScope::Site).await;
             undone.map_err(|error| format!("failed to undo the removals: {error}"))?;
         }
         let end = Instant::now() + DRAIN_TIMEOUT;

@@ -109,6 +109,8 @@ pub fn deleted_has_room(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<boo
 pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<Candidates>, ReadError> {
     // An internal date has whole seconds.
     let period = selection.since.map_or(0, |since| since / 1000 * 1000)..selection.before.unwrap_or(u64::MAX);
+    // As for expiry, the age of mail in Trash or Junk counts from when it was put there.
+    let is_by_save_date = selection.is_clutter() && !selection.has_header();
     let mut found = Vec::new();
     for mailbox in mailboxes(rows)?
         .into_iter()
@@ -119,9 +121,12 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
             let dated = u64::try_from(record.internal_date.seconds)
                 .unwrap_or(0)
                 .saturating_mul(1000);
-            if period.contains(&dated.min(record.saved.0))
-                && (!selection.is_marked_deleted || flags.has(SystemFlag::Deleted))
-            {
+            let arrival = if is_by_save_date {
+                record.saved.0
+            } else {
+                dated.min(record.saved.0)
+            };
+            if period.contains(&arrival) && (!selection.is_marked_deleted || flags.has(SystemFlag::Deleted)) {
                 messages.push((flags, record));
             }
         })?;
@@ -131,17 +136,26 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
 }
 
 /// Returns those of the deleted messages that the user has lost: all of a deleted mailbox, and otherwise one copy of each that the
-/// account no longer has, preferably from outside Trash. What an administrator has removed by its header is left out.
+/// account no longer has, preferably from outside Trash. No copy of a hidden removal's messages counts.
 ///
 /// # Errors
 /// If the tables cannot be read.
 pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadError> {
-    let hidden = all_removals(rows)?
-        .into_iter()
-        .filter(|(_, removal)| removal.is_hidden);
-    let wanted = hidden.fold(found.messages.clone(), |wanted, (_, removal)| {
-        wanted.difference(&removal.uids)
-    });
+    let content = |record: &MessageRecord| (record.email_id, record.size);
+    let mut hidden = BTreeSet::new();
+    for (_, removal) in all_removals(rows)?
+        .iter()
+        .filter(|(_, removal)| removal.is_hidden)
+    {
+        hidden.extend(
+            messages(rows, MailboxId::DELETED, &removal.uids, usize::MAX)?
+                .iter()
+                .map(content),
+        );
+    }
+    let mut records = messages(rows, MailboxId::DELETED, &found.messages, usize::MAX)?;
+    records.retain(|record| !hidden.contains(&content(record)));
+    let wanted: UidSet = records.iter().map(|record| record.uid).collect();
     let returning = BTreeSet::from_iter(found.mailboxes.iter().map(|mailbox| mailbox.id));
     let mut lost = BTreeSet::new();
     for row in deleted_mailbox_rows(rows)?
@@ -154,7 +168,7 @@ pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadErr
     let trash = mailboxes
         .iter()
         .find(|mailbox| mailbox.special_use.contains(SpecialUse::TRASH));
-    let mut records = messages(rows, MailboxId::DELETED, &wanted, usize::MAX)?;
+
     // The last copy wins.
     records.sort_by_key(|record| {
         (
@@ -163,18 +177,14 @@ pub fn lost(rows: &dyn ReadRows, found: &FoundDeleted) -> Result<UidSet, ReadErr
         )
     });
     let mut missing = BTreeMap::new();
-    missing.extend(
-        records
-            .iter()
-            .map(|record| ((record.email_id, record.size), record.uid)),
-    );
+    missing.extend(records.iter().map(|record| (content(record), record.uid)));
     for mailbox in mailboxes
         .iter()
         .filter(|mailbox| !mailbox.is_virtual && !records.is_empty())
     {
         each_message(rows, mailbox, &mut |flags, record| {
             if !flags.has(SystemFlag::Deleted) {
-                missing.remove(&(record.email_id, record.size));
+                missing.remove(&content(&record));
             }
         })?;
     }

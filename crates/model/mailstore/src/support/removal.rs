@@ -74,6 +74,8 @@ impl RemovalRequest {
             .is_some_and(|(since, before)| before <= since)
         {
             Err("the end of the period is not after its start")
+        } else if selection.is_duplicate && selection.since.is_some() {
+            Err("duplicates cannot be selected by a start time, since their originals may be older")
         } else if !(selection.has_header() || mailbox.is_some() || selection.is_clutter()) {
             Err(
                 "the selection is too wide: give a Message-ID, sender, subject or mailbox, or select duplicates or mail \
@@ -82,7 +84,7 @@ impl RemovalRequest {
         } else if spans_accounts && !selection.is_narrow() {
             Err(
                 "the selection is too wide for several accounts: give a start time with a Message-ID, sender or subject, \
-                 or an end time with \\Junk or \\Trash, or select duplicates",
+                 or an end time with \\Junk, \\Trash or mail that is marked as deleted, or select duplicates",
             )
         } else {
             Ok(())

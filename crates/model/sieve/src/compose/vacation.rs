@@ -65,18 +65,9 @@ impl Reply<'_> {
     }
 }
 
-/// Recovers the original address from an SRS (Sender Rewriting Scheme) address, so that the recipient sees their own:
-/// `SRS0=hash=day=example.com=ann@…`, or `SRS1=hash=server==hash=day=example.com=ann@…` after a second forwarder.
+/// Returns the address that the recipient knows as their own.
 fn srs_original(address: &str) -> Option<String> {
-    let (local, _) = address.rsplit_once('@')?;
-    let (tag, rest) = local.split_at_checked("SRS0".len())?;
-    let parts = match tag.to_ascii_uppercase().as_str() {
-        "SRS0" => rest,
-        "SRS1" => rest.splitn(4, '=').nth(3)?,
-        _ => return None,
-    };
-    let (domain, local) = parts.splitn(4, '=').nth(3)?.split_once('=')?;
-    outbound(format!("{local}@{domain}").as_bytes()).map(|person| person.address)
+    outbound(crate::srs::original(address)?.as_bytes()).map(|person| person.address)
 }
 
 /// RFC 5322 §3.6.4

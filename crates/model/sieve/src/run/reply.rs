@@ -36,19 +36,7 @@ fn without_tag(sender: &str) -> Option<String> {
     if let Some(tagged) = sender.strip_prefix("prvs=") {
         return tagged.split_once('=').map(|(_, original)| original.to_owned());
     }
-    let (local, _) = sender.rsplit_once('@')?;
-    let tagged = match local.split_at_checked(4)? {
-        ("srs0", rest) => rest,
-        // A hash and the first forwarder come before it.
-        ("srs1", rest) => rest.get(1..)?.splitn(3, '=').nth(2)?,
-        _ => return None,
-    };
-    let (domain, local) = tagged
-        .strip_prefix(['=', '+', '-'])?
-        .splitn(3, '=')
-        .nth(2)?
-        .split_once('=')?;
-    Some(format!("{local}@{domain}"))
+    crate::srs::original(sender)
 }
 
 impl Run<'_, '_> {
@@ -350,15 +338,5 @@ impl Run<'_, '_> {
 
 /// Returns the local part that a forwarder has wrapped by the Sender Rewriting Scheme, or else the given one. It is in lower case.
 fn before_rewriting(local: &str) -> &str {
-    // `SRS0=hash=time=domain=local`, which a second forwarder turns into `SRS1=hash=first==hash=time=domain=local`.
-    let wrapped = match local.split_at_checked(4) {
-        Some(("srs0", rest)) => rest.get(1..),
-        Some(("srs1", rest)) => rest
-            .get(1..)
-            .and_then(|rest| rest.splitn(3, '=').nth(2)?.get(1..)),
-        _ => None,
-    };
-    wrapped
-        .and_then(|wrapped| wrapped.splitn(4, '=').nth(3))
-        .unwrap_or(local)
+    crate::srs::unwrap(local).map_or(local, |(_, original)| original)
 }

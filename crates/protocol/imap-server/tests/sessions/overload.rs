@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use listener::{ByteStream, Security};
+use mailstore::account::QuotaLimits;
 use testkit::transcript::Peer;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::task::JoinSet;
@@ -71,8 +72,15 @@ async fn offer(server: &Arc<Server>, checks: u32, interval: Duration) -> usize {
 #[tokio::test(start_paused = true)]
 async fn threefold_load_is_shed_and_established_sessions_go_on() {
     let server = Arc::new(Server::local());
-    let mut established = server.selected().await;
-    append(&mut established, "Subject: x\r\n\r\n").await;
+    append(&mut server.selected().await, "Subject: x\r\n\r\n").await;
+    // The sessions of one account take turns among themselves.
+    let _ = server
+        .store
+        .add_account("other@example.org", PASSWORD, QuotaLimits::default());
+    let mut established = connect(&server, 0, &Arc::default()).await;
+    for command in [&format!("LOGIN other@example.org {PASSWORD}"), "SELECT INBOX"] {
+        assert!(is_ok(&established.command("a", command).await));
+    }
     server.replicas.set_call_time(CALL_TIME);
     let began = tokio::time::Instant::now();
     assert!(check_mail(Arc::clone(&server), 0).await);

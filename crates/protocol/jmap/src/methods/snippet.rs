@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn matches_are_marked_and_the_rest_is_escaped() {
-        let terms = ["grü", "üß"].map(|term| fold(term));
+        let terms = ["grü", "üß"].map(fold);
         let marked = mark("<b> GRÜße & grün", &terms, (50, 255));
         assert_eq!(
             marked.as_deref(),
@@ -206,7 +206,7 @@ mod tests {
 
     #[test]
     fn whole_characters_are_marked_where_search_matches_a_part() {
-        let terms = ["cafe", "ish"].map(|term| fold(term));
+        let terms = ["cafe", "ish"].map(fold);
         let marked = mark("é ﬁsh Café!", &terms, (50, 255));
         assert_eq!(marked.as_deref(), Some("é <mark>ﬁsh</mark> <mark>Café</mark>!"));
     }

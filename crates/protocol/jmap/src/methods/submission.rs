@@ -174,8 +174,11 @@ async fn send(
     edits: Edits,
 ) -> Result<(Value, email::Refusals), Failure> {
     let settable = ["identityId", "emailId", "envelope"];
+    // Clients give either the status that they expect or the one that they will get.
+    let is_final = record.get("undoStatus").is_some_and(|status| status == "final");
+    let status = if is_final { "final" } else { "pending" };
     let record = patched(
-        json!({ "identityId": null, "emailId": null, "envelope": null, "undoStatus": "pending" }),
+        json!({ "identityId": null, "emailId": null, "envelope": null, "undoStatus": status }),
         record,
         &settable,
     )?;

@@ -149,7 +149,8 @@ impl<'a> Remover<'a> {
         let remove = RemoveMail {
             id: self.request.id.clone(),
             rank: self.by.rank,
-            is_hidden: self.selection.has_header(),
+            is_hidden: !self.selection.is_duplicate
+                && (self.selection.has_header() || !self.selection.is_clutter()),
             mailbox: mailbox.id,
             uid_validity: mailbox.uid_validity,
             uids: messages.iter().map(|message| message.uid).collect(),

@@ -18,7 +18,7 @@ use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 use simulation::{World, WorldOptions, log_in};
-use topology::{AdminRole, ApiToken, ApiTokenHash, Command, FeatureLevel};
+use topology::{AdminRole, ApiToken, ApiTokenHash, Command, FeatureLevel, Topology};
 
 use crate::delivery::resolve;
 use crate::domains::{configure, domain};
@@ -59,7 +59,13 @@ impl Site {
         let router = world
             .router()
             .map_router(|router| router.with_topology(world.administrator()));
-        until("the topology", async || world.topology()).await;
+        let topology = until("the topology", async || world.topology()).await;
+        // The router of a storage node knows the feature level.
+        router
+            .topology()
+            .expect("a client")
+            .known()
+            .learn(Topology::clone(&topology));
         until("the domain index", async || router.domain_list().await.ok()).await;
         let backups = BackupService::new(world.first_running().node.clone(), router.clone());
         let acting = router.clone();

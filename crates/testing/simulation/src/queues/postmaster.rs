@@ -7,13 +7,24 @@ use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::ports::{AccountScope, AccountSelector, SecretChange, SupportAdministration};
 use mailstore::support::{HistoryQuery, MailSelection, RemovalRequest};
+use topology::Topology;
 
 use crate::fixture::PASSWORD;
 use crate::pace::Pace;
 use crate::random::Random;
+use crate::world::World;
 
 const REMOVAL: &str = "ticket";
 const CALLS: usize = 20;
+
+/// Returns a router that knows the feature level, as that of a storage node does.
+pub(super) fn router(world: &World) -> AccountRouter {
+    let router = world.router();
+    if let Some((access, topology)) = router.topology().zip(world.topology()) {
+        access.known().learn(Topology::clone(&topology));
+    }
+    router
+}
 
 /// Makes random calls, each of which may fail.
 pub(super) async fn work(router: AccountRouter, members: Vec<Address>, mut random: Random, pace: Pace) {

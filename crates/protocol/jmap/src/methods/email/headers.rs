@@ -253,7 +253,9 @@ pub(in crate::methods) fn split_mailbox(text: &str) -> (&str, &str) {
     let name = name.trim();
     match name.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
         Some(quoted) if !quoted.contains(['"', '\\']) => (quoted, address.trim()),
-        None if name == address || !name.contains(['@', ',', ';', '"', '>']) => (name, address.trim()),
+        None if name.eq_ignore_ascii_case(address) || !name.contains(['@', ',', ';', '"', '>']) => {
+            (name, address.trim())
+        }
         Some(_) | None => ("", text),
     }
 }

@@ -1,5 +1,7 @@
 //! The history of an account.
 
+use std::time::Duration;
+
 use admin_access::Authority;
 use consensus::CallCost;
 use mailstore::command::Subject;
@@ -29,7 +31,8 @@ fn newest(history: &History, kind: HistoryKind) -> &HistoryItem {
         .items
         .iter()
         .find(|item| item.kind() == kind)
-        .unwrap_or_else(|| panic!("no {kind:?} in {history:#?}"))
+        .ok_or((kind, history))
+        .expect("such an item")
 }
 
 /// A rule discards one message, and a phone moves and deletes another.
@@ -190,13 +193,14 @@ async fn flood_erases_only_its_own_sort() {
 
 #[tokio::test(start_paused = true)]
 async fn is_erased_after_its_retention_or_when_switched_off() {
-    for retention in [HOUR, HOUR * 0] {
+    for retention in [HOUR, Duration::ZERO] {
         let mut office = Office::new().await;
         office.send("A", &[ANNA]).await;
         let restart = async |office: &mut Office, retention| {
             office.world.stop("node-1").await.expect("stopped");
             office.world.machine_mut("node-1").options.node.policy.history = Some(retention);
             office.world.boot_all().await.expect("the node boots");
+            office.router = office.world.router();
         };
         restart(&mut office, retention).await;
         assert_eq!(history(&office.router).await.is_err(), retention.is_zero());

@@ -95,7 +95,7 @@ async fn counts_removes_and_undoes() {
     deliver(&site, 1, &["Verify your account", "Lunch"]).await;
     run(
         &mut anna,
-        r"CREATE Bank; SELECT INBOX; STORE 1 FLAGS \Flagged; MOVE 1 Bank",
+        r"CREATE Bank; SELECT INBOX; STORE 1 FLAGS \Flagged; COPY 1 Bank; STORE 1 FLAGS \Deleted; EXPUNGE",
     )
     .await;
     assert_eq!(remove(&site.router, phishing(), None).await, Ok((2, vec![])));
@@ -191,6 +191,22 @@ async fn duplicates_leave_their_flags_to_the_original() {
     assert_eq!(anna.flags("1:*").await, [r"\Flagged", ""]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn age_in_trash_counts_from_the_move() {
+    let (site, mut anna) = site(1, 1).await;
+    anna.ok("APPEND INBOX \"01-Jan-2001 00:00:00 +0000\" {4+}\r\ntext")
+        .await;
+    run(&mut anna, "SELECT INBOX; MOVE 1 Trash").await;
+    for (before, found) in [(1_500_000_000_000, 0), (u64::MAX, 1)] {
+        let old = MailSelection {
+            mailbox: Some(r"\Trash".to_owned()),
+            before: Some(before),
+            ..MailSelection::default()
+        };
+        assert_eq!(remove(&site.router, old, None).await, Ok((found, vec![])));
+    }
+}
+
 /// Case 222.
 #[tokio::test(start_paused = true)]
 async fn undelete_returns_what_was_lost_once() {
@@ -198,11 +214,11 @@ async fn undelete_returns_what_was_lost_once() {
     deliver(&site, 1, &["a", "b", "c", "d", "e"]).await;
     run(
         &mut anna,
-        "CREATE Clients; CREATE Clients/A; CREATE Clients/B; CREATE Bin; SELECT INBOX",
+        "CREATE Clients; CREATE Clients/A; CREATE Clients/B; SELECT INBOX",
     )
     .await;
-    run(&mut anna, r"COPY 1 Clients; COPY 2 Clients/A; COPY 3 Clients/B; COPY 4:5 Bin; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
-    run(&mut anna, r"SELECT Bin; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
+    run(&mut anna, r"COPY 1 Clients; COPY 2 Clients/A; COPY 3 Clients/B; COPY 4:5 Trash; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
+    run(&mut anna, r"SELECT Trash; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
     for restored in [2, 0] {
         assert_eq!(undelete(&site, DeletedQuery::default()).await, restored);
     }

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use mailstore::emails::{SendRefusal, Submission};
 use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::ports::{
-    Administration, Emails, ForwardingAdministration, MtaDirectory, SupportAdministration,
+    AccountSelector, Administration, Emails, ForwardingAdministration, MtaDirectory, SupportAdministration,
 };
 use mailstore::support::{HistoryKind, HistoryQuery, SendingVerdict};
 
@@ -120,8 +120,7 @@ async fn vacation_answers_a_rewritten_sender_once_and_nobody_without_sending() {
 async fn removed_team_sends_its_held_mail_before_the_purge() {
     let mut office = Office::new().await;
     office.team(INFO, &[OUTSIDE]).await.expect("a team");
-    let team =
-        mailstore::ports::AccountSelector::Id(office.router.select(&by_address(INFO)).await.expect("a team"));
+    let team = AccountSelector::Id(office.router.select(&by_address(INFO)).await.expect("a team"));
     configure(&office.router, "example.org", |settings| {
         settings.is_suspended = true
     })
@@ -137,7 +136,19 @@ async fn removed_team_sends_its_held_mail_before_the_purge() {
     })
     .await
     .expect("resumed");
-    assert!(office.router.account_purge(&team).await.is_err());
-    office.wait(HOUR).await;
+    office
+        .router
+        .account_purge(&team)
+        .await
+        .expect("its retention ends");
+    let node = &office.world.first_running().node;
+    for purged in [0, 1] {
+        assert_eq!(
+            node.purge_due_accounts(&office.router, &office.router.groups())
+                .await,
+            Ok(purged)
+        );
+        office.wait(HOUR / 60).await;
+    }
     assert_eq!(office.smarthost.recipients(), [OUTSIDE]);
 }

@@ -205,7 +205,7 @@ async fn invalid_calls_get_their_errors() {
         ),
         (
             "Email/get",
-            json!({ "ids": [], "properties": ["header:From:asDate"] }),
+            json!({ "ids": [], "properties": ["header:From:asNumber"] }),
             "invalidArguments",
         ),
         (

@@ -153,10 +153,7 @@ async fn mailboxes_match_list() {
             json!({ "update": { &child: { "role": "archive" } } }),
             "invalidProperties",
         ),
-        (
-            json!({ "create": { "c": { "name": "Work" } } }),
-            "invalidProperties",
-        ),
+        (json!({ "create": { "c": { "name": "Work" } } }), "alreadyExists"),
         (
             json!({ "create": { "c": { "name": "a/b" } } }),
             "invalidProperties",

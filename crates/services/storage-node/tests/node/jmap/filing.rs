@@ -162,7 +162,27 @@ async fn a_full_account_replaces_its_draft_and_sends_it() {
         .call("Email/set", creation("some text\n".repeat(30_000)))
         .await;
     assert_eq!(long["notCreated"]["d"]["type"], "overQuota");
-    let draft = text(&site.user.ok("Email/set", creation("final".to_owned())).await["created"]["d"]["id"]);
+    let mut draft =
+        text(&site.user.ok("Email/set", creation("second".to_owned())).await["created"]["d"]["id"]);
+    // Bulwark replaces a draft in two calls.
+    for (lines, fits) in [(30_000, false), (1, true)] {
+        let calls = [
+            json!({ "destroy": [draft] }),
+            creation("some text\n".repeat(lines)),
+        ];
+        let responses = site
+            .user
+            .0
+            .calls(calls.map(|call| ("Email/set", call)).into())
+            .await
+            .expect("responses");
+        let outcomes =
+            ["destroyed", "created"].map(|name| [0, 1].map(|call| !responses[call][name].is_null()));
+        assert_eq!(outcomes, [[fits, false], [false, fits]]);
+        draft = responses[1]["created"]["d"]["id"]
+            .as_str()
+            .map_or(draft, str::to_owned);
+    }
     let to_sent = site.user.patch_for_sent().await;
     site.user.send_and_file(&draft, to_sent).await;
     sleep(Duration::from_secs(60)).await;

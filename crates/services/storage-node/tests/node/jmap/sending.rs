@@ -24,7 +24,7 @@ impl User {
 
     pub(super) async fn submit(&mut self, email: &str, envelope: Value) -> Value {
         let identity = self.ok("Identity/get", json!({})).await["list"][0]["id"].take();
-        let submission = json!({ "create": { "s": { "identityId": identity, "emailId": email, "envelope": envelope } }, "onSuccessDestroyEmail": ["#s"] });
+        let submission = json!({ "create": { "s": { "identityId": identity, "emailId": email, "envelope": envelope, "undoStatus": "final" } }, "onSuccessDestroyEmail": ["#s"] });
         let mut response = self.call("EmailSubmission/set", submission).await;
         assert_eq!(
             response["created"].is_null(),

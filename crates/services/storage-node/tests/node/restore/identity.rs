@@ -1,9 +1,11 @@
 //! Mail and rights belong to an account, not to its address.
 
 use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
-use mailstore::login::LoginRules;
+use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::ports::backup::{Backups, RestoreRequest};
-use mailstore::ports::{AccountAdd, AccountSelector, Administration, Mail, NodeAdmin, SecretChange};
+use mailstore::ports::{
+    AccountAdd, AccountSelector, Administration, Mail, NodeAdmin, SecretChange, SupportAdministration,
+};
 use mailstore::undelete::{DeletedQuery, PointInTime};
 use mailstore::{AccountId, Rejection};
 use replicas::Environment;
@@ -328,5 +330,30 @@ async fn unusable_address_is_refused_for_new_accounts_only() {
         router.account_restore(&existing).await.expect("brought back");
         site.session(login).await;
         assert_eq!(site.places(login).await, ["INBOX"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn copy_from_before_an_account_was_secured_stays_closed_to_the_thief() {
+    let (site, demo) = (Site::new().await, by_address(DEMO));
+    site.add(DEMO, &["INBOX"]).await;
+    let (router, phone) = (
+        site.world.router(),
+        AppPasswordName::parse("phone").expect("a name"),
+    );
+    let stolen = router
+        .app_password_add(&demo, phone, Protocols::ALL)
+        .await
+        .expect("added");
+    site.back_up().await;
+    for (copy, is_open) in [(BOSS, true), (OTHER, false)] {
+        assert_eq!(site.stored_by(account_to(demo.clone(), Some(copy))).await, 1);
+        for password in [PASSWORD, &stolen] {
+            assert_eq!(site.world.session(copy, password).await.is_ok(), is_open);
+        }
+        router
+            .account_secure(&demo, Some(SecretChange::password("a new password".to_owned())))
+            .await
+            .expect("secured");
     }
 }
