@@ -30,7 +30,7 @@ def connect() -> smtplib.SMTP:
 
 def offer(session: smtplib.SMTP, count: int = 1) -> None:
     """Prints the reply codes for that many recipients."""
-    codes = [str(session.rcpt(f"to{number}@example.net")[0]) for number in range(count)]
+    codes = [str(session.rcpt(os.environ["OTHER_USER"])[0]) for _ in range(count)]
     sys.stdout.write(" ".join(codes) + "\n")
 
 

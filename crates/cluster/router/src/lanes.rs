@@ -104,7 +104,7 @@ mod tests {
                     workers: 1,
                 },
             );
-            let deadline = Instant::now() + Duration::from_millis(300);
+            let deadline = tokio::time::Instant::now() + Duration::from_millis(300);
             let entered =
                 futures::future::join_all((0..20).map(|_| lanes.enter(work, AccountId([1; 16]), deadline)))
                     .await;
@@ -117,7 +117,7 @@ mod tests {
                     0
                 }
             );
-            assert_eq!(deadline - Instant::now(), Duration::from_millis(100));
+            assert_eq!(deadline - tokio::time::Instant::now(), Duration::from_millis(100));
         }
     }
 }

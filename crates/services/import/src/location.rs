@@ -128,7 +128,7 @@ impl MailLocation {
         let is_of_cluster = account
             .cluster
             .is_some_and(|own| manifest.owner.cluster == Some(own.to_string()));
-        is_of_cluster && manifest.check_owner(&root, account, "").is_err()
+        is_of_cluster && account.conflict(manifest.owner.id.as_deref(), &root).is_some()
     }
 
     /// Checks that an export gives each account a directory of its own.

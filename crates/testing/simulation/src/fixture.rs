@@ -68,7 +68,8 @@ impl Fixture {
         }
         let session = self.world.session(address.as_str(), PASSWORD).await?;
         let tree = session.router.mailbox_tree(&session.caller).await?;
-        let model = model_of(&tree, limits.unwrap_or_default());
+        let mut model = model_of(&tree, limits.unwrap_or_default());
+        model.awaits_deleted_mail = self.world.first().options.node.undelete.retention.is_some();
         self.history.lock().begin(account, model);
         Ok(())
     }

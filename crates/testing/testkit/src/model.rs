@@ -80,6 +80,8 @@ pub struct AccountModel {
     pub modseq: u64,
     /// The last assigned UIDVALIDITY.
     pub uid_validity: u32,
+    /// Whether the next deleted message creates the hidden mailbox of undelete, which takes a UIDVALIDITY.
+    pub awaits_deleted_mail: bool,
     /// The id that the next mailbox gets.
     pub next_id: u32,
     /// Annotations of mailboxes and of the server.

@@ -311,6 +311,7 @@ pub const TABLE: &[Row] = &[
             "listener",
             "logins",
             "mailstore",
+            "oauth",
             "sasl",
             "throttle",
             "topology",

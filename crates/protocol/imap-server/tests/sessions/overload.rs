@@ -18,6 +18,7 @@ use tokio::time::sleep;
 use crate::replicas::Loss;
 use crate::support::{PASSWORD, Server, USER, append, is_ok, tagged};
 
+const USERS: u32 = 100;
 const CALL_TIME: Duration = Duration::from_millis(10);
 
 /// Connects from an address of its own, so that no limit per address applies.
@@ -31,13 +32,34 @@ async fn connect(server: &Server, number: u32, is_reset: &Arc<AtomicBool>) -> Pe
     peer
 }
 
+/// Returns the LOGIN of one of many users. The sessions of a single account would only take turns among themselves.
+fn login_of(number: u32) -> String {
+    format!("LOGIN user{}@example.org {PASSWORD}", number % USERS)
+}
+
+/// Returns a server on which each of them has a message.
+async fn populated() -> Arc<Server> {
+    let server = Server::local();
+    for number in 0..USERS {
+        let _ = server.store.add_account(
+            &format!("user{number}@example.org"),
+            PASSWORD,
+            QuotaLimits::default(),
+        );
+        let mut peer = connect(&server, number, &Arc::default()).await;
+        assert!(is_ok(&peer.command("a", &login_of(number)).await));
+        append(&mut peer, "Subject: x\r\n\r\n").await;
+    }
+    Arc::new(server)
+}
+
 /// Checks for mail, and returns whether the login was admitted.
 async fn check_mail(server: Arc<Server>, number: u32) -> bool {
     let (mut peer, began) = (
         connect(&server, number, &Arc::default()).await,
         tokio::time::Instant::now(),
     );
-    let login = peer.command("a", &format!("LOGIN {USER} {PASSWORD}")).await;
+    let login = peer.command("a", &login_of(number)).await;
     if !is_ok(&login) {
         assert!(tagged(&login).starts_with("* BYE [UNAVAILABLE]"), "{login:?}");
         return false;
@@ -71,16 +93,8 @@ async fn offer(server: &Arc<Server>, checks: u32, interval: Duration) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn threefold_load_is_shed_and_established_sessions_go_on() {
-    let server = Arc::new(Server::local());
-    append(&mut server.selected().await, "Subject: x\r\n\r\n").await;
-    // The sessions of one account take turns among themselves.
-    let _ = server
-        .store
-        .add_account("other@example.org", PASSWORD, QuotaLimits::default());
-    let mut established = connect(&server, 0, &Arc::default()).await;
-    for command in [&format!("LOGIN other@example.org {PASSWORD}"), "SELECT INBOX"] {
-        assert!(is_ok(&established.command("a", command).await));
-    }
+    let server = populated().await;
+    let mut established = server.selected().await;
     server.replicas.set_call_time(CALL_TIME);
     let began = tokio::time::Instant::now();
     assert!(check_mail(Arc::clone(&server), 0).await);
@@ -107,8 +121,7 @@ async fn threefold_load_is_shed_and_established_sessions_go_on() {
 #[tokio::test(start_paused = true)]
 async fn failover_sheds_nobody() {
     for loss in Loss::ALL {
-        let server = Arc::new(Server::local());
-        append(&mut server.logged_in().await, "Subject: x\r\n\r\n").await;
+        let server = populated().await;
         server.replicas.lose_leader(loss);
         assert_eq!(
             offer(&server, 200, Duration::from_millis(5)).await,

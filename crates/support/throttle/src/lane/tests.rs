@@ -12,17 +12,17 @@ const FLOOR: usize = 4;
 /// waits for a `disk` that delays nobody else. Returns the requests of each party, and the median delay.
 async fn run(clients: &[u8], cpu: Duration, disk: Duration) -> (BTreeMap<u8, u32>, Duration) {
     let lane = Arc::new(Lane::default());
-    let busy_until = Arc::new(Mutex::new(Instant::now()));
+    let busy_until = Arc::new(Mutex::new(tokio::time::Instant::now()));
     let served = Arc::new(Mutex::new(BTreeMap::new()));
     let mut tasks = JoinSet::new();
     for &party in clients {
         let (lane, busy_until, served) = (lane.clone(), busy_until.clone(), served.clone());
         tasks.spawn(async move {
             while let Ok(_place) = lane
-                .enter(party, 0, Instant::now() + Duration::from_secs(20))
+                .enter(party, 0, tokio::time::Instant::now() + Duration::from_secs(20))
                 .await
             {
-                let done = (*busy_until.lock()).max(Instant::now()) + cpu;
+                let done = (*busy_until.lock()).max(tokio::time::Instant::now()) + cpu;
                 *busy_until.lock() = done;
                 sleep_until(done + disk).await;
                 *served.lock().entry(party).or_default() += 1;
@@ -32,7 +32,9 @@ async fn run(clients: &[u8], cpu: Duration, disk: Duration) -> (BTreeMap<u8, u32
     let mut delays = Vec::new();
     for _ in 0..SECONDS * 20 {
         sleep(Duration::from_millis(50)).await;
-        let delay = busy_until.lock().saturating_duration_since(Instant::now());
+        let delay = busy_until
+            .lock()
+            .saturating_duration_since(tokio::time::Instant::now());
         delays.push(delay);
         let lane = lane.clone();
         tasks.spawn(async move {
@@ -77,7 +79,7 @@ async fn wait_is_bounded_and_hung_work_loses_its_place() {
     let lane = Lane::default();
     sleep(STEP).await;
     lane.observe(BUSY_TIME, 1);
-    let soon = || Instant::now() + STEP;
+    let soon = || tokio::time::Instant::now() + STEP;
     let hung = (lane.enter(0, 0, soon()).await, lane.enter(0, 1, soon()).await);
     assert!(hung.0.is_ok() && hung.1.is_ok() && lane.enter(0, 1, soon()).await.is_err());
     sleep(PLACE_TIME_MAX).await;

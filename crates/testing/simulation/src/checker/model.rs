@@ -49,6 +49,7 @@ pub fn model_of(tree: &MailboxTree, limits: QuotaLimits) -> AccountModel {
 /// Applies an operation and returns its response, or `None` for a query.
 #[must_use]
 pub fn apply(model: &mut AccountModel, operation: &Operation) -> Option<Observed> {
+    let messages = model.awaits_deleted_mail.then(|| model.usage().1);
     let outcome = match operation {
         Operation::Mailbox(command) => model.change_mailboxes(command),
         // No query reveals who claimed what, and indistinguishable states must compare equal.
@@ -69,6 +70,10 @@ pub fn apply(model: &mut AccountModel, operation: &Operation) -> Option<Observed
             return None;
         }
     };
+    if messages.is_some_and(|before| model.usage().1 < before) {
+        model.awaits_deleted_mail = false;
+        model.uid_validity += 1;
+    }
     Some(match outcome {
         Ok(reply) => Observed::Reply(reply),
         Err(rejection) => Observed::Refused(rejection),
