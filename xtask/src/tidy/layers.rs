@@ -8,8 +8,9 @@ use super::Finding;
 use crate::repo::{Package, Repo, TEST_PACKAGES};
 use table::{Row, TABLE};
 
-/// Maximum number of crates in a dependency chain, which Cargo has to start one after another.
-const CHAIN_MAX: usize = 10;
+/// Maximum number of crates in a dependency chain, which Cargo has to start one after another. The last of the longest
+/// chain, `log-lines`, is built while `tls` waits for rustls.
+const CHAIN_MAX: usize = 11;
 
 /// Returns a crate's row.
 pub fn find(name: &str) -> Option<&'static Row> {
@@ -170,7 +171,8 @@ mod tests {
             ("replicas", "consensus"),
             ("consensus", "rpc"),
             ("rpc", "tls"),
-            ("tls", "disk"),
+            ("tls", "log-lines"),
+            ("log-lines", "disk"),
         ];
         let mut texts: Vec<(String, String)> = links
             .iter()
@@ -181,8 +183,12 @@ mod tests {
             manifest("disk", &[], &[]),
         ));
         let files: Vec<(&str, &str)> = texts.iter().map(|(a, b)| (a.as_str(), b.as_str())).collect();
-        let chain = "search → account-store → replicas → consensus → rpc → tls → disk is longer";
-        expect(check, &files, &[chain, "`tls` (layer 1) may not use `disk`"]);
+        let chain = "search → account-store → replicas → consensus → rpc → tls → log-lines → disk is longer";
+        expect(
+            check,
+            &files,
+            &[chain, "`log-lines` (layer 1) may not use `disk`"],
+        );
     }
 
     #[test]
@@ -197,7 +203,7 @@ mod tests {
                         "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption"
                     ) | (
                         _,
-                        "trace-context" | "audit" | "throttle" | "bulkhead" | "http-server"
+                        "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"
                     ) | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")

@@ -67,12 +67,7 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
     let (snapshot, topology) = (&diagnosis.state, &diagnosis.state.topology);
     let problems: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
     let changes = topology.changes_in_progress();
-    let id: String = topology
-        .cluster
-        .0
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let id = hex::encode(topology.cluster.0);
     let possible = topology.feature_level_possible();
     let first_to_expire = snapshot.certificates().min_by_key(|(_, end)| end.left);
     if format == Format::Json {

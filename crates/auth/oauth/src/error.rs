@@ -61,12 +61,6 @@ impl OAuthError {
 
     /// Formats the error with its source chain, for the log.
     pub(crate) fn detail(&self) -> String {
-        let mut text = self.to_string();
-        let mut source = std::error::Error::source(self);
-        while let Some(error) = source {
-            text.push_str(&format!(": {error}"));
-            source = error.source();
-        }
-        text
+        log_lines::with_causes(self)
     }
 }

@@ -94,14 +94,7 @@ impl IdentityError {
 
     /// Formats the error with its source chain, for the log.
     pub(crate) fn detail(&self) -> String {
-        let mut text = self.to_string();
-        let mut source = std::error::Error::source(self);
-        while let Some(error) = source {
-            if !text.contains(&error.to_string()) {
-                text.push_str(&format!(": {error}"));
-            }
-            source = error.source();
-        }
+        let text = log_lines::with_causes(self);
         match self.settings_to_check(text.contains("certificate")) {
             Some(settings) => format!("{text}; check {settings}"),
             None => text,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use log_lines::{LogRate, LogThrottle};
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
-use rpc::{LogRate, LogThrottle};
 
 /// Maximum distinct reasons tracked. Further accounts share one.
 const REASONS_MAX: usize = 1024;

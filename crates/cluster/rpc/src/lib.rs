@@ -59,7 +59,7 @@ pub use slots::{
     ContentProgress, CopyProgress, SlotControl, SlotMove, SlotSubject, SlotsClient, SubjectRows,
 };
 pub use standby::{LogEnd, RecoveryPoint, TakeoverFitness, VoterPoll};
-pub use tls::{ClusterFiles, LogRate, LogThrottle};
+pub use tls::ClusterFiles;
 pub use topology::{DirectoryClient, NodeDescription, Submission, TopologyHandler};
 pub use transport::{
     AddressBook, Dialer, Listener, Members, OwnCluster, ReplaceableServices, RpcError, Services, Testimony,

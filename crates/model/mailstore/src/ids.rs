@@ -207,7 +207,7 @@ impl fmt::Display for NodeId {
 
 /// Writes bytes as lower-case hexadecimal, the printed form of every binary id.
 fn write_hex(formatter: &mut fmt::Formatter<'_>, bytes: &[u8]) -> fmt::Result {
-    bytes.iter().try_for_each(|byte| write!(formatter, "{byte:02x}"))
+    formatter.write_str(&hex::encode(bytes))
 }
 
 /// Parses `N` bytes from hexadecimal.

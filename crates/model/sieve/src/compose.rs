@@ -138,7 +138,7 @@ fn quoted_printable(text: &[u8]) -> Vec<u8> {
 /// Returns a hex digest of the parts.
 pub(crate) fn token(parts: &[&[u8]]) -> String {
     let key = crate::tracking::TrackingKey::new(parts);
-    key.0.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(key.0)
 }
 
 /// Returns a deterministic Message-ID, so that recipients can detect duplicates.

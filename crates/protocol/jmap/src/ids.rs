@@ -1,18 +1,12 @@
 //! The text of IDs and states. Those of mailboxes, Emails and threads are IMAP's (RFC 8474).
 
-use std::fmt::Write;
-
 use mailstore::emails::{ObjectId, ObjectType, State};
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::{AccountId, MailboxId};
 use serde_json::Value;
 
 pub(crate) fn hex(prefix: &str, bytes: &[u8]) -> String {
-    bytes.iter().fold(prefix.to_owned(), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    [prefix, &hex::encode(bytes)].concat()
 }
 
 /// The inverse of [`hex`]. Each value has one text.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tls::{LogPermit, LogRate, LogThrottle};
+use log_lines::{LogPermit, LogRate, LogThrottle};
 
 use crate::client::Client;
 use crate::limit::Limit;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use log_lines::{LogRate, LogThrottle};
 use mailstore::backend::BackendServer;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
-use tls::{LogRate, LogThrottle};
 
 /// Maximum number of backends tracked by the log throttle.
 const SERVERS_MAX: usize = 1000;

@@ -1,7 +1,6 @@
 //! A session's messages, numbered as of login (RFC 1939 §5), and their pending changes.
 
 use std::collections::HashSet;
-use std::fmt::Write;
 
 use mailstore::import::Uidl;
 use mailstore::message::EmailId;
@@ -193,13 +192,7 @@ impl Message {
         if let Some(uidl) = &self.stored_uidl {
             return uidl.to_string();
         }
-        let mut name = String::with_capacity(36);
-        name.push('M');
-        // Writing to a string cannot fail.
-        for byte in self.id.0 {
-            let _ = write!(name, "{byte:02x}");
-        }
-        name
+        format!("M{}", hex::encode(self.id.0))
     }
 }
 

@@ -7,10 +7,10 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use log_lines::{LogRate, LogThrottle};
 use mailstore::AccountId;
 use parking_lot::Mutex;
 use throttle::{Cost, TokenBucket};
-use tls::{LogRate, LogThrottle};
 
 use crate::store::AccountStore;
 

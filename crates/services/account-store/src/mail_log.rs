@@ -61,7 +61,7 @@ impl MailEvent {
             mailbox_id: self.mailbox_id.map_or(0, |id| id.0),
             transaction: self
                 .transaction
-                .map(|id| format_hex(&id[6..]))
+                .map(|id| hex::encode(&id[6..]))
                 .unwrap_or_default(),
             recipient: clipped(self.recipient.as_deref().unwrap_or_default()),
             script: clipped(script),
@@ -83,9 +83,9 @@ impl MailEvent {
             target: "facteur::mail_log",
             event = self.event,
             %account,
-            transaction = self.transaction.map(|id| format_hex(&id[6..])),
+            transaction = self.transaction.map(|id| hex::encode(&id[6..])),
             message_id = self.message_id.as_deref(),
-            object_id = self.email_id.map(|id| format_hex(&id.0)),
+            object_id = self.email_id.map(|id| hex::encode(id.0)),
             mailbox = self.mailbox.as_ref().map(MailboxName::as_str),
             mailbox_id = self.mailbox_id.map(MailboxId::object_id),
             uids = self.uids.as_ref().map(UidSet::to_string),
@@ -102,8 +102,4 @@ impl MailEvent {
             "mail event"
         );
     }
-}
-
-fn format_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

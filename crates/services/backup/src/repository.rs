@@ -180,10 +180,7 @@ impl Repository {
     fn mark(&self) -> String {
         let key = match &self.key {
             None => "not encrypted".to_owned(),
-            Some(key) => {
-                let mark = key.fingerprint().into_iter().map(|octet| format!("{octet:02x}"));
-                format!("encrypted with key {}", mark.collect::<String>())
-            }
+            Some(key) => format!("encrypted with key {}", hex::encode(key.fingerprint())),
         };
         format!("A backup of Facteur, format {FORMAT}, {key}\n")
     }

@@ -24,6 +24,7 @@ use std::time::Duration;
 use account_store::AccountStore;
 use accounts::AccountRouter;
 use futures::future::BoxFuture;
+use log_lines::{LogRate, LogThrottle};
 use mailstore::command::Subject;
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::outgoing::{OutgoingNumber, OutgoingQueue, Route};
@@ -35,7 +36,6 @@ use opentelemetry::metrics::{Counter, Meter};
 use parking_lot::Mutex;
 use smarthost::{Connection, Smarthost, SmarthostError};
 use throttle::Backoff;
-use tls::{LogRate, LogThrottle};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

@@ -186,7 +186,7 @@ impl ImportError {
             ("NotValidForName", "it is for another host name"),
             ("Expired", "it has expired"),
         ];
-        let text = crate::report::with_causes(&error);
+        let text = log_lines::with_causes(&error);
         let Some((_, detail)) = text.split_once("invalid peer certificate: ") else {
             let source = Box::new(error);
             return Self::Tls { server, source };

@@ -177,7 +177,7 @@ impl Finding {
 
     /// Returns a [`FindingKind::Failed`] whose reason is the error with its causes.
     pub fn failed(subject: impl Display, error: &dyn Error) -> Self {
-        Self::new(FindingKind::Failed, subject, with_causes(error))
+        Self::new(FindingKind::Failed, subject, log_lines::with_causes(error))
     }
 
     /// Returns a [`FindingKind::Skipped`].
@@ -207,16 +207,4 @@ impl Finding {
         let part = Some(part);
         Self { part, ..self }
     }
-}
-
-/// Returns an error followed by those of its causes that its text does not contain.
-pub(crate) fn with_causes(error: &dyn Error) -> String {
-    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    causes.fold(error.to_string(), |text, cause| {
-        let cause = cause.to_string();
-        match text.contains(&cause) {
-            true => text,
-            false => format!("{text}: {cause}"),
-        }
-    })
 }

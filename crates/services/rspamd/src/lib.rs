@@ -12,7 +12,8 @@ use futures::future::BoxFuture;
 use host::exit::chain;
 use http::{HeaderValue, Method, Request};
 use http_client::{Endpoint, HttpClient, HttpError};
-use tls::{LogRate, LogThrottle, MailClient};
+use log_lines::{LogRate, LogThrottle};
+use tls::MailClient;
 
 /// Maximum response size; rspamd's responses are short.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;

@@ -84,12 +84,6 @@ impl SmarthostError {
     /// Returns the error with its chain of causes, for the log.
     #[must_use]
     pub fn detail(&self) -> String {
-        let mut text = self.to_string();
-        let mut source = std::error::Error::source(self);
-        while let Some(error) = source {
-            text.push_str(&format!(": {error}"));
-            source = error.source();
-        }
-        text
+        log_lines::with_causes(self)
     }
 }

@@ -38,11 +38,6 @@ impl Node {
         self.authenticator.renew_tokens(share).await;
     }
 
-    /// Drops sessions whose proxy never subscribed to their notices.
-    pub fn expire_sessions(&self) {
-        self.store.sessions().expire();
-    }
-
     /// Purges removed accounts whose retention has ended from those `groups` that this node leads, and returns their
     /// number. The router reaches the groups of their addresses.
     ///

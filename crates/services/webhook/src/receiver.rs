@@ -59,8 +59,7 @@ impl WebhookError {
     /// Formats the error with its causes.
     #[must_use]
     pub fn detail(&self) -> String {
-        let causes = std::iter::successors(Some(self as &dyn std::error::Error), |error| error.source());
-        causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+        log_lines::with_causes(self)
     }
 }
 

@@ -58,7 +58,7 @@ pub fn is_blank(directory: &Path) -> bool {
 pub fn make(data: &DataDir) -> Result<DiskId, Failure> {
     let id = DiskId(host::random());
     let path = data.join(DISK_FILE);
-    let text: String = id.0.iter().map(|byte| format!("{byte:02x}")).collect();
+    let text = hex::encode(id.0);
     let written = durable_file::replace(&path, format!("{text}\n").as_bytes());
     written.or_exit(Exit::CannotCreate, path.display())?;
     Ok(id)

@@ -4,6 +4,8 @@ use std::error::Error;
 use std::fmt::Display;
 use std::process::ExitCode;
 
+pub use log_lines::with_causes as chain;
+
 use crate::output;
 
 /// The sysexits(3) codes in use.
@@ -112,20 +114,6 @@ impl<T, E: Error> OrExit<T> for Result<T, E> {
     fn or_exit(self, exit: Exit, attempt: impl Display) -> Result<T, Failure> {
         self.map_err(|error| Failure::new(exit, format!("{attempt}: {}", chain(&error))))
     }
-}
-
-/// Formats an error with its causes, omitting any cause whose text is already included.
-pub fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let words = error.to_string();
-        if !text.contains(&words) {
-            text = format!("{text}: {words}");
-        }
-        cause = error.source();
-    }
-    text
 }
 
 #[cfg(test)]

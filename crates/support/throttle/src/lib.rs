@@ -7,7 +7,7 @@
 //! [`AdmissionQueue`] sheds overload by waiting time, and [`WaitLog`] counts the waits that users have noticed.
 //! [`Lane`] slows bulk work down while other requests queue behind it. [`Backoff`] spaces retries.
 //!
-//! Not here: what is limited, and the throttle of log lines, which is in `tls`.
+//! Not here: what is limited, and the throttle of log lines, which is in `log-lines`.
 #![deny(missing_docs)]
 
 mod admission_queue;

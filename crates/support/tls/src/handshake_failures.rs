@@ -4,11 +4,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use log_lines::{LogRate, LogThrottle};
 use rustls::{CertificateError, Error};
 
 use crate::cluster::ExpectedPeer;
 use crate::error::TlsError;
-use crate::log_throttle::{LogRate, LogThrottle};
 use crate::peer_certificate::PeerCertificate;
 
 /// A recurring failure is logged again after an hour.

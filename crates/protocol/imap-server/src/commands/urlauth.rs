@@ -3,7 +3,6 @@
 //! A URL's host is used only to qualify a user name without a domain. The token covers everything before it, so another
 //! server's URL never has a token that is valid here.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -119,12 +118,7 @@ fn timestamp(time: DateTime) -> Timestamp {
 
 /// Returns a URL with its token: `iurlauth = iurlauth-rump ":" mechanism ":" 32*HEXDIG` (RFC 4467 §9).
 pub(super) fn signed(link: &UrlAuth, token: &[u8]) -> String {
-    let mut url = format!("{}:{INTERNAL}:", link.text);
-    for byte in token {
-        let written = write!(url, "{byte:02x}");
-        written.expect("invariant: writing to a string cannot fail");
-    }
-    url
+    format!("{}:{INTERNAL}:{}", link.text, hex::encode(token))
 }
 
 /// Returns whether the mechanism is INTERNAL.

@@ -71,7 +71,7 @@ impl Report<'_> {
 
     /// Returns the report as a message.
     pub(super) fn message_bytes(&self) -> Vec<u8> {
-        let name: String = self.name.iter().map(|byte| format!("{byte:02x}")).collect();
+        let name = hex::encode(self.name);
         let (host, date) = (self.host_name, date(self.now));
         let is_failure = self.statuses.iter().any(|(_, status)| status.refusal().is_some());
         let (to, subject, what) = match self.reader {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use log_lines::LogRate;
 use mailstore::fallback::{Fallback, ScriptLine};
 use mailstore::flags::{FlagBits, KEYWORDS_MAX, Keyword, NamedFlags};
 use mailstore::name::MailboxName;
@@ -15,7 +16,6 @@ use sieve::{
     Action, Edited, MailboxChoice, Origin, Outcome, Outgoing, OutgoingKind, Redirect, Reject, Store, Target,
     TrackingEntry,
 };
-use tls::LogRate;
 use topology::FeatureLevel;
 
 use super::destination::Destination;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use log_lines::{LogRate, LogThrottle};
 use mailstore::time::Timestamp;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
-use tls::{LogRate, LogThrottle};
 use webhook::WebhookError;
 
 use super::{SENDERS, Webhooks};

@@ -7,7 +7,7 @@ use mailstore::{Uid, UidSet};
 
 use crate::error::ImportError;
 use crate::mover::removal::Pending;
-use crate::report::{Balance, Finding, FindingKind, Report, with_causes};
+use crate::report::{Balance, Finding, FindingKind, Report};
 use crate::source::Alteration;
 use crate::target::Outcome;
 use crate::uids;
@@ -71,12 +71,14 @@ impl MailboxStats {
             .map_or(0, |(_, stalls)| stalls);
         self.stall = Some((uid, stalls));
         if stalls >= STALLS_MAX && self.unreadable.len() < UNREADABLE_MAX {
-            self.unreadable.insert(uid, with_causes(error));
+            self.unreadable.insert(uid, log_lines::with_causes(error));
         }
     }
 
     pub(super) fn fail(&mut self, messages: Vec<(Uid, ImportError)>) {
-        let reasons = messages.iter().map(|(uid, error)| (*uid, with_causes(error)));
+        let reasons = messages
+            .iter()
+            .map(|(uid, error)| (*uid, log_lines::with_causes(error)));
         self.failed.extend(reasons);
     }
 

@@ -6,7 +6,6 @@
 //! reject, whereas `Content-MD5` is part of the original S3 API.
 
 use std::convert::Infallible;
-use std::error::Error as _;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -222,9 +221,7 @@ fn http_error(error: reqwest::Error) -> HttpError {
         // Retried if the request is idempotent, which all of ours are.
         HttpErrorKind::Interrupted
     };
-    let error = error.without_url();
-    let causes = std::iter::successors(error.source(), |&cause| cause.source());
-    let text = causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"));
+    let text = log_lines::with_causes(&error.without_url());
     HttpError::new(kind, io::Error::other(text))
 }
 

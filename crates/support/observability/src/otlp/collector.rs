@@ -63,7 +63,7 @@ impl Collector {
         let protocol = if self.is_grpc { "h2" } else { "http/1.1" };
         let client = |certificate, what, path: &Path| {
             let client = MailClient::for_service(authorities, certificate, protocol, Clock::system());
-            client.map_err(|error| file_error(what, path, super::transport::describe(&error)))
+            client.map_err(|error| file_error(what, path, log_lines::with_causes(&error)))
         };
         let mut tls = client(None, "CA file", &self.ca_file)?;
         if let Some(files) = &self.certificate {

@@ -125,7 +125,7 @@ impl Transport {
             handshake_max: timeout,
         };
         match tokio::time::timeout(timeout, client.send(&self.0.endpoint, request)).await {
-            Ok(response) => response.map_err(|error| describe(&error)),
+            Ok(response) => response.map_err(|error| log_lines::with_causes(&error)),
             Err(_) => Err(format!("no response within {timeout:?}")),
         }
     }
@@ -149,13 +149,5 @@ impl opentelemetry_http::HttpClient for Transport {
         let response = task.join_next().await.expect("invariant: a task was spawned")?;
         *self.0.http_error.lock() = response.as_ref().err().cloned();
         Ok(response?)
-    }
-}
-
-/// Formats an error with its causes.
-pub fn describe(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(cause) => format!("{error}: {}", describe(cause)),
-        None => error.to_string(),
     }
 }

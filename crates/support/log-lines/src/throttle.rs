@@ -7,8 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Tracks recently logged events by key, so that rejections can be logged without filling the disk. It lives here
-/// because this is the lowest crate that needs it.
+/// Tracks recently logged events by key, so that rejections can be logged without filling the disk.
 #[derive(Debug)]
 pub struct LogThrottle<T> {
     windows: Mutex<HashMap<T, Window>>,
