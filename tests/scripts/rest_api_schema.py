@@ -19,6 +19,10 @@ include-tag = "forwarding"
 parameters = { account = "ben@example.com" }
 
 [[operations]]
+include-tag = "support"
+parameters = { account = "ben@example.com", domain = "example.com" }
+
+[[operations]]
 include-operation-id = "restore_account"
 parameters = { account = "back@example.com" }
 

@@ -8,7 +8,7 @@ const PROTOCOLS = { imap: "IMAP", pop3: "POP3", managesieve: "ManageSieve", subm
 
 /** @param {string} name */
 function protocolName(name) {
-  return PROTOCOLS[name] ?? { jmap: "JMAP", lmtp: "LMTP", api: "Console or API" }[name] ?? name;
+  return PROTOCOLS[name] ?? { jmap: "JMAP", lmtp: "LMTP", api: "Console or API", passwd: "Console or API" }[name] ?? name;
 }
 
 /** @param {number} count */

@@ -69,9 +69,11 @@ function confirmRemoval(scope, selection, phrase, found) {
       const removed = await walk(`${scope.path}/mail/remove`, bodyAfter, progress).catch((error) => {
         throw new Error(`${error.message} Count again to see what is left. The ID ${id} undoes any part that was removed.`);
       });
+      const left = await laterCopies(scope, selection, progress);
       tell(
         `Removed ${counted(removed.messages, "message")} from ${scope.name}`,
         failureList(removed),
+        left && notice("warning", left),
         paragraph("This ID undoes the removal. Note it in the ticket."),
         copyable(id),
         box(
@@ -81,6 +83,17 @@ function confirmRemoval(scope, selection, phrase, found) {
       );
     },
   });
+}
+
+/**
+ * Returns a warning if a selection with a fixed end would find more without it.
+ * @param {Scope} scope @param {object} selection @param {Element} progress
+ */
+async function laterCopies(scope, selection, progress) {
+  if (!("before" in selection)) return null;
+  const left = await walk(`${scope.path}/mail/remove`, () => ({ ...selection, before: undefined }), progress).catch(() => null);
+  if (!left) return "Copies that arrived after the count could not be searched for. Count again.";
+  return left.messages ? `Still there: ${counted(left.messages, "message")}. Have the sender blocked, and count again.` : null;
 }
 
 /** @param {Scope} scope */
@@ -127,7 +140,7 @@ function clutterCard(account) {
   return card(
     "Free up space",
     button("Undo a removal", () => undoRemoval(scope)),
-    hint("Choose what to clear. You see the number of messages before anything is removed."),
+    hint("Choose what to clear. Subfolders stay. You see the number of messages before anything is removed."),
     box("row", choices, may("provision") && button("By Message-ID", () => findMessage(scope))),
   );
 }

@@ -143,8 +143,12 @@ function editQuota(title, quota, text, save) {
     action: async ({ storage, messages }) => {
       const bytes = storage ? Math.round(Number(storage) * GIB) : null;
       if (bytes === 0) throw new Error(`A quota of 0 would refuse all mail. ${text}`);
-      // The field shows a rounded size, which must not replace the exact one.
-      await save({ storage_bytes: storage === shown ? undefined : bytes, messages: messages ? Number(messages) : null });
+      const count = messages ? Number(messages) : null;
+      // An unchanged field may be rounded or out of date, so it is not sent.
+      await save({
+        storage_bytes: storage === shown ? undefined : bytes,
+        messages: count === quota.messages ? undefined : count,
+      });
     },
     done: "Saved the quota.",
   });

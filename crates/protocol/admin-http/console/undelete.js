@@ -25,8 +25,12 @@ async function deletedList(account) {
   const filter = { mailbox: route().query.mailbox, ...selectedPeriod() };
   /** @type {DeletedMail} */
   const found = await get(accountPath(account, "deleted-mail"), filter);
-  if (!found.messages && !found.mailboxes.length)
-    return hint("No deleted mail matches. Missing mail may still be in Trash or Junk; the history shows where it went.");
+  if (!found.messages && !found.mailboxes.length) {
+    const advice = filter.mailbox
+      ? "A folder needs its exact, current and whole name, such as Projects/Bridge. Try again without one."
+      : "Missing mail may still be in Trash or Junk; the history shows where it went.";
+    return hint(`No deleted mail matches. ${advice}`);
+  }
   const what = describeDeleted(found);
   const latest = found.latest.toReversed().slice(0, DELETED_SHOWN_MAX);
   return [

@@ -36,6 +36,7 @@ pub(crate) struct NewRemoval {
     /// Only messages with `\Deleted`.
     marked_deleted: bool,
     /// Only messages whose mailbox has an older one with the same content, which gets their flags.
+    #[schema(example = true)]
     duplicates: bool,
     /// The most messages that this request may remove. Without it, they are only counted.
     #[serde(deserialize_with = "input::amount")]

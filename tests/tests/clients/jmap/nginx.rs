@@ -1,4 +1,4 @@
-//! JMAP behind nginx, configured with the manual's `location`.
+//! JMAP behind nginx, configured with the manual's `location`, and behind a load balancer.
 
 use std::io::{BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -113,10 +113,34 @@ fn a_forwarded_address_with_a_port_is_the_clients() {
     for (forwarded, expected) in [
         ("192.0.2.7:51234", "403"),
         ("198.51.100.7:51234", "200"),
-        ("unknown", "400"),
+        ("unknown", "403"),
     ] {
         let request = head.replace("Host:", &format!("X-Forwarded-For: {forwarded}\r\nHost:"));
         let line = status(site.http, &request);
         assert!(line.contains(expected), "{forwarded}: {line}");
+    }
+}
+
+#[test]
+fn the_address_of_the_proxy_protocol_is_the_clients() {
+    let http = free_address();
+    let mut server =
+        Server::start_with(ServerOptions::default().set("jmap", "http", &format!("[\"{http}\"]")));
+    let user = server.access().user.clone();
+    let head = Jmap::connect(http, &user)
+        .expect("a session")
+        .head("GET /.well-known/jmap", 0);
+    server.admin_ok(&["account", "allow", &user, "--networks", "127.0.0.7"]);
+    server.stop();
+    server.reconfigure(|options| options.set("listen", "proxy_protocol_from", "[\"127.0.0.1\"]"));
+    server.restart();
+    for (client, expected) in [
+        ("127.0.0.7", "HTTP/1.1 200 OK"),
+        ("127.0.0.8", "HTTP/1.1 403 Forbidden"),
+    ] {
+        assert_eq!(
+            status(http, &format!("PROXY TCP4 {client} 127.0.0.1 50000 80\r\n{head}")),
+            expected
+        );
     }
 }
