@@ -20,7 +20,7 @@ parameters = { account = "ben@example.com" }
 
 [[operations]]
 include-tag = "support"
-parameters = { account = "ben@example.com", domain = "example.com" }
+parameters = { account = "cleo@example.com", domain = "example.com" }
 
 [[operations]]
 include-operation-id = "restore_account"
@@ -35,6 +35,7 @@ site = with_token("schemathesis", "site-admin")
 with_token("spare@example.com", "read-only")
 os.environ["PROTECTED"] = f"schemathesis ben@example.com {add(site, 'ben@example.com')['id']}"
 site(204, "PUT /accounts/ben@example.com/vacation", {"text": "I am away."})
+add(site, "cleo@example.com")
 for address in ("back@example.com", "gone@example.com"):
     site(204, f"DELETE /accounts/{add(site, address)['id']}")
 command = [Path(sys.executable).with_name("schemathesis"), "run", f"{URL}/v1/openapi.json", "--tls-verify", AUTHORITY]
