@@ -9,7 +9,7 @@ pub(crate) fn hex(prefix: &str, bytes: &[u8]) -> String {
     [prefix, &hex::encode(bytes)].concat()
 }
 
-/// The inverse of [`hex`]. Each value has one text.
+/// The inverse of [`hex()`]. Each value has one text.
 pub(crate) fn parse_hex<const N: usize>(prefix: &str, text: &str) -> Option<[u8; N]> {
     let digits = text.strip_prefix(prefix).filter(|digits| digits.len() == 2 * N)?;
     let mut bytes = [0; N];

@@ -132,7 +132,7 @@ fn the_address_of_the_proxy_protocol_is_the_clients() {
         .head("GET /.well-known/jmap", 0);
     server.admin_ok(&["account", "allow", &user, "--networks", "127.0.0.7"]);
     server.stop();
-    server.reconfigure(|options| options.set("listen", "proxy_protocol_from", "[\"127.0.0.1\"]"));
+    server.reconfigure(|options| options.set("listen", "http_proxy_protocol_from", "[\"127.0.0.1\"]"));
     server.restart();
     for (client, expected) in [
         ("127.0.0.7", "HTTP/1.1 200 OK"),
