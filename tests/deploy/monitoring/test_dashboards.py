@@ -19,7 +19,6 @@ NOTHING_TO_SHOW = {
     "fleet / Unhealthy nodes / A": "all nodes are healthy",
     "fleet / Alerts / A": "no alert fires",
     "fleet / Broken links / A": "no link is broken",
-    "fleet / REST API requests / A": "the API is off",
     "proxies / Passthrough to backends / A": "no account is proxied",
     "proxies / JMAP calls by result / A": "JMAP is off",
     "proxies / JMAP calls by method / A": "JMAP is off",
