@@ -1,6 +1,9 @@
 """A help desk closes tickets."""
 
+import time
+
 import pytest
+from monitoring.demo import wait_until
 from playwright.sync_api import expect
 
 from .server import Server
@@ -38,6 +41,9 @@ def test_history_explains_lost_mail_and_restore_returns_it(desk: Visitor, server
     expect(desk.main).not_to_contain_text("Delivered")
     desk.tab("Deleted mail")
     desk.press("Restore these")
+    counted = time.time()
+    wait_until(lambda: int(time.time()) > counted, 5, "the next second, which is the unit of a deletion's time")
+    server.lose_message(anna)
     desk.answer("Restore", about=f"1 message to {anna}")
     assert server.messages(anna) == 1
 
@@ -91,6 +97,9 @@ def test_clutter_is_counted_removed_and_restored(desk: Visitor, server: Server, 
     desk.press("Undo a removal")
     desk.answer("Undo", {"Removal ID": removals[0]})
     assert server.messages(anna) == 2
+    for scope in (f"/accounts/{anna}", f"/domains/{anna.partition('@')[2]}"):
+        refused = server.request(server.site_token, "POST", f"{scope}/mail/undo", {"id": "mistyped"})
+        assert (refused.status_code, refused.json()["code"]) == (404, "no_such_removal")
 
 
 def test_site_administrator_raises_the_sending_limit(visitor: Visitor, server: Server, anna: str) -> None:

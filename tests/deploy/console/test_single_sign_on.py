@@ -48,6 +48,8 @@ def test_user_authenticates_again_after_securing_and_logout(visitor: Visitor, se
     visitor.open("/me")
     sign_on(visitor, anna)
     visitor.sees(anna)
+    (login,) = server.call("GET", f"/accounts/{anna}/history?kind=login")["items"]
+    assert login["actor"]["protocol"] == "api"
     server.call("POST", f"/accounts/{anna}/secure", {"password": "another long password"})
     secured = time.time()
     visitor.press("Refresh")

@@ -1,12 +1,28 @@
 //! fail2ban with the shipped filter.
 
-use cluster_tests::server::ServerOptions;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use cluster_tests::server::{Access, ServerOptions};
 use cluster_tests::{Imap, Program, Scratch, Server, wait};
 
 const FILTER: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../deploy/fail2ban/filter.d/facteur.conf"
 );
+
+fn fail_scram(access: &Access) {
+    let mut client = Imap::connect(access).expect("a greeting");
+    let first = BASE64_STANDARD.encode(format!("n,,n={},r=nonce", access.user));
+    let tag = client
+        .begin(format!("AUTHENTICATE SCRAM-SHA-256 {first}"))
+        .expect("sent");
+    let line = client.read_response(wait::LIMIT).expect("a challenge");
+    let challenge =
+        String::from_utf8(BASE64_STANDARD.decode(line[1..].trim_ascii()).expect("Base64")).expect("text");
+    let (nonce, _) = challenge.split_once(',').expect("a nonce");
+    let last = BASE64_STANDARD.encode(format!("c=biws,{nonce},p={}", BASE64_STANDARD.encode([0; 32])));
+    client.send(format!("{last}\r\n").as_bytes()).expect("sent");
+    client.end(&tag).expect("a response");
+}
 
 #[test]
 fn filter_matches_failed_logins_and_ignores_injected_address() {
@@ -25,10 +41,13 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
     Imap::connect(access)
         .expect("a greeting")
         .refused(format!("LOGIN {} wrong", access.user));
+    for _ in 0..3 {
+        fail_scram(access);
+    }
     drop(Imap::login(access));
-    let attempts = wait::until("four attempts in the log", || {
+    let attempts = wait::until("seven attempts in the log", || {
         let text = std::fs::read_to_string(&log).unwrap_or_default();
-        (text.lines().count() == 4).then_some(text)
+        (text.lines().count() == 7).then_some(text)
     });
     let found = |zone: &str| {
         Program::new("fail2ban-regex")
@@ -39,6 +58,6 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
     };
     let found_here = found("UTC");
     let addresses = found_here.lines().filter_map(|hit| hit.split_whitespace().next());
-    assert_eq!(addresses.collect::<Vec<_>>(), ["127.0.0.1"; 2], "{attempts}");
+    assert_eq!(addresses.collect::<Vec<_>>(), ["127.0.0.1"; 3], "{attempts}");
     assert_eq!(found("JST-9"), found_here, "timestamps depend on the time zone");
 }

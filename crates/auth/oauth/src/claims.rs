@@ -78,19 +78,20 @@ impl Claims {
         {
             return Err(AccessTokenFault::Audience);
         }
-        let since_epoch = self
-            .time("auth_time")?
-            .or(self.time("iat")?)
-            .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-        let (subject, since_epoch) = self
-            .text("sub")
-            .zip(since_epoch)
-            .ok_or(AccessTokenFault::Malformed)?;
+        let subject = self.text("sub").ok_or(AccessTokenFault::Malformed)?;
         Ok(Identity {
             subject: subject.to_owned(),
             user,
-            authenticated: Timestamp(0).after(since_epoch),
+            authenticated: self.authenticated().ok_or(AccessTokenFault::Malformed)?,
         })
+    }
+
+    /// Returns when the user logged in at the issuer, or else when the token was issued.
+    pub(crate) fn authenticated(&self) -> Option<Timestamp> {
+        let seconds = ["auth_time", "iat"]
+            .iter()
+            .find_map(|claim| self.time(claim).ok()?)?;
+        Some(Timestamp(0).after(Duration::try_from_secs_f64(seconds).ok()?))
     }
 
     fn text(&self, claim: &str) -> Option<&str> {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use jsonwebtoken::Header;
-use mailstore::address::Address;
+
 use mailstore::ports::AccessTokenFault;
-use sasl::{AuthError, Secret, TokenHint, TokenIssuer};
+use sasl::{AuthError, Secret, TokenHint, TokenIssuer, TokenUser};
 use tls::Clock;
 
 use crate::claims::{Claims, Identity};
@@ -90,6 +90,12 @@ impl Issuer {
         &self.options.rules.issuer
     }
 
+    pub(crate) fn unavailable(&self, error: &OAuthError) -> AuthError {
+        AuthError::SourceUnavailable {
+            detail: format!("issuer {}: {}", self.url(), error.detail()),
+        }
+    }
+
     async fn claims(&self, token: &Secret<String>) -> Result<Result<Claims, AccessTokenFault>, OAuthError> {
         let signed = jwt::header(token.expose());
         match (signed, &self.keys, &self.introspection) {
@@ -120,12 +126,20 @@ impl Issuer {
 
 #[async_trait]
 impl TokenIssuer for Issuer {
-    async fn user_of(&self, token: &Secret<String>) -> Result<Result<Address, AccessTokenFault>, AuthError> {
-        let claims = self.claims(token).await;
-        let claims = claims.map_err(|error| AuthError::SourceUnavailable {
-            detail: format!("issuer {}: {}", self.options.rules.issuer, error.detail()),
-        })?;
-        Ok(claims.and_then(|claims| claims.user(&self.options.rules, self.clock.now())))
+    async fn user_of(
+        &self,
+        token: &Secret<String>,
+    ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
+        let claims = self
+            .claims(token)
+            .await
+            .map_err(|error| self.unavailable(&error))?;
+        Ok(claims.and_then(|claims| {
+            Ok(TokenUser {
+                address: claims.user(&self.options.rules, self.clock.now())?,
+                authenticated: claims.authenticated(),
+            })
+        }))
     }
 
     fn hint(&self) -> &TokenHint {

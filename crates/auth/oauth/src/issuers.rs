@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use mailstore::address::Address;
 use mailstore::ports::AccessTokenFault;
-use sasl::{AuthError, Secret, TokenHint, TokenIssuer};
+use sasl::{AuthError, Secret, TokenHint, TokenIssuer, TokenUser};
 
 use crate::claims::Identity;
 use crate::error::OAuthError;
@@ -19,6 +19,8 @@ pub struct Issuers {
     pub others: Vec<Issuer>,
     /// Pairs of a domain in lower case and the URL of an issuer that speaks for its users.
     pub domains: Vec<(String, String)>,
+    /// The client ID of the web console at the main issuer.
+    pub console_client: Option<String>,
 }
 
 impl Issuers {
@@ -86,7 +88,10 @@ impl Issuers {
 
 #[async_trait]
 impl TokenIssuer for Issuers {
-    async fn user_of(&self, token: &Secret<String>) -> Result<Result<Address, AccessTokenFault>, AuthError> {
+    async fn user_of(
+        &self,
+        token: &Secret<String>,
+    ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
         let claimed = jwt::unverified_issuer(token.expose());
         let other = self
             .others
@@ -94,9 +99,28 @@ impl TokenIssuer for Issuers {
             .find(|issuer| Some(issuer.url()) == claimed.as_deref());
         let issuer = other.unwrap_or(&self.main);
         Ok(match issuer.user_of(token).await? {
-            Ok(user) if !self.speaks_for(issuer, &user) => Err(AccessTokenFault::Issuer),
+            Ok(user) if !self.speaks_for(issuer, &user.address) => Err(AccessTokenFault::Issuer),
             verified => verified,
         })
+    }
+
+    async fn console_user_of(
+        &self,
+        token: &Secret<String>,
+    ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
+        let Some(client) = &self.console_client else {
+            return Ok(Err(AccessTokenFault::Audience));
+        };
+        let identity = self
+            .identity(token, client)
+            .await
+            .map_err(|error| self.main.unavailable(&error))?;
+        Ok(identity.and_then(|identity| {
+            Ok(TokenUser {
+                address: identity.user.ok_or(AccessTokenFault::User)?,
+                authenticated: Some(identity.authenticated),
+            })
+        }))
     }
 
     fn hint(&self) -> &TokenHint {

@@ -5,10 +5,20 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use mailstore::address::Address;
 use mailstore::ports::{AccessTokenFault, ClientCertificate};
+use mailstore::time::Timestamp;
 
 use crate::bearer::TokenHint;
 use crate::error::AuthError;
 use crate::secret::Secret;
+
+/// The user of a valid token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TokenUser {
+    /// Their login name.
+    pub address: Address,
+    /// When they proved to the issuer who they are, if the token says so.
+    pub authenticated: Option<Timestamp>,
+}
 
 /// Maps access tokens to users, by querying the issuer or by using its keys.
 #[async_trait]
@@ -18,7 +28,16 @@ pub trait TokenIssuer: Send + Sync + 'static {
     /// # Errors
     /// [`AuthError::SourceUnavailable`] if the token cannot be verified right now. The client is then told that the
     /// service is unavailable, never that the token is invalid.
-    async fn user_of(&self, token: &Secret<String>) -> Result<Result<Address, AccessTokenFault>, AuthError>;
+    async fn user_of(&self, token: &Secret<String>)
+    -> Result<Result<TokenUser, AccessTokenFault>, AuthError>;
+
+    /// Like [`user_of`](Self::user_of), for an ID token of the web console, with which users manage their accounts.
+    async fn console_user_of(
+        &self,
+        _token: &Secret<String>,
+    ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
+        Ok(Err(AccessTokenFault::Audience))
+    }
 
     /// Returns the hint for clients whose token is rejected.
     fn hint(&self) -> &TokenHint;

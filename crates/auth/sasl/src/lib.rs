@@ -52,7 +52,7 @@ pub use error::{AuthError, ErrorKind, TokenError};
 pub use exchange::{
     Authenticated, Credential, Exchange, ExchangeOptions, ExternalCredential, Failure, Limits, Step,
 };
-pub use external::{CertificateNames, ExternalVerifiers, TokenIssuer};
+pub use external::{CertificateNames, ExternalVerifiers, TokenIssuer, TokenUser};
 pub use identity::{
     FROM_SOURCE, IdentityQuery, IdentitySource, KnownUser, PasswordLocation, Restrictions, StoredAccounts,
     UserProfile, are_at_source, credentials_at_source,

@@ -35,6 +35,8 @@ pub struct PassClaims {
     pub audience: String,
     /// When the pass expires.
     pub expires: Timestamp,
+    /// When the user logged in at the issuer of their token. Nodes before feature level 13 refuse a pass that has it.
+    pub authenticated: Option<Timestamp>,
 }
 
 impl PassClaims {
@@ -46,6 +48,7 @@ impl PassClaims {
             is_entitled: false,
             audience: truncate_text(audience),
             expires: after(issued, PASS_LIFETIME),
+            authenticated: None,
         }
     }
 
@@ -66,6 +69,9 @@ impl TokenSigner {
         put_text(&mut body, &claims.audience);
         put_address(&mut body, Some(&claims.user));
         put_address(&mut body, claims.acts_for.as_ref());
+        if let Some(time) = claims.authenticated {
+            body.put_u64(time.0);
+        }
         self.sign(body)
     }
 }
@@ -93,6 +99,7 @@ fn decode(reader: &mut Reader<'_>) -> Option<PassClaims> {
         audience: text(reader)?,
         user: optional_address(reader)??,
         acts_for: optional_address(reader)?,
+        authenticated: reader.u64().map(Timestamp),
     };
     reader.is_empty().then_some(claims)
 }

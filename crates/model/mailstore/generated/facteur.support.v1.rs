@@ -199,6 +199,7 @@ pub enum HistoryKind {
     LoginFailed = 32,
     OverQuota = 33,
     Rejected = 34,
+    ScriptFailed = 35,
 }
 impl HistoryKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -242,6 +243,7 @@ impl HistoryKind {
             Self::LoginFailed => "HISTORY_KIND_LOGIN_FAILED",
             Self::OverQuota => "HISTORY_KIND_OVER_QUOTA",
             Self::Rejected => "HISTORY_KIND_REJECTED",
+            Self::ScriptFailed => "HISTORY_KIND_SCRIPT_FAILED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -282,6 +284,7 @@ impl HistoryKind {
             "HISTORY_KIND_LOGIN_FAILED" => Some(Self::LoginFailed),
             "HISTORY_KIND_OVER_QUOTA" => Some(Self::OverQuota),
             "HISTORY_KIND_REJECTED" => Some(Self::Rejected),
+            "HISTORY_KIND_SCRIPT_FAILED" => Some(Self::ScriptFailed),
             _ => None,
         }
     }

@@ -6,6 +6,7 @@ const HISTORY_GROUPS = {
     delivered: "Delivered",
     discarded: "Discarded",
     duplicate: "Duplicate dropped",
+    script_failed: "Filter failed",
     redirected: "Forwarded",
     uploaded: "Uploaded",
     imported: "Imported",
@@ -44,7 +45,7 @@ const HISTORY_GROUPS = {
 };
 /** @type {Record<string, string>} */
 const HISTORY_LABELS = Object.assign({}, ...Object.values(HISTORY_GROUPS));
-const ALARMING_KINDS = ["login_failed", "over_quota", "rejected", "discarded", "sending_limit"];
+const ALARMING_KINDS = ["login_failed", "over_quota", "rejected", "discarded", "script_failed", "sending_limit"];
 /** @type {Record<string, string>} */
 const PARTIES = { owner: "Owner", other_user: "Another user", customer: "Domain staff", site: "Site staff" };
 

@@ -31,6 +31,9 @@ async function deletedList(account) {
       : "Missing mail may still be in Trash or Junk; the history shows where it went.";
     return hint(`No deleted mail matches. ${advice}`);
   }
+  // Mail that is deleted after this count is not part of what gets confirmed. The times have whole seconds.
+  const last = Math.max(...[...found.latest, ...found.mailboxes].map(({ deleted }) => Date.parse(deleted)));
+  filter.before = new Date(last + 1000).toISOString();
   const what = describeDeleted(found);
   const latest = found.latest.toReversed().slice(0, DELETED_SHOWN_MAX);
   return [

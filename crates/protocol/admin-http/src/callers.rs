@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, StatusCode};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http_server::Origin;
 use logins::Logins;
-use mailstore::ports::{AccountSelector, LoginFailure};
+use mailstore::ports::{AccountSelector, Login, LoginFailure};
 use oauth::Identity;
 use sasl::{Mechanism, Secret};
 use topology::{ApiToken, ApiTokenHash, FeatureLevel, Topology};
@@ -22,6 +22,8 @@ use crate::problem::Problem;
 use crate::role::{PROTOCOL, Shared};
 
 const BEARER: &str = "Bearer realm=\"facteur\"";
+const NO_ACCOUNT: &str =
+    "this login has no account that can be used from here, or the account was secured since; log in again";
 const BASIC: &str = "Basic realm=\"facteur\", charset=\"UTF-8\"";
 
 /// The administration ports for the holder of the request's token.
@@ -91,7 +93,10 @@ impl Shared {
             Problem::unauthenticated(
                 BEARER,
                 "invalid_token",
-                &format!("the ID token is not accepted ({fault:?}); log in again"),
+                &format!(
+                    "the ID token is not accepted ({}); log in again",
+                    logins::explain(LoginFailure::AccessToken(fault))
+                ),
             )
         })?;
         let hash = tokens::subject_hash(provider.issuers.main.url(), &identity.subject);
@@ -113,17 +118,31 @@ impl Shared {
         })
     }
 
-    async fn owner_with(&self, identity: Identity, origin: &Origin) -> Result<Owner, Problem> {
+    /// Logs a user in with their verified ID token like any other login, with the same rules, history and log.
+    async fn sign_on(&self, token: &str, origin: &Origin) -> Result<Owner, Problem> {
         self.check_self_service()?;
-        let detail = "this login has no account that can be used from here, or the account was secured since; log in again";
-        let refusal = || Problem::unauthenticated(BEARER, "no_account", detail);
-        let user = identity.user.ok_or_else(refusal)?;
-        let found = self
-            .parts
-            .ports
-            .guard_for_identity(&user, identity.authenticated, origin.client.address);
-        let (guard, account) = found.await?.ok_or_else(refusal)?;
-        Ok(Owner(guard, AccountSelector::Id(account)))
+        let logins = &self.self_service_logins;
+        let client = (logins.protocol, origin.client);
+        let exchange = logins.begin(
+            &self.connections,
+            client,
+            &origin.protection,
+            Mechanism::OAuthBearer,
+        );
+        let admitted = exchange.token(token).await?.map_err(|failure| match failure {
+            LoginFailure::AccessToken(_) | LoginFailure::Forbidden(_) => {
+                Problem::unauthenticated(BEARER, "no_account", NO_ACCOUNT)
+            }
+            failure => refusal(failure),
+        })?;
+        Ok(self.owner(&admitted.login, origin).await)
+    }
+
+    /// Ends the session of a login, and returns the ports for its user.
+    async fn owner(&self, login: &Login, origin: &Origin) -> Owner {
+        self.parts.authentication.logout(&login.caller()).await;
+        let guard = self.parts.ports.guard_for_login(login, origin.client.address);
+        Owner(guard, AccountSelector::Id(login.account))
     }
 
     /// Checks a user's password like any other login, with the same throttle and log.
@@ -141,9 +160,7 @@ impl Shared {
             .await?
             .map_err(refusal)?
             .login;
-        logins.authentication.logout(&login.caller()).await;
-        let guard = self.parts.ports.guard_for_login(&login, origin.client.address);
-        Ok(Owner(guard, AccountSelector::Id(login.account)))
+        Ok(self.owner(&login, origin).await)
     }
 }
 
@@ -173,7 +190,8 @@ impl FromRequestParts<Arc<Shared>> for Admin {
         let address = origin(parts)?.client.address;
         let token = shared.staff_token(&parts.headers).await.inspect_err(|_| {
             // An ID token cannot be guessed, and expires in every open console.
-if credentials(&parts.headers, "Bearer").is_some_and(|token| !token.contains('.')) { tracing::info!(
+            if credentials(&parts.headers, "Bearer").is_some_and(|token| !token.contains('.')) {
+                tracing::info!(
                     target: "facteur::auth",
                     result = "failed", protocol = PROTOCOL, mechanism = "token", reason = "credentials", %address, tls = true,
                 );
@@ -193,8 +211,10 @@ impl FromRequestParts<Arc<Shared>> for Owner {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Problem> {
-        if let Some((identity, _)) = shared.identity(&parts.headers).await? {
-            return shared.owner_with(identity, origin(parts)?).await;
+        if let Some(token) = credentials(&parts.headers, "Bearer")
+            && shared.identity(&parts.headers).await?.is_some()
+        {
+            return shared.sign_on(token, origin(parts)?).await;
         }
         let missing = || {
             Problem::unauthenticated(

@@ -4,6 +4,7 @@ use admin_access::Guard;
 use admin_access::reports::Removal;
 use axum::Json;
 use axum::extract::{Path, Query};
+use axum::http::StatusCode;
 use futures::TryStreamExt;
 use mailstore::StoreError;
 use mailstore::ports::{AccountPage, AccountScope, BoxStream, SupportAdministration};
@@ -104,6 +105,24 @@ async fn remove(ports: &Guard, scope: &AccountScope, new: NewRemoval) -> Totals 
     .await
 }
 
+/// Fails if nothing is found in the whole scope. One page of several may well have nothing.
+async fn undo(ports: &Guard, scope: &AccountScope, name: RemovalName) -> Totals {
+    let page = totals(ports.mail_undo(scope, name.id).await?, scope, false).await?;
+    let is_partial =
+        page.next.is_some() || matches!(scope, AccountScope::Domain(_, page) if page.after.is_some());
+    let Removal {
+        messages,
+        gone,
+        failed,
+        ..
+    } = page.totals;
+    if !is_partial && messages + gone + failed == 0 {
+        let detail = "the removal has no mail here: it is undone already, has expired, or has another ID";
+        return Err(Problem::new(StatusCode::NOT_FOUND, "no_such_removal", detail));
+    }
+    Ok(page)
+}
+
 async fn totals(
     mut steps: BoxStream<Result<RemovalStep, StoreError>>,
     scope: &AccountScope,
@@ -149,7 +168,7 @@ async fn undo_removal(
     Body(name): Body<RemovalName>,
 ) -> Totals {
     let scope = AccountScope::Account(path.selector()?);
-    totals(ports.mail_undo(&scope, name.id).await?, &scope, false).await
+    undo(&ports, &scope, name).await
 }
 
 /// Count or remove selected mail in a page of a domain's accounts
@@ -176,5 +195,5 @@ async fn undo_domain_removal(
     Body(name): Body<RemovalName>,
 ) -> Totals {
     let scope = page_of(&path, &paging)?;
-    totals(ports.mail_undo(&scope, name.id).await?, &scope, false).await
+    undo(&ports, &scope, name).await
 }

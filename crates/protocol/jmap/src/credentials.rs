@@ -3,13 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine as _};
-use bytes::Bytes;
 use listener::{Client, Protection};
-use logins::{Logins, SaslPrompter, Verdict};
+use logins::{Logins, Verdict};
 use mailstore::StoreError;
 use mailstore::ports::LoginFailure;
 use sasl::Mechanism;
@@ -105,25 +103,8 @@ impl Credentials {
                 );
                 begin(Mechanism::Plain).password(user, password, None).await
             }
-            Self::Bearer(token) => {
-                let message = Zeroizing::new(format!("n,,\x01auth=Bearer {}\x01\x01", **token).into_bytes());
-                begin(Mechanism::OAuthBearer)
-                    .run(Some(Bytes::from_owner(message)), &mut Acknowledging)
-                    .await
-            }
+            Self::Bearer(token) => begin(Mechanism::OAuthBearer).token(token).await,
         }
-    }
-}
-
-/// Acknowledges the refusal of a token (RFC 7628 §3.2.3).
-struct Acknowledging;
-
-#[async_trait]
-impl SaslPrompter for Acknowledging {
-    type Failure = StoreError;
-
-    async fn send_challenge(&mut self, _: &[u8]) -> Result<Bytes, StoreError> {
-        Ok(Bytes::from_static(b"\x01"))
     }
 }
 

@@ -362,10 +362,16 @@ impl Exchange<'_> {
         mut relayed: Box<dyn SaslExchange>,
         message: Bytes,
     ) -> Result<Step, StoreError> {
+        // SCRAM hides whether a password is the same, so its failures for one name count as one. The storage's throttle counts each.
+        let is_scram = matches!(
+            self.mechanism,
+            Mechanism::ScramSha256 | Mechanism::ScramSha256Plus
+        );
+        let guess = if is_scram { &[][..] } else { &message };
         self.fingerprint = Some(self.logins.repeats.fingerprint(
             self.client.address,
             &self.named.user,
-            &message,
+            guess,
         ));
         let outcome = in_span(storage_span!("login"), relayed.respond(message.clone())).await;
         let outcome = outcome.inspect_err(|_| self.record_unavailable())?;

@@ -11,6 +11,7 @@
 //! Start reading at [`Exchange`].
 #![deny(missing_docs)]
 
+mod bearer;
 mod exchange;
 mod mail_log;
 mod mechanisms;

@@ -38,6 +38,7 @@ pub fn issuer(settings: &Settings) -> Result<Option<Arc<Issuers>>, Failure> {
             .map(connect)
             .collect(),
         main: connect(options),
+        console_client: settings.console.client_id.clone(),
         domains: domains
             .map(|pair| (pair.name.to_lowercase(), pair.value.clone()))
             .collect(),

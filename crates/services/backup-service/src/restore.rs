@@ -52,6 +52,7 @@ use lease::{LEASE_KEY, RestoreLease};
 use messages::Messages;
 pub(crate) use outlook::Outlook;
 use present::{Present, partition};
+use secured::{SECURED_NOTE, UNCHECKED_NOTE, repeat_securing};
 use successor::is_served;
 use target::{Target, uid_list};
 
@@ -149,17 +150,19 @@ impl Restorer {
         let is_in_use = existing
             .as_ref()
             .is_some_and(|existing| !existing.is_being_restored());
+        let mut latest = None;
         if !is_in_use {
-            self.repeat_securing(&mut state, &mut target, *address != account.address)
-                .await?;
+            latest = self.latest_after(id, &state, &mut target).await?;
+            let current = self.current_rows(id).await?;
+            let later = latest.iter().map(|latest| &latest.rows).chain([&current]);
+            if repeat_securing(&mut state, later, *address != account.address)? {
+                target.note(SECURED_NOTE);
+            }
         }
         let account = tables::account(&state.rows)?;
         // An account in use gets new UIDs, and no client has seen the UIDs of a copy under another address.
         let is_known = *address == account.address && !is_in_use;
-        let latest = match is_known {
-            true => self.latest_after(id, &state).await?,
-            false => None,
-        };
+
         let saved = Saved {
             id,
             account: &account,
@@ -197,6 +200,7 @@ impl Restorer {
         &self,
         id: AccountId,
         state: &AccountState,
+        target: &mut Target,
     ) -> Result<Option<AccountState>, StoreError> {
         if self.at.is_none() {
             return Ok(None);
@@ -204,7 +208,11 @@ impl Restorer {
         match self.repository.account_at(id, None).await {
             // For a purged account, this may come from a run before the requested time.
             Ok((latest, _)) => Ok(Some(latest).filter(|latest| latest.as_of >= state.as_of)),
-            Err(backup::Error::NoSuchAccount | backup::Error::Unrestorable(_)) => Ok(None),
+            Err(backup::Error::NoSuchAccount) => Ok(None),
+            Err(backup::Error::Unrestorable(_)) => {
+                target.note(UNCHECKED_NOTE);
+                Ok(None)
+            }
             Err(error) => Err(store_error(error)),
         }
     }

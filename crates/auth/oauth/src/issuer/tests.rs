@@ -39,7 +39,10 @@ fn issuer(options: IssuerOptions) -> (Arc<Script>, Issuer) {
 async fn check(issuer: &Issuer, token: &str, expected: Result<&str, AccessTokenFault>) {
     let user = issuer.user_of(&Secret::new(token.to_owned())).await;
     let user = user.expect("the issuer responds");
-    assert_eq!(user.as_ref().map(Address::as_str), expected.as_ref().copied());
+    assert_eq!(
+        user.as_ref().map(|user| user.address.as_str()),
+        expected.as_ref().copied()
+    );
 }
 
 async fn is_unavailable(issuer: &Issuer, token: &str) -> bool {

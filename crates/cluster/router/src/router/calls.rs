@@ -130,12 +130,15 @@ impl Router {
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        let mut attempts = self
-            .attempts()
-            .of_session(caller.session)
-            .in_lane(Work::Command, caller.actor);
+        let mut attempts = self.command_attempts(caller);
         let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
         self.log_refusal(Some(caller.owner), result)
+    }
+
+    fn command_attempts(&self, caller: &Caller) -> Attempts {
+        self.attempts()
+            .of_session(caller.session)
+            .in_lane(Work::Command, caller.actor)
     }
 
     /// Like [`for_session`](Self::for_session), for a read that is mostly quick, and so shows how busy the node is.
@@ -144,10 +147,7 @@ impl Router {
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        let mut attempts = self
-            .attempts()
-            .of_session(caller.session)
-            .in_lane(Work::Command, caller.actor);
+        let mut attempts = self.command_attempts(caller);
         attempts.is_light = true;
         let result = self.at_leader_within(&mut attempts, caller.owner, call).await;
         self.log_refusal(Some(caller.owner), result)

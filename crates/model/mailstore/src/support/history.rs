@@ -57,6 +57,7 @@ impl HistoryKind {
             Self::Delivered
             | Self::Discarded
             | Self::Duplicate
+            | Self::ScriptFailed
             | Self::Redirected
             | Self::Uploaded
             | Self::Imported

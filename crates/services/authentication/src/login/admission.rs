@@ -73,6 +73,15 @@ impl PendingLogin<'_> {
         {
             return Ok(SaslOutcome::Failure(LoginFailure::Forbidden(rule)));
         }
+        let is_revoked = self
+            .claims
+            .authenticated
+            .is_some_and(|time| Some(time) <= found.secured);
+        if is_revoked && !self.claims.is_entitled {
+            return Ok(SaslOutcome::Failure(LoginFailure::AccessToken(
+                AccessTokenFault::Inactive,
+            )));
+        }
         if self.claims.acts_for.is_some() && !self.claims.is_entitled {
             return self.act_for_another(additional);
         }

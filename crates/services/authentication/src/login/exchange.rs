@@ -11,6 +11,7 @@ use mailstore::backend::BackendServer;
 use mailstore::command::{AccountCommand, Command, Subject};
 use mailstore::login::{AppPassword, AppPasswordNumber, LoginChange};
 use mailstore::ports::{LoginFailure, LoginLimit, LoginRequest, SaslExchange, SaslOutcome, SecretChange};
+use mailstore::time::Timestamp;
 use mailstore::{AccountId, ReachedLimit, StoreError};
 use sasl::{
     AppVerifier, Authenticated, Exchange, Failure, Mechanism, PassClaims, PasswordLocation, Secret,
@@ -46,6 +47,8 @@ pub(super) struct LoginExchange {
     alias: Option<Claimant>,
     /// Whether the source has accepted the password.
     has_bound: bool,
+    /// When the user logged in at the issuer of their token.
+    pub(super) authenticated: Option<Timestamp>,
     /// The backend that verifies the password, for a passthrough user.
     backend: Option<BackendServer>,
     /// The same backend, while its verdict is pending.
@@ -172,6 +175,7 @@ impl LoginExchange {
             profile: None,
             alias: None,
             has_bound: false,
+            authenticated: None,
             backend: None,
             referred: None,
             progress: Progress::Begun,
@@ -282,12 +286,15 @@ impl LoginExchange {
         let entry = PendingLogin {
             authenticator: &self.authenticator,
             request: &self.request,
-            claims: PassClaims::new(
-                user,
-                authzid,
-                &self.request.proxy,
-                self.authenticator.store.steady_now(),
-            ),
+            claims: PassClaims {
+                authenticated: self.authenticated,
+                ..PassClaims::new(
+                    user,
+                    authzid,
+                    &self.request.proxy,
+                    self.authenticator.store.steady_now(),
+                )
+            },
             app_password,
         };
         let outcome = match &own {
@@ -298,8 +305,11 @@ impl LoginExchange {
             return Ok(self.fail(Failure::Credentials, begun).await);
         }
         self.progress = Progress::Decided;
-        if matches!(outcome, SaslOutcome::Failure(LoginFailure::Forbidden(_))) {
-            // A forbidden address must not be recorded as one of the user's known addresses.
+        if matches!(
+            outcome,
+            SaslOutcome::Failure(LoginFailure::Forbidden(_) | LoginFailure::AccessToken(_))
+        ) {
+            // A refused address must not be recorded as one of the user's known addresses.
             return Ok(outcome);
         }
         for claimant in self.alias.iter().chain([&self.claimant]) {

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use mailstore::StoreError;
 use mailstore::address::Address;
+use mailstore::login::Protocols;
 use mailstore::ports::{AccessTokenFault, Authentication};
 use sasl::{Credential, ExternalCredential, Failure, Mechanism, Secret, Step, UserProfile};
+use topology::FeatureLevel;
 
 use super::admission::{account_at, refusal};
 use super::exchange::{AdmittedUser, LoginExchange, Progress};
@@ -97,13 +99,21 @@ impl LoginExchange {
         let user = match token.expose().is_empty() {
             true => Err(AccessTokenFault::Malformed),
             false => {
-                let asked = issuer.user_of(token).await;
+                let asked = match Protocols::manages_credentials(self.request.protocol) {
+                    true => issuer.console_user_of(token).await,
+                    false => issuer.user_of(token).await,
+                };
                 // An unreachable issuer is logged once, not for each login.
                 let unanswered = |error| tracing::debug!(%error, "failed to verify access token");
                 asked.map_err(unanswered).ok()?
             }
         };
-        let user = user.map(|user| self.authenticator.options.names.qualified(user));
+        if let Ok(user) = &user
+            && self.authenticator.store.feature_level() >= FeatureLevel::EMAIL_EDITS
+        {
+            self.authenticated = user.authenticated;
+        }
+        let user = user.map(|user| self.authenticator.options.names.qualified(user.address));
         let is_authorised = |user: &Address| self.authenticator.may_log_in_as(user, named);
         let proven = user.and_then(|user| is_authorised(&user).then_some(user).ok_or(AccessTokenFault::User));
         let mechanism = self.exchange.mechanism();

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use account_store::tables;
-use backup::{Damage, GroupState};
+use backup::{AccountState, Damage, GroupState};
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::account::{Account, Restoration};
 use mailstore::address::Address;
@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use topology::BackupStep;
 
 use super::removed::{is_former, purge_time};
+use super::secured::{SECURED_NOTE, UNCHECKED_NOTE, repeat_securing};
 use super::spread::Spread;
 use super::successor::{Successors, is_served};
 use super::target::Target;
@@ -166,17 +167,16 @@ impl Restorer {
         Ok(())
     }
 
-    /// Returns a group at the requested time, and at the end if the pass needs that.
+    /// Returns a group at the requested time, and at the end if that is later.
     pub(super) async fn saved_group(
         &self,
         group: GroupId,
-        pass: Pass,
     ) -> backup::Result<Option<(GroupState, Option<GroupState>)>> {
         let files = self.repository.group(group);
         let Some(then) = files.state_at(self.at).await? else {
             return Ok(None);
         };
-        let latest = match self.at.filter(|_| pass == Pass::Mail) {
+        let latest = match self.at {
             Some(_) => files.state_at(None).await?,
             None => None,
         };
@@ -214,7 +214,8 @@ impl Restorer {
             Ok(None) => return Ok(()),
             Ok(Some(mut state)) => {
                 state.damage.extend(group.unrecorded.iter().cloned());
-                self.restore_if_missing(&mut target, (group, &state), pass).await
+                self.restore_if_missing(&mut target, (group, &mut state), pass)
+                    .await
             }
             Err(backup::Error::Unrestorable(files)) => {
                 target.step.lost = group.then.messages_of(id);
@@ -250,7 +251,7 @@ impl Restorer {
     async fn restore_if_missing(
         &self,
         target: &mut Target,
-        (group, state): (&SavedGroup<'_>, &backup::AccountState),
+        (group, state): (&SavedGroup<'_>, &mut AccountState),
         pass: Pass,
     ) -> Result<bool, StoreError> {
         let account = &tables::account(&state.rows)?;
@@ -277,11 +278,17 @@ impl Restorer {
         {
             return Ok(is_reported);
         }
-        let latest = match &group.latest {
-            // An unreadable newest state is treated as unknown, which is safe.
-            Some(latest) => latest.account(account.id).await.ok().flatten(),
-            None => None,
-        };
+        if let Some(existing) = &holder
+            && !self.lacks_mail(existing, account)?
+        {
+            return Ok(false);
+        }
+        let is_new = holder.as_ref().is_none_or(Account::is_being_restored);
+        let (latest, note) = group.compare_with_latest(account.id, state, is_new).await?;
+        if let (Pass::Mail, Some(note)) = (pass, note) {
+            target.note(note);
+        }
+        let account = &tables::account(&state.rows)?;
         let saved = Saved {
             id: account.id,
             account,
@@ -291,8 +298,7 @@ impl Restorer {
             purge_after,
         };
         let existing = match holder {
-            Some(existing) if self.lacks_mail(&existing, account)? => Some(existing),
-            Some(_) => return Ok(false),
+            Some(existing) => Some(existing),
             None => self.create_account(saved, &account.address).await?,
         };
         if pass != Pass::Mail {
@@ -357,6 +363,25 @@ impl Restorer {
 }
 
 impl SavedGroup<'_> {
+    /// Returns an account's newest state, if an earlier one is being restored, and a note for the operator. The state of a new
+    /// account is secured if the newest is.
+    async fn compare_with_latest(
+        &self,
+        id: AccountId,
+        state: &mut AccountState,
+        is_new: bool,
+    ) -> Result<(Option<AccountState>, Option<&'static str>), StoreError> {
+        let Some(group) = &self.latest else {
+            return Ok((None, None));
+        };
+        let latest = match group.account(id).await {
+            Err(error) if error.is_loss() => return Ok((None, Some(UNCHECKED_NOTE))),
+            latest => latest.map_err(store_error)?,
+        };
+        let is_secured = is_new && repeat_securing(state, latest.iter().map(|latest| &latest.rows), false)?;
+        Ok((latest, is_secured.then_some(SECURED_NOTE)))
+    }
+
     fn record(&self, account: &Account) {
         let mut inventory = self.inventory.lock();
         match is_served(account) {

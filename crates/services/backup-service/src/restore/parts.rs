@@ -19,6 +19,7 @@ use mailstore::query::AccountInfo;
 use mailstore::query::MailboxRef;
 use mailstore::script::{Script, ScriptCommand};
 use mailstore::support::{SupportCommand, passes_mail_on};
+use mailstore::time::Timestamp;
 use mailstore::virtual_mailbox::SearchChange;
 use mailstore::{AccountId, StoreError, TableError};
 use mailstore_engine::rows::MemoryRows;
@@ -189,26 +190,36 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
     }
 }
 
+/// Applies a command to a copy of an account's rows, as the entry with this index and time.
+pub(super) fn apply_locally(
+    rows: &mut MemoryRows,
+    (index, time): (u64, Timestamp),
+    command: AccountCommand,
+) -> Result<(), StoreError> {
+    let entry = Entry {
+        subject: Subject::Account(tables::account(rows)?.id),
+        request: None,
+        time,
+        command: Command::Account(command),
+        inline_blobs: Vec::new(),
+        policy: None,
+    };
+    apply(rows, index, &entry)?;
+    Ok(())
+}
+
 /// Returns whether an account is suspended regardless of its domain; for a removed one, whether it will be when it is brought back.
 fn is_suspended_itself(rows: &MemoryRows) -> Result<bool, StoreError> {
     let mut info = tables::account_info(rows)?;
     if matches!(info.account.state, AccountState::Removed { .. }) {
-        let (mut rows, account) = (rows.clone(), info.account.id);
+        let mut rows = rows.clone();
         // An account of a removed domain must get an address first.
         let commands = [
             AccountCommand::SetAddress(info.account.address),
             AccountCommand::Restore,
         ];
         for (command, index) in commands.into_iter().zip([u64::MAX - 1, u64::MAX]) {
-            let entry = Entry {
-                subject: Subject::Account(account),
-                request: None,
-                time: info.account.created,
-                command: Command::Account(command),
-                inline_blobs: Vec::new(),
-                policy: None,
-            };
-            apply(&mut rows, index, &entry)?;
+            apply_locally(&mut rows, (index, info.account.created), command)?;
         }
         info = tables::account_info(&rows)?;
     }

@@ -49,10 +49,7 @@ impl BackupService {
             began: share.began,
             ..Restorer::new(self, repository, request, progress)
         };
-        let states = restorer
-            .saved_group(share.group, pass)
-            .await
-            .map_err(store_error)?;
+        let states = restorer.saved_group(share.group).await.map_err(store_error)?;
         let Some((then, latest)) = states.filter(|(then, _)| then.as_of() >= share.as_of) else {
             return Err(StoreError::unavailable(
                 "its copy of the backup lacks the newest state of the group",

@@ -137,7 +137,7 @@ impl Spread<'_> {
         pass: Pass,
         is_selected: impl Fn(&GroupState, AccountId) -> bool,
     ) -> Result<(), StoreError> {
-        let (then, latest) = match self.restorer.saved_group(part.group, pass).await {
+        let (then, latest) = match self.restorer.saved_group(part.group).await {
             Ok(Some(states)) => states,
             Ok(None) => return Ok(()),
             Err(error) if error.is_loss() => {

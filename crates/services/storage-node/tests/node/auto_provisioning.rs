@@ -224,8 +224,16 @@ struct FakeIssuer(TokenHint);
 
 #[async_trait]
 impl TokenIssuer for FakeIssuer {
-    async fn user_of(&self, token: &Secret<String>) -> Result<Result<Address, AccessTokenFault>, AuthError> {
-        Ok(Address::prepared(token.expose()).ok_or(AccessTokenFault::Signature))
+    async fn user_of(
+        &self,
+        token: &Secret<String>,
+    ) -> Result<Result<sasl::TokenUser, AccessTokenFault>, AuthError> {
+        Ok(Address::prepared(token.expose())
+            .map(|address| sasl::TokenUser {
+                address,
+                authenticated: None,
+            })
+            .ok_or(AccessTokenFault::Signature))
     }
 
     fn hint(&self) -> &TokenHint {

@@ -13,10 +13,11 @@ use mailstore::address::Address;
 use mailstore::command::{AccountCommand, Command};
 use mailstore::ports::{
     AccessTokenFault, Administration, Authentication, Caller, ClientCertificate, Login, LoginFailure,
-    LoginLimit, LoginRequest, SaslOutcome, SessionNotice,
+    LoginLimit, LoginRequest, SaslOutcome, SecretChange, SessionNotice, SupportAdministration,
 };
+use mailstore::time::Timestamp;
 use mailstore::{Reply, StoreError};
-use sasl::{AuthError, CertificateNames, ExternalVerifiers, Secret, TokenHint, TokenIssuer};
+use sasl::{AuthError, CertificateNames, ExternalVerifiers, Secret, TokenHint, TokenIssuer, TokenUser};
 use simulation::{Session, World, WorldOptions, login_request};
 use storage_node::SessionShare;
 use topology::FeatureLevel;
@@ -27,18 +28,25 @@ const ADMIN: &str = "admin@example.org";
 const OTHER: &str = "other@example.org";
 const WEBMAIL: &str = "webmail@example.org";
 
-/// A fake issuer whose tokens are user names. It is unreachable for the token `away`.
+/// A fake issuer whose tokens are user names, with a `+` in front if they are from a future login. It is unreachable for the token `away`.
 struct FakeIssuer(TokenHint);
 
 #[async_trait]
 impl TokenIssuer for FakeIssuer {
-    async fn user_of(&self, token: &Secret<String>) -> Result<Result<Address, AccessTokenFault>, AuthError> {
+    async fn user_of(
+        &self,
+        token: &Secret<String>,
+    ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
         match token.expose().as_str() {
             "away" => Err(AuthError::SourceUnavailable {
                 detail: "away".to_owned(),
             }),
-            text => Ok(Address::prepared(text)
+            text => Ok(Address::prepared(text.trim_start_matches('+'))
                 .filter(|_| text.contains('@'))
+                .map(|address| TokenUser {
+                    address,
+                    authenticated: Some(Timestamp(if text.starts_with('+') { u64::MAX } else { 0 })),
+                })
                 .ok_or(AccessTokenFault::Signature)),
         }
     }
@@ -414,4 +422,26 @@ async fn proxy_cannot_redirect_login_to_another_account() {
         let outcome: Result<_, StoreError> = begun.expect("an exchange").respond(Bytes::new()).await;
         assert!(matches!(outcome, Ok(SaslOutcome::Failure(_))), "{outcome:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn securing_an_account_ends_the_tokens_of_earlier_logins() {
+    let world = world(3).await;
+    let router = world.router();
+    let password = SecretChange::password("a new password".to_owned());
+    router
+        .account_secure(&by_address(DEMO), Some(password))
+        .await
+        .expect("secured");
+    for named in [DEMO, ""] {
+        assert_eq!(
+            by_token(&router, named, DEMO).await,
+            Err(LoginFailure::AccessToken(AccessTokenFault::Inactive))
+        );
+        assert_eq!(
+            by_token(&router, named, &format!("+{DEMO}")).await,
+            Ok(DEMO.to_owned())
+        );
+    }
+    assert_eq!(by_token(&router, DEMO, WEBMAIL).await, Ok(DEMO.to_owned()));
 }

@@ -99,6 +99,12 @@ fn of_delivery(
             ..Kind::Sent.into()
         })));
     }
+    // The cause is left out, because it can quote the message.
+    items.extend(delivery.failed_script.iter().map(|failed| Item {
+        script: clipped(failed.name.as_str()),
+        line: failed.failure.line,
+        ..Kind::ScriptFailed.into()
+    }));
     for item in items.iter_mut().filter(|item| item.kind() == Kind::Delivered) {
         if let Some(copy) = delivery
             .copies
@@ -156,6 +162,10 @@ fn of_messages(command: &Command, reply: &Reply) -> Option<Item> {
         (Undelete(UndeleteCommand::Remove(remove)), Reply::Expunged(gone)) => {
             about(Kind::Removed, remove.mailbox, &gone.uids).with_detail(&remove.id)
         }
+        (Undelete(UndeleteCommand::Undo(id)), Reply::Restored(restored)) => Item {
+            count: restored.messages,
+            ..Item::from(Kind::Restored).with_detail(id)
+        },
         (Undelete(_), Reply::Restored(restored)) => Item {
             count: restored.messages,
             ..Kind::Restored.into()

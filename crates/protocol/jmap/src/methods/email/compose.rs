@@ -283,11 +283,12 @@ impl<'a> Builder<'a> {
         let name = text("name")?.as_deref().map(one_line);
         let (default, contents) = self.contents(part)?;
         let mut media_type = MediaType::parse(&text("type")?.unwrap_or_default(), default)
+            .or_else(|| MediaType::parse("", default))
             .filter(|given| {
                 matches!(contents, BodyPart::Binary(_))
                     || given.is_multipart() == matches!(contents, BodyPart::Multipart(_))
             })
-            .ok_or("the type of a part is invalid, or does not fit its content")?;
+            .ok_or("the type of a part does not fit its content")?;
         // An encapsulated message must not be encoded (RFC 2046 §5.2.1), so one that needs it is attached as a file.
         let is_message = media_type.is_message()
             && matches!(&contents, BodyPart::Binary(message) if is_plain_message(message));

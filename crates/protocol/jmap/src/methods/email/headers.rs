@@ -154,27 +154,17 @@ impl HeaderProperty {
         };
         let is_present =
             |value: &&Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
-        values
-            .iter()
-            .filter(is_present)
+        let present = values.iter().filter(is_present);
+        let is_usable = |value: &&Value| {
+            !matches!(self.form, Form::MessageIds) || message_ids(value).is_none_or(|ids| !ids.is_empty())
+        };
+        present
+            .filter(is_usable)
             .map(|value| self.field_for(value))
             .collect()
     }
 
     fn field_for(&self, value: &Value) -> Option<HeaderType<'static>> {
-        let words = || {
-            Vec::<String>::deserialize(value)
-                .ok()
-                .map(|words| {
-                    Vec::from_iter(words.iter().map(|word| {
-                        word.trim()
-                            .trim_start_matches('<')
-                            .trim_end_matches('>')
-                            .to_owned()
-                    }))
-                })
-                .filter(|words| words.iter().all(|word| is_word(word)))
-        };
         Some(match self.form {
             Form::Raw => Raw::new(
                 value
@@ -198,11 +188,37 @@ impl HeaderProperty {
                 }
                 Written::new_list(list).into()
             }
-            Form::MessageIds => MessageId::new_list(words()?.into_iter()).into(),
+            Form::MessageIds => MessageId::new_list(message_ids(value)?.into_iter()).into(),
             Form::Date => Raw::new(dates::in_header(dates::parse(value.as_str()?)?)).into(),
-            Form::Urls => URL::new_list(words()?.into_iter()).into(),
+            Form::Urls => URL::new_list(
+                without_brackets(value)
+                    .filter(|urls| urls.iter().all(|url| is_word(url)))?
+                    .into_iter(),
+            )
+            .into(),
         })
     }
+}
+
+/// Returns a list of strings, each without its angle brackets.
+fn without_brackets(value: &Value) -> Option<Vec<String>> {
+    let bare = |item: &Value| {
+        Some(
+            item.as_str()?
+                .trim()
+                .trim_start_matches('<')
+                .trim_end_matches('>')
+                .to_owned(),
+        )
+    };
+    value.as_array()?.iter().map(bare).collect()
+}
+
+/// Returns the valid IDs of a list. Clients copy IDs from any message that is answered, so an invalid one must not stop a reply.
+fn message_ids(value: &Value) -> Option<Vec<String>> {
+    let mut ids = without_brackets(value)?;
+    ids.retain(|id| is_word(id));
+    Some(ids)
 }
 
 /// Returns the `headers` property.
@@ -243,10 +259,16 @@ fn written(addresses: Vec<Address>) -> Vec<Written<'static>> {
     written.collect()
 }
 
-/// Splits `Name <address>`, which users paste where only the address belongs. Any other text is returned as the address, also if its name
-/// may be a further recipient.
+/// Splits `Name <address>`, which users paste where only the address belongs, and removes `mailto:` and a final separator.
+/// Any other text is returned as the address, also if its name may be a further recipient.
 pub(in crate::methods) fn split_mailbox(text: &str) -> (&str, &str) {
-    let text = text.trim();
+    let text = text.trim().trim_end_matches([',', ';', ' ']);
+    if let Some(address) = text
+        .strip_prefix("mailto:")
+        .filter(|rest| !rest.contains(['?', '%']))
+    {
+        return ("", address);
+    }
     let Some((name, address)) = text.strip_suffix('>').and_then(|rest| rest.split_once('<')) else {
         return ("", text);
     };

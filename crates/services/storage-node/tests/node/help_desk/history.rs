@@ -239,3 +239,20 @@ async fn ordinary_account_needs_under_20_kilobytes() {
     let bytes = answered.await.expect("an answer").expect("rows");
     assert!((10_000..20_000).contains(&bytes), "{bytes}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn names_a_rule_that_failed() {
+    let (site, _) = site(1, 1).await;
+    let mut session = site.world.session(ANNA, PASSWORD).await.expect("a login");
+    activate_as(
+        &mut session,
+        "rules",
+        "require \"include\";\ninclude \"missing\";",
+    )
+    .await;
+    deliver_to(&site.world, ANNA, 1, &mail("Invoice", "text")).await;
+    let all = history(&site.router).await.expect("a history");
+    let failed = newest(&all, HistoryKind::ScriptFailed);
+    assert_eq!((failed.script.as_str(), failed.line), ("rules", 2));
+    assert_eq!(newest(&all, HistoryKind::Delivered).mailbox, "INBOX");
+}

@@ -130,6 +130,8 @@ async fn files_are_attached_with_the_types_that_clients_have() {
             "a",
         ),
         ("multipart/related", "a", OCTETS, "a"),
+        ("pdf", "a", OCTETS, "a"),
+        ("text/plain; a=b\r\nBcc: eve@example.net", "a", OCTETS, "a"),
         ("message/rfc822", "\u{feff}A: b\n", "message/rfc822", "A: b\r\n"),
         ("message/rfc822", "A\0\r\0\n\0", OCTETS, "A\0\r\0\n\0"),
         ("message/rfc822", "A: b\rc\n", OCTETS, "A: b\rc\n"),
@@ -160,14 +162,6 @@ async fn files_are_attached_with_the_types_that_clients_have() {
             "{given}"
         );
     }
-    let part =
-        json!({ "blobId": site.user.upload("a").await, "type": "text/plain; a=b\r\nBcc: eve@example.net" });
-    let record = json!({ "mailboxIds": { site.user.mailbox("Drafts").await: true }, "attachments": [part] });
-    let response = site
-        .user
-        .call("Email/set", json!({ "create": { "d": record } }))
-        .await;
-    assert_eq!(response["notCreated"]["d"]["type"], "invalidProperties");
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,5 +175,23 @@ async fn any_text_reads_back_and_can_be_transported() {
             site.user.email(&id, &["bodyValues"]).await["bodyValues"]["0"]["value"],
             value
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pasted_address_and_an_invalid_message_id_stop_no_reply() {
+    let mut site = Site::new(1).await;
+    for typed in [
+        format!("{DEMO};"),
+        format!("mailto:{DEMO}"),
+        format!("<{DEMO}>, "),
+    ] {
+        let record = json!({ "from": [{ "email": DEMO }], "to": [{ "email": typed }], "inReplyTo": ["a b"], "references": ["a\r\nBcc: b", "c@d"] });
+        let id = site.user.draft(record).await;
+        let email = site.user.email(&id, &["to", "inReplyTo", "references"]).await;
+        assert_eq!(email["to"][0]["email"], DEMO);
+        assert_eq!(email["inReplyTo"], Value::Null);
+        assert_eq!(email["references"], json!(["c@d"]));
+        assert_eq!(site.user.submit(&id, Value::Null).await, Value::Null, "{typed}");
     }
 }

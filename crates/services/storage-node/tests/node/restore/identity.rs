@@ -357,3 +357,29 @@ async fn copy_from_before_an_account_was_secured_stays_closed_to_the_thief() {
             .expect("secured");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn site_from_before_an_account_was_secured_stays_closed_to_the_thief() {
+    let old = Site::new().await;
+    for user in [DEMO, OTHER] {
+        old.add(user, &["INBOX"]).await;
+    }
+    old.back_up().await;
+    let before = old.world.clock().now();
+    old.add(BOSS, &[]).await;
+    let password = SecretChange::password("a new password".to_owned());
+    old.world
+        .router()
+        .account_secure(&by_address(DEMO), Some(password))
+        .await
+        .expect("secured");
+    let new = old.replace().await;
+    let request = RestoreRequest {
+        at: Some(PointInTime::At(before)),
+        ..all_accounts()
+    };
+    assert_eq!(new.stored_by(request).await, 2);
+    for (user, is_open) in [(DEMO, false), (OTHER, true)] {
+        assert_eq!(new.world.session(user, PASSWORD).await.is_ok(), is_open);
+    }
+}
