@@ -1,8 +1,8 @@
 //! Compaction: copies live blobs out of segments that are mostly garbage.
 //!
 //! Copies go through the normal write queue and apply only if the blob is still where it was read, so readers and
-//! writers are not blocked. The old segment is removed once the index, which reflects durable state, no longer
-//! references it. Readers that have it open can finish.
+//! writers are not blocked. The old segment is removed once the index no longer references it and
+//! all changes are durable. Readers that have it open can finish.
 
 use std::sync::mpsc::sync_channel;
 
@@ -74,7 +74,17 @@ impl BlobStore {
     /// # Errors
     /// As [`BlobStore::compaction_step`].
     pub fn seal(&self) -> Result<SegmentId> {
-        self.shared.engine.lock().seal()
+        loop {
+            let rolled = {
+                let mut engine = self.shared.engine.lock();
+                engine.check_poison()?;
+                engine.roll()?.then_some(engine.active.id)
+            };
+            self.shared.finish_roll()?;
+            if let Some(active) = rolled {
+                return Ok(SegmentId(active.0.saturating_sub(1)));
+            }
+        }
     }
 
     /// Performs a compaction step that treats every segment up to `upto` as a candidate, regardless of its live ratio.
@@ -125,11 +135,11 @@ impl BlobStore {
     fn candidates(&self, replaced_upto: Option<SegmentId>) -> Vec<SegmentId> {
         let (index, segments) = (self.shared.index.read(), self.shared.segments.lock());
         let percent = u64::from(self.shared.options.compact_below_percent);
-        let newest = segments.uses.keys().next_back().copied();
+        let newest = segments.on_disk().pop_last();
         let mut candidates: Vec<_> = segments
             .uses
             .iter()
-            .filter(|(segment, used)| Some(**segment) != newest && used.pending_bytes == 0)
+            .filter(|(segment, used)| Some(**segment) < newest && used.pending_bytes == 0)
             .map(|(segment, used)| {
                 let bytes = used.bytes.saturating_sub(SEGMENT_HEADER_BYTES).max(1);
                 (index.totals.live_bytes(*segment) * 100 / bytes, *segment)
@@ -363,6 +373,11 @@ impl Shared {
         let is_unused = || self.index.read().totals.live_bytes(segment) == 0;
         if !is_unused() {
             return Ok(false);
+        }
+        // The records that have emptied it must be durable. Without space for a new file, all that are in files are.
+        match self.sync() {
+            Err(Error::NoSpace) => {}
+            synced => synced?,
         }
         self.checkpoint_past(segment)?;
         let _no_index_is_written = self.indexing.lock();

@@ -4,26 +4,21 @@
 //! [`BlobStore::put_unsynced`] makes them readable, and [`BlobStore::sync`] makes many of them durable at once before the entry
 //! is purged.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use disk::DiskFile;
 use parking_lot::MutexGuard;
 
 use crate::chunk;
-use crate::engine::{Body, Change};
+use crate::engine::{Body, Change, WriteMode};
 use crate::format::CHUNK_ENTRY_BYTES;
 use crate::packed;
-use crate::queue::commit;
-use crate::store::Shared;
-use crate::write_buffer::BufferedFile;
-use crate::{BlobId, BlobStore, Engine, GroupId, Packing, Result, SegmentId, Summary, UnixSeconds};
+use crate::{BlobId, BlobStore, Engine, GroupId, Packing, Result, Summary, UnixSeconds};
 
-/// Unsynced bytes after which the writer syncs in the background. This bounds the wait for an explicit sync.
+/// Unsynced bytes after which a sync runs in the background. This bounds the wait for an explicit sync.
 const UNSYNCED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// Long enough for another unsynced put to finish, but not for a sync.
+/// Long enough for another unsynced put to finish, but not for a large write.
 const LOCK_TIMEOUT: Duration = Duration::from_micros(200);
 
 /// A whole blob in memory, in its stored form: chunked, and compressed where that helps.
@@ -70,14 +65,6 @@ impl PackedBlob {
     }
 }
 
-/// The extent of a segment at the start of an fsync.
-struct Unsynced {
-    segment: SegmentId,
-    file: Arc<BufferedFile>,
-    position: u64,
-    allocated: u64,
-}
-
 impl BlobStore {
     /// Stores blobs and their summaries without syncing them. They are readable on return, and durable once
     /// [`BlobStore::sync`] has returned. They may use the free space reserve.
@@ -91,11 +78,13 @@ impl BlobStore {
         now: UnixSeconds,
     ) -> Result<()> {
         let changes = self.unsynced_changes(group, blobs, now)?;
-        self.commit_unsynced(self.shared.engine.lock(), &changes)
+        self.shared.write(&changes, WriteMode::Buffered)?;
+        self.follow_up(self.shared.engine.lock());
+        Ok(())
     }
 
-    /// Like [`put_unsynced`](Self::put_unsynced), but stores nothing and returns `false` if it would wait for a sync: that
-    /// of the writer, or that of a full segment.
+    /// Like [`put_unsynced`](Self::put_unsynced), but stores nothing and returns `false` if it would wait for the writer, or
+    /// for the file of a new segment.
     ///
     /// # Errors
     /// As [`put_unsynced`](Self::put_unsynced).
@@ -106,12 +95,12 @@ impl BlobStore {
         now: UnixSeconds,
     ) -> Result<bool> {
         let changes = self.unsynced_changes(group, blobs, now)?;
-        match self.shared.engine.try_lock_for(LOCK_TIMEOUT) {
-            Some(engine) if engine.fits_segment(&changes) => {
-                self.commit_unsynced(engine, &changes).map(|()| true)
-            }
-            Some(_) | None => Ok(false),
-        }
+        let Some(mut engine) = self.shared.engine.try_lock_for(LOCK_TIMEOUT) else {
+            return Ok(false);
+        };
+        let is_stored = engine.apply(&changes, WriteMode::Buffered)?.is_some();
+        self.follow_up(engine);
+        Ok(is_stored)
     }
 
     fn unsynced_changes(
@@ -136,17 +125,19 @@ impl BlobStore {
         Ok(changes)
     }
 
-    fn commit_unsynced(&self, mut engine: MutexGuard<'_, Engine>, changes: &[Change]) -> Result<()> {
-        engine.commit_unsynced(changes)?;
-        let (shared, unsynced_bytes) = (&self.shared, engine.active.position - engine.active.durable);
+    /// Starts the background work that buffered changes need.
+    fn follow_up(&self, engine: MutexGuard<'_, Engine>) {
+        let is_sync_due =
+            engine.full.is_some() || engine.active.position - engine.active.durable > UNSYNCED_BYTES_MAX;
         drop(engine);
-        match unsynced_bytes > UNSYNCED_BYTES_MAX {
-            _ if shared.is_inline() => shared.index_sealed(),
-            true => shared.queue.request_sync(),
-            false => shared.queue.request_flush(),
+        match is_sync_due {
+            true => self.shared.syncs.request(Vec::new()),
+            false => self.shared.queue.request_flush(),
         }
-        shared.request_maintenance();
-        Ok(())
+        if self.shared.is_inline() {
+            self.shared.sync_if_requested();
+        }
+        self.shared.request_maintenance();
     }
 
     /// Makes everything stored before the call durable, without blocking other operations.
@@ -154,67 +145,18 @@ impl BlobStore {
     /// # Errors
     /// Disk errors, which poison the store.
     pub fn sync(&self) -> Result<()> {
-        self.shared.sync()
-    }
-}
-
-impl Shared {
-    /// Runs the writer loop until the queue is closed and empty. Unsynced puts and the rare operations that need
-    /// exclusive access (segment removal, checkpoints) lock the engine between batches.
-    pub(crate) fn write_queued(&self) {
-        while let Some(work) = self.queue.wait() {
-            if !work.jobs.is_empty() {
-                commit(&mut self.engine.lock(), &self.queue, work.jobs);
-            }
-            if work.write {
-                let file = Arc::clone(&self.engine.lock().active.file);
-                // On failure the data stays buffered, and the next sync reports the error.
-                let _ = file.flush();
-            }
-            if work.sync {
-                // A failure poisons the store, so the next caller sees it.
-                let _ = self.sync();
-            }
-            self.index_sealed();
-            self.request_maintenance();
+        match self.shared.sync() {
+            // Only an empty segment lacks its file.
+            Err(crate::Error::NoSpace) if !self.shared.engine.lock().active.unsynced => Ok(()),
+            synced => synced,
         }
-    }
-
-    pub(crate) fn sync(&self) -> Result<()> {
-        let Some(unsynced) = self.engine.lock().unsynced()? else {
-            return Ok(());
-        };
-        let synced = unsynced.file.sync_data();
-        self.engine.lock().synced(&unsynced, synced)
-    }
-}
-
-impl Engine {
-    /// Returns the extent that needs syncing, if any. Earlier segments are already durable.
-    fn unsynced(&self) -> Result<Option<Unsynced>> {
-        self.check_poison()?;
-        let active = &self.active;
-        Ok(active.unsynced.then(|| Unsynced {
-            segment: active.id,
-            file: Arc::clone(&active.file),
-            position: active.position,
-            allocated: active.allocated,
-        }))
-    }
-
-    fn synced(&mut self, what: &Unsynced, outcome: disk::Result<()>) -> Result<()> {
-        self.poison_on_error(outcome)?;
-        let active = &mut self.active;
-        if active.id == what.segment {
-            active.durable = active.durable.max(what.position);
-            active.unsynced &= (active.position, active.allocated) != (what.position, what.allocated);
-        }
-        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use disk::DiskPath;
     use sim_disk::SimDisk;
 

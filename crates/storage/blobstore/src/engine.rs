@@ -1,29 +1,37 @@
-//! The synchronous core, which turns changes into durable records.
+//! The synchronous core, which turns changes into records.
 //!
 //! A single owner serializes all changes, and that order acts as the per-blob lock: an upload that finds its bytes
 //! already stored and a sweep that wants to remove them are decided sequentially, each against what the previous one
-//! made durable.
+//! has written. The index thus runs ahead of the disk, and callers learn an outcome only after the [sync](crate::syncing) that
+//! follows it.
 
 mod admission;
+mod batch;
 mod change;
+mod creation;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use disk::{Disk, DiskFile, DiskPath};
+use parking_lot::Mutex;
 
-use crate::format::{RECORD_HEADER_BYTES, RecordAddress, RecordHeader, padded};
-use crate::index::{Index, Location};
-use crate::segment::{SEGMENT_HEADER_BYTES, encode_header, segment_path};
-use crate::segment_index::{IndexFiles, RecordList, SegmentIndex};
+use crate::format::{RECORD_HEADER_BYTES, RecordAddress, padded};
+use crate::index::{Index, Key, Position};
+use crate::segment::SEGMENT_HEADER_BYTES;
+use crate::segment_index::SegmentIndex;
 use crate::segments::Segments;
 use crate::write_buffer::BufferedFile;
 use crate::{BlobStoreOptions, Error, Result, SegmentId};
-use admission::{Admission, Admitted};
+use admission::Admission;
+use batch::Batch;
 pub(crate) use change::{Body, Change, Effect, Outcome, Renewal, blob};
+pub(crate) use creation::{SegmentCreation, write_zeros};
 
-static ZEROS: [u8; 64 * 1024] = [0; 64 * 1024];
+/// Maximum size of a new segment while its file is being created.
+const IN_MEMORY_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// The store of one disk, as a synchronous state machine with one owner; see [`crate::BlobStore`].
 ///
@@ -38,6 +46,9 @@ pub struct Engine {
     pub(crate) index: Arc<Index>,
     pub(crate) segments: Arc<Segments>,
     pub(crate) active: ActiveSegment,
+    /// The previous segment, until it is durable and the active one has its file. Recovery expects torn writes only in the last file.
+    pub(crate) full: Option<ActiveSegment>,
+    pub(crate) unconfirmed: Arc<Unconfirmed>,
     /// Indexes of sealed segments that have not been written to disk yet.
     pub(crate) sealed: Vec<SegmentIndex>,
     pub(crate) poison: Option<Arc<disk::Error>>,
@@ -54,85 +65,51 @@ pub(crate) struct ActiveSegment {
     pub(crate) allocated: u64,
     /// Everything before this sector-aligned offset is durable.
     pub(crate) durable: u64,
-    /// Chunks have been written that no sync has covered yet.
+    /// Whether something has been written that no sync has covered yet.
     pub(crate) unsynced: bool,
     /// The index of the records written so far.
     pub(crate) index: SegmentIndex,
 }
 
-/// The bytes of one write, and their effects on the index once they are durable.
-#[derive(Debug, Default)]
-struct Batch {
-    bytes: Vec<u8>,
-    records: RecordList,
-    effects: Vec<(Effect, Location)>,
-    needs_sync: bool,
+/// New blobs whose callers await a sync, with the position that it must reach. The store does not yet claim to have them.
+pub(crate) type Unconfirmed = Mutex<BTreeMap<Key, Position>>;
+
+/// How changes reach the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WriteMode {
+    /// At once, so that a full disk refuses them.
+    Direct,
+    /// Later, because the caller's log has them until the next sync.
+    Buffered,
 }
 
 impl Engine {
-    /// Applies the changes in order, with one write and at most one fsync, and returns their outcomes. A batch of only
-    /// chunks is not synced; the manifest that references them is.
+    /// Applies the changes in order, with one write and no sync, and returns their outcomes. Returns `None`, and applies nothing, if
+    /// they must wait for the file of a new segment.
     ///
     /// # Errors
-    /// [`Error::NoSpace`] leaves the store unchanged; a failed write or sync poisons it.
-    pub(crate) fn commit(&mut self, changes: &[Change]) -> Result<Vec<Outcome>> {
-        self.apply_changes(changes, true)
-    }
-
-    /// Like [`commit`](Self::commit), but without fsync: the changes become durable with the next one.
-    ///
-    /// # Errors
-    /// As [`commit`](Self::commit).
-    pub(crate) fn commit_unsynced(&mut self, changes: &[Change]) -> Result<()> {
-        self.apply_changes(changes, false).map(|_| ())
-    }
-
-    /// Returns whether the active segment has space for the changes.
-    pub(crate) fn fits_segment(&self, changes: &[Change]) -> bool {
-        self.active.position + changes.iter().map(Change::space).sum::<u64>() <= self.options.segment_bytes
-    }
-
-    fn apply_changes(&mut self, changes: &[Change], durably: bool) -> Result<Vec<Outcome>> {
+    /// [`Error::NoSpace`] leaves the store unchanged; a failed write poisons it.
+    pub(crate) fn apply(&mut self, changes: &[Change], mode: WriteMode) -> Result<Option<Vec<Outcome>>> {
         self.check_poison()?;
-        let space = changes.iter().map(Change::space).sum();
-        self.reserve_space(space)?;
+        if !self.reserve_space(changes.iter().map(Change::space).sum(), mode)? {
+            return Ok(None);
+        }
         let mut keys = changes.iter().filter_map(Change::key);
         keys.try_for_each(|key| self.index.load(key))?;
-        let mut batch = Batch {
-            bytes: Vec::with_capacity(usize::try_from(space).unwrap_or(0)),
-            ..Batch::default()
+        let start = RecordAddress {
+            salt: self.salt,
+            segment: self.active.id,
+            offset: self.active.position,
         };
-        let mut outcomes = Vec::with_capacity(changes.len());
-        {
-            let index = Arc::clone(&self.index);
-            let index = index.read();
+        let mut batch = Batch::new(start, self.active.durable);
+        let outcomes = {
+            let index = self.index.read();
             let mut admission = Admission::new(&index);
-            for change in changes {
-                outcomes.push(match admission.admit(change) {
-                    Admitted::Write {
-                        header,
-                        content,
-                        effect,
-                        outcome,
-                    } => {
-                        let location = self.add_record(&mut batch, header, &content, effect);
-                        outcome.placed_at(location)
-                    }
-                    Admitted::Nothing(outcome) => outcome,
-                    Admitted::Effect(effect, outcome) => {
-                        batch.effects.push((effect, Location::nowhere()));
-                        // The existing copy may not have been synced yet.
-                        batch.needs_sync |= outcome == Outcome::Renewed;
-                        outcome
-                    }
-                });
-            }
-        }
-        self.write(&batch.bytes, durably)?;
+            Vec::from_iter(changes.iter().map(|change| batch.add(admission.admit(change))))
+        };
+        self.write(&batch, mode)?;
         self.active.index.append(&batch.records);
-        if durably && batch.needs_sync {
-            self.sync()?;
-        }
+        self.note_unconfirmed(changes, &outcomes, mode);
         let (mut index, mut segments) = (self.index.write(), self.segments.lock());
         for (effect, location) in batch.effects {
             effect.apply(&mut index, &mut segments, location);
@@ -140,53 +117,31 @@ impl Engine {
         if let Some(segment) = segments.uses.get_mut(&self.active.id) {
             segment.bytes = self.active.position;
         }
-        Ok(outcomes)
+        Ok(Some(outcomes))
     }
 
-    fn add_record(
-        &self,
-        batch: &mut Batch,
-        mut header: RecordHeader,
-        content: &[u8],
-        effect: Effect,
-    ) -> Location {
-        let durable_sectors = self.active.durable / disk::SECTOR_BYTES as u64;
-        header.durable_sectors = u32::try_from(durable_sectors).unwrap_or(u32::MAX);
-        let offset = self.active.position + batch.bytes.len() as u64;
-        let address = RecordAddress {
-            salt: self.salt,
-            segment: self.active.id,
-            offset,
-        };
-        let encoded = header.encode(address);
-        batch.records.add(header.kind, (offset, &encoded), content);
-        batch.bytes.extend_from_slice(&encoded);
-        batch.bytes.extend_from_slice(content);
-        let aligned = batch
-            .bytes
-            .len()
-            .next_multiple_of(crate::format::RECORD_ALIGNMENT);
-        batch.bytes.resize(aligned, 0);
-        batch.needs_sync |= effect.must_be_durable();
-        let len = u32::try_from(header.record_bytes()).expect("invariant: a record is at most 4 GiB");
-        let location = Location {
-            segment: self.active.id,
-            offset,
-            len,
-        };
-        batch.effects.push((effect, location));
-        location
+    fn note_unconfirmed(&self, changes: &[Change], outcomes: &[Outcome], mode: WriteMode) {
+        let mut unconfirmed = self.unconfirmed.lock();
+        for (change, outcome) in changes.iter().zip(outcomes) {
+            let (Change::Put { key, .. } | Change::Manifest { key, .. }) = change else {
+                continue;
+            };
+            if mode == WriteMode::Buffered {
+                unconfirmed.remove(key);
+            } else if *outcome == Outcome::Done {
+                unconfirmed.insert(*key, self.position());
+            }
+        }
     }
 
-    fn write(&mut self, bytes: &[u8], at_once: bool) -> Result<()> {
-        if bytes.is_empty() {
+    fn write(&mut self, batch: &Batch<'_>, mode: WriteMode) -> Result<()> {
+        let parts = batch.parts();
+        if parts.is_empty() {
             return Ok(());
         }
-        let end = self.active.position + bytes.len() as u64;
-        let (file, position) = (&self.active.file, self.active.position);
-        let written = match at_once {
-            true => file.write_all_at(bytes, position),
-            false => file.write_buffered(bytes, position),
+        let written = match mode {
+            WriteMode::Direct => self.active.file.write_parts_at(&parts, self.active.position),
+            WriteMode::Buffered => self.active.file.write_buffered(&parts, self.active.position),
         };
         match written {
             Err(disk::Error::NoSpace { .. }) => {
@@ -195,7 +150,7 @@ impl Engine {
             }
             written => self.poison_on_error(written)?,
         }
-        self.active.position = end.next_multiple_of(disk::SECTOR_BYTES as u64);
+        self.active.position = batch.end().next_multiple_of(disk::SECTOR_BYTES as u64);
         self.active.allocated = self.active.allocated.max(self.active.position);
         self.active.unsynced = true;
         Ok(())
@@ -217,24 +172,17 @@ impl Engine {
         Ok(())
     }
 
-    /// Makes everything written so far durable.
-    pub(crate) fn sync(&mut self) -> Result<()> {
-        if self.active.unsynced {
-            let synced = self.active.file.sync_data();
-            self.poison_on_error(synced)?;
-            (self.active.durable, self.active.unsynced) = (self.active.position, false);
-        }
-        Ok(())
-    }
-
-    fn reserve_space(&mut self, space: u64) -> Result<()> {
-        let fresh = self.active.position == SEGMENT_HEADER_BYTES;
-        if self.active.position + space > self.options.segment_bytes && !fresh {
-            self.roll()?;
+    /// Returns whether the active segment can take this many bytes now.
+    fn reserve_space(&mut self, space: u64, mode: WriteMode) -> Result<bool> {
+        if self.active.position + space > self.options.segment_bytes && !self.roll()? {
+            return Ok(false);
         }
         let needed = self.active.position + space;
+        if self.full.is_some() {
+            return Ok(mode == WriteMode::Buffered && needed <= IN_MEMORY_BYTES_MAX);
+        }
         if self.options.grow_bytes == 0 || needed <= self.active.allocated {
-            return Ok(());
+            return Ok(true);
         }
         let target = (self.active.allocated + self.options.grow_bytes)
             .min(self.options.segment_bytes)
@@ -246,38 +194,23 @@ impl Engine {
         self.active.allocated = target;
         // The zeros must be durable before a batch that needs no sync relies on them; the next sync does it.
         self.active.unsynced = true;
-        Ok(())
+        Ok(true)
     }
 
-    /// Seals the active segment unless it is empty, and returns the id before that of the active segment.
-    pub(crate) fn seal(&mut self) -> Result<SegmentId> {
-        self.check_poison()?;
-        if self.active.position > SEGMENT_HEADER_BYTES {
-            self.roll()?;
+    /// Starts a new segment in memory, unless the active one is empty. Returns `false` if that still waits for its own file.
+    pub(crate) fn roll(&mut self) -> Result<bool> {
+        if self.active.position == SEGMENT_HEADER_BYTES {
+            return Ok(true);
         }
-        Ok(SegmentId(self.active.id.0.saturating_sub(1)))
-    }
-
-    fn roll(&mut self) -> Result<()> {
-        self.sync()?;
-        let id = SegmentId(self.active.id.0 + 1);
-        let creation = SegmentCreation {
-            disk: &*self.disk,
-            dir: &self.dir,
-            salt: self.salt,
-        };
-        let created = creation.create(id, self.options.grow_bytes.min(self.options.segment_bytes));
-        match created {
-            Err(disk::Error::NoSpace { .. }) => Err(Error::NoSpace),
-            created => {
-                let created = self.poison_on_error(created)?;
-                let mut sealed = std::mem::replace(&mut self.active, created);
-                sealed.index.advance_end(sealed.position);
-                self.sealed.push(sealed.index);
-                self.register_active();
-                Ok(())
-            }
+        if self.full.is_some() {
+            return Ok(false);
         }
+        let flushed = self.active.file.flush();
+        self.poison_on_error(flushed)?;
+        let next = ActiveSegment::in_memory(SegmentId(self.active.id.0 + 1));
+        self.full = Some(std::mem::replace(&mut self.active, next));
+        self.register_active();
+        Ok(true)
     }
 
     pub(crate) fn register_active(&self) {
@@ -304,63 +237,9 @@ impl Engine {
     }
 }
 
-/// What is needed to create a segment.
-pub(crate) struct SegmentCreation<'a> {
-    pub(crate) disk: &'a dyn Disk,
-    pub(crate) dir: &'a DiskPath,
-    pub(crate) salt: u64,
-}
-
-impl SegmentCreation<'_> {
-    /// Creates a segment with its header and `allocated` bytes of space, all durable.
-    pub(crate) fn create(&self, id: SegmentId, allocated: u64) -> disk::Result<ActiveSegment> {
-        let path = segment_path(self.dir, id)?;
-        let created = self.try_create(id, &path, allocated);
-        if matches!(created, Err(disk::Error::NoSpace { .. })) {
-            match self.disk.remove(&path) {
-                Ok(()) | Err(disk::Error::NotFound { .. }) => self.disk.sync_dir(self.dir)?,
-                Err(error) => return Err(error),
-            }
-            tracing::debug!(segment = ?id, "removed an unfinished blob segment, because the disk is full");
-        }
-        created
-    }
-
-    fn try_create(&self, id: SegmentId, path: &DiskPath, allocated: u64) -> disk::Result<ActiveSegment> {
-        let file = BufferedFile::new(self.disk.create_new(path)?);
-        file.write_all_at(&encode_header(id, self.salt), 0)?;
-        let allocated = allocated.max(SEGMENT_HEADER_BYTES);
-        write_zeros(&*file, SEGMENT_HEADER_BYTES, allocated)?;
-        file.sync_data()?;
-        self.disk.sync_dir(self.dir)?;
-        let Self { disk, dir, salt } = *self;
-        IndexFiles { disk, dir, salt }.create(id)?;
-        crate::recovery::record_newest(disk, dir, id)?;
-        Ok(ActiveSegment {
-            id,
-            file,
-            position: SEGMENT_HEADER_BYTES,
-            allocated,
-            durable: SEGMENT_HEADER_BYTES,
-            unsynced: false,
-            index: SegmentIndex::new(id),
-        })
-    }
-}
-
 impl Change {
     /// Returns an upper bound on the space that the change needs in a segment.
     fn space(&self) -> u64 {
         padded((RECORD_HEADER_BYTES + self.content_len()) as u64) + disk::SECTOR_BYTES as u64
     }
-}
-
-pub(crate) fn write_zeros(file: &dyn DiskFile, from: u64, to: u64) -> disk::Result<()> {
-    let mut at = from;
-    while at < to {
-        let len = usize::try_from(to - at).unwrap_or(usize::MAX).min(ZEROS.len());
-        file.write_all_at(ZEROS.get(..len).unwrap_or_default(), at)?;
-        at += len as u64;
-    }
-    Ok(())
 }

@@ -1,6 +1,7 @@
 //! Keeps the index small in memory and quick to search: writes checkpoints and merges runs.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 
 use crate::index::Position;
@@ -39,10 +40,10 @@ impl Shared {
         }
     }
 
-    /// Starts the maintenance of the index if a checkpoint is due. The caller must hold no lock.
+    /// Starts the maintenance of the index if a checkpoint is due or a segment has been sealed. The caller must hold no lock.
     pub(crate) fn request_maintenance(&self) {
         match &self.wake_indexer {
-            _ if !self.index.is_checkpoint_due() => (),
+            _ if !self.index.is_checkpoint_due() && !self.has_sealed.load(Ordering::Acquire) => (),
             // A full channel already holds a request.
             Some(wake) => drop(wake.try_send(())),
             None => self.maintain_index(),
@@ -60,6 +61,7 @@ impl Shared {
     /// Does all that is due. Checkpoints go between the steps of a merge, so a long merge does not let memory grow.
     fn maintain_index(&self) {
         while self.queue.check_open().is_ok() {
+            self.index_sealed();
             let worked = match self.index.is_checkpoint_due() {
                 true => self.save_index().map(|()| true),
                 false => {

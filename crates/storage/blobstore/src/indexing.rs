@@ -1,5 +1,7 @@
 //! Writes segment index files while the store is running.
 
+use std::sync::atomic::Ordering;
+
 use crate::scan::Record;
 use crate::segment_index::{IndexFiles, SegmentIndex, SegmentListing};
 use crate::store::Shared;
@@ -16,7 +18,10 @@ impl BlobStore {
         let lacking = {
             let segments = self.shared.segments.lock();
             // The newest one is still being written.
-            let sealed = segments.uses.iter().rev().skip(1);
+            let sealed = segments
+                .uses
+                .range(..segments.on_disk().pop_last().unwrap_or_default())
+                .rev();
             let mut lacking = sealed.filter(|(_, used)| used.lacks_index);
             lacking.next().map(|(segment, _)| *segment)
         };
@@ -36,6 +41,7 @@ impl Shared {
 
     /// Writes the indexes of the segments sealed since the last call, without blocking writers.
     pub(crate) fn index_sealed(&self) {
+        self.has_sealed.store(false, Ordering::Release);
         let sealed = std::mem::take(&mut self.engine.lock().sealed);
         for mut index in sealed {
             // On failure the segment stays marked as lacking an index, and a disk fault has poisoned the store.
@@ -45,16 +51,15 @@ impl Shared {
 
     /// Writes the indexes of all segments that have been written to, the newest included.
     pub(crate) fn index_segments(&self) -> Result<()> {
-        self.index_sealed();
         let mut index = {
-            let mut engine = self.engine.lock();
-            engine.check_poison()?;
-            // Recovery assumes that every indexed record is durable.
-            engine.sync()?;
+            let engine = self.engine.lock();
             let mut index = engine.active.index.clone();
             index.advance_end(engine.active.position);
             index
         };
+        // Recovery assumes that every indexed record is durable.
+        self.sync()?;
+        self.index_sealed();
         self.write_index(&mut index)?;
         let mut engine = self.engine.lock();
         if engine.active.id == index.segment() {
@@ -66,8 +71,11 @@ impl Shared {
     /// Returns the records of a segment, except some chunk records. Writes the index of a sealed one if that is missing.
     pub(crate) fn records_of(&self, segment: SegmentId) -> Result<Vec<Record>> {
         let active = {
-            let active = &self.engine.lock().active;
-            (active.id == segment).then(|| active.index.clone())
+            let engine = self.engine.lock();
+            let mut unsealed = engine.full.iter().chain([&engine.active]);
+            unsealed
+                .find(|active| active.id == segment)
+                .map(|active| active.index.clone())
         };
         if let Some(index) = active {
             return Ok(index.records(self.salt));

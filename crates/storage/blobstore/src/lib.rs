@@ -40,8 +40,10 @@ mod segment_index;
 mod segments;
 mod store;
 mod sweep;
+mod syncing;
 mod upload;
 mod write_buffer;
+mod writer;
 
 pub use chunk::{CHUNK_BYTES, Packing, Piece};
 pub use compaction::CompactionStep;

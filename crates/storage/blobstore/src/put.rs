@@ -8,7 +8,7 @@ use crate::queue::Job;
 use crate::store::Shared;
 use crate::{BlobId, BlobStore, Error, GroupId, Result, Summary, UnixSeconds};
 
-/// Called once, when a blob is durable or has failed. It runs on the writer thread and must not block.
+/// Called once, when a blob is durable or has failed. It runs on a thread of the store and must not block.
 pub type Callback = Box<dyn FnOnce(Result<BlobId>) + Send>;
 
 /// A whole blob in memory, with its summary.

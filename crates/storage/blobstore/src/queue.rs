@@ -1,4 +1,4 @@
-//! The bounded queue between callers and the writer, and group commit.
+//! The bounded queue between callers and the writer.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 
 use crate::engine::{Change, Outcome};
-use crate::{Engine, Error, Result};
+use crate::{Error, Result};
 
 /// Called with the outcome of a change once it is durable.
 pub(crate) type Done = Box<dyn FnOnce(Result<Outcome>) + Send>;
@@ -30,8 +30,7 @@ pub(crate) struct Queue {
 pub(crate) struct Work {
     /// Changes that are written together.
     pub(crate) jobs: Vec<Job>,
-    /// Whether to fsync unsynced data.
-    pub(crate) sync: bool,
+
     /// Whether to flush the write buffer.
     pub(crate) write: bool,
 }
@@ -43,7 +42,7 @@ const FLUSH_DELAY: Duration = Duration::from_secs(1);
 #[derive(Default)]
 struct State {
     jobs: VecDeque<Job>,
-    sync: bool,
+
     flush_pending: bool,
     bytes: usize,
     closed: bool,
@@ -112,12 +111,6 @@ impl Queue {
         Ok(())
     }
 
-    /// Requests an fsync from the writer, without waiting for it.
-    pub(crate) fn request_sync(&self) {
-        self.state.lock().sync = true;
-        self.filled.notify_one();
-    }
-
     /// Requests a delayed flush of the write buffer.
     pub(crate) fn request_flush(&self) {
         if !std::mem::replace(&mut self.state.lock().flush_pending, true) {
@@ -129,7 +122,7 @@ impl Queue {
     pub(crate) fn wait(&self) -> Option<Work> {
         let mut state = self.state.lock();
         let mut write = false;
-        while state.jobs.is_empty() && !state.sync && !write {
+        while state.jobs.is_empty() && !write {
             if state.closed {
                 return None;
             }
@@ -142,9 +135,9 @@ impl Queue {
         state.flush_pending &= !write;
         state.bytes = 0;
         let jobs = state.jobs.drain(..).collect();
-        let sync = std::mem::take(&mut state.sync);
+
         self.drained.notify_all();
-        Some(Work { jobs, sync, write })
+        Some(Work { jobs, write })
     }
 
     pub(crate) fn check_open(&self) -> Result<()> {
@@ -152,7 +145,7 @@ impl Queue {
     }
 
     /// Fails all later submissions with this error, and returns the queued jobs.
-    fn fail(&self, error: &Error) -> Vec<Job> {
+    pub(crate) fn fail(&self, error: &Error) -> Vec<Job> {
         let mut state = self.state.lock();
         state.failed = Some(error.clone());
         state.bytes = 0;
@@ -178,28 +171,6 @@ impl State {
             Some(error) => Err(error.clone()),
             None if self.closed => Err(Error::Closed),
             None => Ok(()),
-        }
-    }
-}
-
-/// Writes the jobs as one batch, then runs their callbacks in order.
-pub(crate) fn commit(engine: &mut Engine, queue: &Queue, jobs: Vec<Job>) {
-    let (changes, callbacks): (Vec<_>, Vec<_>) = jobs.into_iter().map(|job| (job.change, job.done)).unzip();
-    match engine.commit(&changes) {
-        Ok(outcomes) => callbacks
-            .into_iter()
-            .zip(outcomes)
-            .for_each(|(done, outcome)| done(Ok(outcome))),
-        Err(error) => {
-            for done in callbacks {
-                done(Err(error.clone()));
-            }
-            if !error.is_retryable() {
-                queue
-                    .fail(&error)
-                    .into_iter()
-                    .for_each(|job| (job.done)(Err(error.clone())));
-            }
         }
     }
 }

@@ -152,6 +152,8 @@ impl Engine {
             segments: Arc::new(segments),
             active,
             sealed: Vec::new(),
+            full: None,
+            unconfirmed: Arc::default(),
             poison: None,
         };
         engine.register_active();

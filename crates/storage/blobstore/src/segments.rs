@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::format::ManifestEntry;
 use crate::segment::{parse_segment_name, segment_path};
+use crate::write_buffer::BufferedFile;
 use crate::{Result, SegmentId};
 
 /// The size and state of a segment.
@@ -36,7 +37,7 @@ pub(crate) struct Segments {
 pub(crate) struct SegmentTable {
     pub(crate) uses: BTreeMap<SegmentId, SegmentUse>,
     /// The segment that is being written. Readers need its write buffer, so it is never closed.
-    active: Option<(SegmentId, Arc<dyn DiskFile>)>,
+    active: Option<(SegmentId, Arc<BufferedFile>)>,
     open: LruCache<SegmentId, Arc<dyn DiskFile>>,
 }
 
@@ -72,7 +73,7 @@ impl Segments {
 
     /// Returns the path of a segment that something else has deleted. An open file would hide that until a restart.
     pub(crate) fn find_deleted(&self) -> Result<Option<DiskPath>> {
-        let mut expected: BTreeSet<_> = self.lock().uses.keys().copied().collect();
+        let mut expected = self.lock().on_disk();
         for segment in self
             .disk
             .list(&self.dir)?
@@ -92,7 +93,7 @@ impl Segments {
 
 impl SegmentTable {
     /// Makes a segment the active one. The write buffer of the previous one must be empty.
-    pub(crate) fn activate(&mut self, segment: SegmentId, file: Arc<dyn DiskFile>, bytes: u64) {
+    pub(crate) fn activate(&mut self, segment: SegmentId, file: Arc<BufferedFile>, bytes: u64) {
         let used = SegmentUse {
             bytes,
             pending_bytes: 0,
@@ -129,9 +130,23 @@ impl SegmentTable {
         }
     }
 
+    /// Returns the segments that have a file.
+    pub(crate) fn on_disk(&self) -> BTreeSet<SegmentId> {
+        let in_memory = self
+            .active
+            .as_ref()
+            .filter(|(_, file)| !file.is_on_disk())
+            .map(|(segment, _)| segment);
+        self.uses
+            .keys()
+            .filter(|segment| Some(*segment) != in_memory)
+            .copied()
+            .collect()
+    }
+
     fn open_file(&mut self, segment: SegmentId) -> Option<Arc<dyn DiskFile>> {
         match &self.active {
-            Some((active, file)) if *active == segment => Some(Arc::clone(file)),
+            Some((active, file)) if *active == segment => Some(Arc::clone(file) as _),
             Some(_) | None => self.open.get(&segment).cloned(),
         }
     }

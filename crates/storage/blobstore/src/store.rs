@@ -12,11 +12,12 @@ use parking_lot::Mutex;
 
 use crate::chunk::Packing;
 use crate::compaction::Backlog;
-use crate::engine::{Change, Outcome};
+use crate::engine::{Change, Outcome, Unconfirmed};
 use crate::index::{Index, Key, keys_of};
-use crate::queue::{Job, Queue, commit};
+use crate::queue::{Job, Queue};
 use crate::read::{BlobReader, read_summary};
 use crate::segments::Segments;
+use crate::syncing::SyncRequests;
 use crate::{BlobId, BlobStoreOptions, Engine, Error, GroupId, Result, SummaryVersion, UnixSeconds, Upload};
 
 /// The blobs of one disk. Cheap to clone; dropping the last clone drains the queue, stops the writer and writes a
@@ -42,6 +43,12 @@ pub(crate) struct Shared {
     /// Held during a compaction step.
     pub(crate) compacting: Mutex<Backlog>,
     pub(crate) queue: Queue,
+    pub(crate) syncs: SyncRequests,
+    pub(crate) unconfirmed: Arc<Unconfirmed>,
+    /// Held while the file of a new segment is created. It says whether the last attempt found the disk full.
+    pub(crate) rolling: Mutex<bool>,
+    /// Whether the engine may have sealed segments to index. Asking it would wait for the writer.
+    pub(crate) has_sealed: AtomicBool,
     decodes_base64: AtomicBool,
     /// Wakes the thread that maintains the index; `None` if the store has no threads.
     pub(crate) wake_indexer: Option<SyncSender<()>>,
@@ -101,19 +108,16 @@ impl BlobStore {
         self.shared.decodes_base64.store(true, Ordering::Relaxed);
     }
 
-    /// Starts the store with one thread that writes blobs and one that maintains the index.
+    /// Starts the store with one thread that writes blobs, one that syncs them and one that maintains the index.
     ///
     /// # Errors
     /// An I/O error if a thread cannot be started.
     pub fn spawn(engine: Engine) -> std::io::Result<Self> {
         let (wake, woken) = sync_channel(1);
         let mut owner = WriterGuard::new(engine, Some(wake));
-        let (writer, indexer) = (Arc::clone(&owner.shared), Arc::clone(&owner.shared));
-        let named = |name: &str| std::thread::Builder::new().name(name.to_owned());
-        let writer = named("blob-writer").spawn(move || writer.write_queued())?;
-        owner.threads.push(writer);
-        let indexer = named("blob-index").spawn(move || indexer.run_indexer(&woken))?;
-        owner.threads.push(indexer);
+        owner.spawn("blob-writer", Shared::write_queued)?;
+        owner.spawn("blob-sync", Shared::run_syncs)?;
+        owner.spawn("blob-index", move |shared| shared.run_indexer(&woken))?;
         Ok(Self::new(owner))
     }
 
@@ -136,7 +140,8 @@ impl BlobStore {
         Upload::new(self.clone(), group)
     }
 
-    /// Returns whether the group has the blob, according to the index. Like every lookup, this may read the disk.
+    /// Returns whether the group has the blob, which it does not while its upload awaits a sync.
+    /// Like every lookup, this may read the disk.
     ///
     /// # Errors
     /// [`Error::Poisoned`] if the index is damaged. That says nothing about the blob.
@@ -149,7 +154,14 @@ impl BlobStore {
     /// # Errors
     /// As [`BlobStore::contains`].
     pub fn len(&self, group: GroupId, blob: &BlobId) -> Result<Option<u64>> {
-        Ok(self.shared.index.present(&(group, *blob))?.map(|blob| blob.len))
+        let key = (group, *blob);
+        let len = self.shared.index.present(&key)?.map(|blob| blob.len);
+        // A blob enters that set before the index, so the order of these lookups matters.
+        Ok(if self.shared.unconfirmed.lock().contains_key(&key) {
+            None
+        } else {
+            len
+        })
     }
 
     /// Returns a reader for a range of a blob, in chunks of at most 64 KiB. The range is clamped to the blob's length.
@@ -279,6 +291,16 @@ impl BlobStore {
 }
 
 impl WriterGuard {
+    fn spawn(&mut self, name: &str, run: impl FnOnce(&Shared) + Send + 'static) -> std::io::Result<()> {
+        let shared = Arc::clone(&self.shared);
+        self.threads.push(
+            std::thread::Builder::new()
+                .name(name.to_owned())
+                .spawn(move || run(&shared))?,
+        );
+        Ok(())
+    }
+
     fn new(engine: Engine, wake_indexer: Option<SyncSender<()>>) -> Self {
         Self {
             shared: Arc::new(Shared::new(engine, wake_indexer)),
@@ -297,6 +319,8 @@ impl Drop for WriterGuard {
         for thread in self.threads.drain(..) {
             // Ignore a panic: the queue returns `Closed`.
             let _ = thread.join();
+            // The writer is the first, so no further sync is requested.
+            self.shared.syncs.close();
         }
         // Without the checkpoint the next startup is slower, but nothing is lost.
         let _ = self.shared.checkpoint();
@@ -313,7 +337,11 @@ impl Shared {
             index: Arc::clone(&engine.index),
             segments: Arc::clone(&engine.segments),
             queue: Queue::new(options.queue_changes_max, options.queue_bytes_max),
+            syncs: SyncRequests::default(),
+            unconfirmed: Arc::clone(&engine.unconfirmed),
+            rolling: Mutex::default(),
             engine: Mutex::new(engine),
+            has_sealed: AtomicBool::new(false),
             decodes_base64: AtomicBool::new(false),
             indexing: Mutex::default(),
             compacting: Mutex::default(),
@@ -348,8 +376,9 @@ impl Shared {
     pub(crate) fn submit_all(&self, jobs: Vec<Job>) -> Result<()> {
         if self.is_inline() {
             self.queue.check_open()?;
-            commit(&mut self.engine.lock(), &self.queue, jobs);
-            self.index_sealed();
+            self.write_jobs(jobs);
+            self.sync_if_requested();
+
             self.request_maintenance();
             return Ok(());
         }

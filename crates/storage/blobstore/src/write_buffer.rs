@@ -5,19 +5,22 @@
 //! fsync, which flushes it first.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use disk::{DiskFile, Result, SECTOR_BYTES};
+use disk::{DiskFile, DiskPath, Operation, Result, SECTOR_BYTES};
 use parking_lot::Mutex;
 
 /// Maximum size of the write buffer.
 const BUFFER_BYTES_MAX: usize = 256 * 1024;
 
 /// A file with a write buffer. Reads see the buffered data.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BufferedFile {
-    file: Arc<dyn DiskFile>,
+    /// Empty until a new segment has its file. All writes stay in the buffer until then.
+    file: OnceLock<Arc<dyn DiskFile>>,
     buffer: Mutex<WriteBuffer>,
+    /// Whether a sync has failed. Syncs take turns, because the kernel tells only one of them of a failure.
+    has_failed: Mutex<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -39,48 +42,64 @@ impl WriteBuffer {
         found.map(|found| buf.copy_from_slice(found)).is_some()
     }
 
-    /// Appends bytes if they fit and follow the buffered ones with a gap of less than a sector.
-    fn take(&mut self, bytes: &[u8], offset: u64) -> bool {
+    /// Returns whether this many bytes fit, and follow the buffered ones with a gap of less than a sector.
+    fn takes(&self, len: usize, offset: u64) -> bool {
+        let follows = offset
+            .checked_sub(self.end())
+            .is_some_and(|gap| gap < SECTOR_BYTES as u64);
+        (follows || self.bytes.is_empty()) && self.bytes.len() + SECTOR_BYTES + len <= BUFFER_BYTES_MAX
+    }
+
+    fn append(&mut self, parts: &[&[u8]], offset: u64) {
         if self.bytes.is_empty() {
             self.start = offset;
         }
-        let gap = offset.checked_sub(self.end());
-        let gap = gap.and_then(|gap| usize::try_from(gap).ok());
-        let Some(gap) = gap.filter(|gap| *gap < SECTOR_BYTES) else {
-            return false;
-        };
-        let len = self.bytes.len() + gap;
-        if len + bytes.len() > BUFFER_BYTES_MAX {
-            return false;
-        }
+        let len = usize::try_from(offset - self.start).expect("invariant: writes are consecutive");
         self.bytes.resize(len, 0);
-        self.bytes.extend_from_slice(bytes);
-        true
+        for part in parts {
+            self.bytes.extend_from_slice(part);
+        }
     }
 }
 
 impl BufferedFile {
     pub(crate) fn new(file: Arc<dyn DiskFile>) -> Arc<Self> {
         Arc::new(Self {
-            file,
-            buffer: Mutex::default(),
+            file: file.into(),
+            ..Self::default()
         })
     }
 
-    /// Like [`DiskFile::write_all_at`], but may defer the write until the next sync.
+    /// Gives a segment that began in memory the file of `created`.
+    pub(crate) fn adopt(&self, created: &Self) {
+        self.file.get_or_init(|| Arc::clone(created.file()));
+    }
+
+    pub(crate) fn is_on_disk(&self) -> bool {
+        self.file.get().is_some()
+    }
+
+    fn file(&self) -> &Arc<dyn DiskFile> {
+        self.file
+            .get()
+            .expect("invariant: only the buffer is used until the file exists")
+    }
+
+    /// Like [`DiskFile::write_parts_at`], but may defer the write until the next sync.
     ///
     /// # Errors
     /// Errors from flushing previously buffered data.
-    pub(crate) fn write_buffered(&self, bytes: &[u8], offset: u64) -> Result<()> {
+    pub(crate) fn write_buffered(&self, parts: &[&[u8]], offset: u64) -> Result<()> {
+        let len = parts.iter().map(|part| part.len()).sum();
         let mut buffer = self.buffer.lock();
-        if buffer.take(bytes, offset) {
-            return Ok(());
+        if self.is_on_disk() && !buffer.takes(len, offset) {
+            self.flush_locked(&mut buffer)?;
+            if !buffer.takes(len, offset) {
+                return self.file().write_parts_at(parts, offset);
+            }
         }
-        self.flush_locked(&mut buffer)?;
-        match buffer.take(bytes, offset) {
-            true => Ok(()),
-            false => self.file.write_all_at(bytes, offset),
-        }
+        buffer.append(parts, offset);
+        Ok(())
     }
 
     /// Flushes the buffer.
@@ -93,10 +112,10 @@ impl BufferedFile {
 
     /// A full disk is a fault here, because the write has already been reported as successful.
     fn flush_locked(&self, buffer: &mut WriteBuffer) -> Result<()> {
-        if buffer.bytes.is_empty() {
+        if buffer.bytes.is_empty() || !self.is_on_disk() {
             return Ok(());
         }
-        let written = self.file.write_all_at(&buffer.bytes, buffer.start);
+        let written = self.file().write_all_at(&buffer.bytes, buffer.start);
         written.map_err(|error| match error {
             disk::Error::NoSpace { operation, path } => disk::Error::Io {
                 operation,
@@ -120,33 +139,46 @@ impl DiskFile for BufferedFile {
             self.flush_locked(&mut buffer)?;
         }
         drop(buffer);
-        self.file.read_exact_at(buf, offset)
+        let past_end = || disk::Error::PastEnd {
+            path: DiskPath::root(),
+            offset,
+            len: buf.len(),
+        };
+        self.file.get().ok_or_else(past_end)?.read_exact_at(buf, offset)
     }
 
     fn write_all_at(&self, buf: &[u8], offset: u64) -> Result<()> {
-        let mut buffer = self.buffer.lock();
-        self.flush_locked(&mut buffer)?;
-        self.file.write_all_at(buf, offset)
+        self.write_parts_at(&[buf], offset)
+    }
+
+    fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> Result<()> {
+        self.flush()?;
+        self.file().write_parts_at(parts, offset)
     }
 
     fn sync_data(&self) -> Result<()> {
-        let mut buffer = self.buffer.lock();
-        self.flush_locked(&mut buffer)?;
-        // Free the buffer: a sealed segment no longer needs it.
-        buffer.bytes = Vec::new();
-        drop(buffer);
-        self.file.sync_data()
+        let mut has_failed = self.has_failed.lock();
+        if *has_failed {
+            return Err(disk::Error::Io {
+                operation: Operation::Sync,
+                path: DiskPath::root(),
+                source: io::Error::other("an earlier sync of the segment has failed"),
+            });
+        }
+        let synced = self.flush().and_then(|()| self.file().sync_data());
+        *has_failed = synced.is_err();
+        synced
     }
 
     fn len(&self) -> Result<u64> {
         self.flush_locked(&mut self.buffer.lock())?;
-        self.file.len()
+        self.file().len()
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
         let mut buffer = self.buffer.lock();
         self.flush_locked(&mut buffer)?;
-        self.file.set_len(len)
+        self.file().set_len(len)
     }
 }
 
@@ -168,9 +200,9 @@ mod tests {
     #[test]
     fn buffered_writes_equal_direct_writes() {
         let (above, below) = file();
-        above.write_buffered(b"first", 0).expect("taken");
+        above.write_buffered(&[b"first"], 0).expect("taken");
         // The next record starts on a sector boundary.
-        above.write_buffered(b"second", 512).expect("taken");
+        above.write_buffered(&[b"second"], 512).expect("taken");
         assert_eq!(below.len().expect("a length"), 0);
         above.sync_data().expect("written");
         let mut read = vec![0; 518];
@@ -181,7 +213,7 @@ mod tests {
     #[test]
     fn reads_see_buffered_data() {
         let (above, _) = file();
-        above.write_buffered(b"here", 0).expect("taken");
+        above.write_buffered(&[b"here"], 0).expect("taken");
         let mut read = [0; 3];
         above.read_exact_at(&mut read, 1).expect("complete read");
         assert_eq!(&read, b"ere");
@@ -193,13 +225,13 @@ mod tests {
     #[test]
     fn write_order_is_preserved() {
         let (above, below) = file();
-        above.write_buffered(b"old", 0).expect("taken");
+        above.write_buffered(&[b"old"], 0).expect("taken");
         above.write_all_at(b"written", 3).expect("written");
-        above.write_buffered(b"new", 0).expect("taken");
+        above.write_buffered(&[b"new"], 0).expect("taken");
         above
-            .write_buffered(&[b'l'; BUFFER_BYTES_MAX + 1], 10)
+            .write_buffered(&[&[b'l'; BUFFER_BYTES_MAX + 1]], 10)
             .expect("written");
-        above.write_buffered(b"far", 1 << 20).expect("taken");
+        above.write_buffered(&[b"far"], 1 << 20).expect("taken");
         above.sync_data().expect("written");
         let mut read = [0; 11];
         below.read_exact_at(&mut read, 0).expect("complete read");

@@ -84,6 +84,14 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// [`crate::Error::NoSpace`] and I/O errors; a prefix or any part may have been written.
     fn write_all_at(&self, buf: &[u8], offset: u64) -> Result<()>;
 
+    /// Like [`DiskFile::write_all_at`], for bytes in consecutive parts.
+    ///
+    /// # Errors
+    /// As [`DiskFile::write_all_at`].
+    fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> Result<()> {
+        self.write_all_at(&parts.concat(), offset)
+    }
+
     /// Makes every earlier write and length change of this file durable.
     ///
     /// # Errors

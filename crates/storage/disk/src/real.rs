@@ -1,7 +1,7 @@
 //! A disk backed by a file system directory.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -175,6 +175,14 @@ impl DiskFile for RealFile {
         written.map_err(self.fail(Operation::Write))
     }
 
+    fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> Result<()> {
+        let written = self
+            .running
+            .track(|| write_vectored_at(&self.file, parts, offset));
+        self.free.wrote(parts.iter().map(|part| part.len()).sum());
+        written.map_err(self.fail(Operation::Write))
+    }
+
     fn sync_data(&self) -> Result<()> {
         self.running
             .track(|| self.file.sync_data())
@@ -193,6 +201,25 @@ impl DiskFile for RealFile {
         self.free.released();
         changed.map_err(self.fail(Operation::Length))
     }
+}
+
+fn write_vectored_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
+    let mut slices = Vec::from_iter(
+        parts
+            .iter()
+            .filter(|part| !part.is_empty())
+            .map(|part| IoSlice::new(part)),
+    );
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        let written = rustix::io::retry_on_intr(|| rustix::io::pwritev(file, rest, offset))?;
+        if written == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        IoSlice::advance_slices(&mut rest, written);
+        offset += written as u64;
+    }
+    Ok(())
 }
 
 fn list_files(dir: &Path) -> io::Result<Vec<String>> {
@@ -273,5 +300,17 @@ mod tests {
         ));
         assert!(disk.free_bytes().unwrap() > 0);
         assert_eq!(disk.list(&DiskPath::root()).unwrap(), ["f"]);
+    }
+
+    #[test]
+    fn more_parts_than_one_system_call_takes_are_written_in_order() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = RealDisk::open(directory.path())
+            .unwrap()
+            .create_new(&DiskPath::new("a").unwrap())
+            .unwrap();
+        let bytes = Vec::from_iter((0..=250).cycle().take(9000));
+        file.write_parts_at(&Vec::from_iter(bytes.chunks(3)), 5).unwrap();
+        assert_eq!(std::fs::read(directory.path().join("a")).unwrap()[5..], bytes);
     }
 }

@@ -21,7 +21,7 @@ pub(super) enum Admitted<'c> {
     Nothing(Outcome),
 }
 
-/// A view of the index as it will be once the changes admitted so far are durable.
+/// A view of the index as it will be once the changes admitted so far are written.
 pub(super) struct Admission<'i> {
     index: &'i State,
     /// Blobs that an earlier change of the batch stores or renews (with its time), or removes.
@@ -164,7 +164,7 @@ impl<'i> Admission<'i> {
         release: Vec<ManifestEntry>,
     ) -> Admitted<'c> {
         if touched >= time {
-            // An equal or later time is durable, or will be with this batch.
+            // An equal or later time is durable, or will be with the next sync.
             return Admitted::Effect(Effect::Release(release), Outcome::Renewed);
         }
         self.changed.insert(key, Some(time));
@@ -234,7 +234,9 @@ fn body_header(key: Key, time: UnixSeconds, body: &super::Body) -> RecordHeader 
 
 fn admit_chunk(chunk: &StoredChunk) -> Admitted<'_> {
     let line = chunk.line();
-    let mut header = header(RecordKind::Chunk, NO_KEY, UnixSeconds(0), &chunk.bytes);
+    let mut header = header(RecordKind::Chunk, NO_KEY, UnixSeconds(0), &[]);
+    header.content_bytes = line.stored_bytes;
+    header.content_crc = chunk.crc;
     header.compressed = chunk.compressed;
     header.blob_bytes = u64::from(chunk.raw_len);
     let placed = ManifestEntry {

@@ -141,6 +141,13 @@ impl Change {
         }
     }
 
+    /// Returns whether its caller must not learn this outcome before a sync. Chunks become durable with their manifest, and a
+    /// summary can be computed again. A blob that was only renewed may itself be unsynced.
+    pub(crate) fn needs_sync(&self, outcome: Outcome) -> bool {
+        matches!(outcome, Outcome::Done | Outcome::Renewed)
+            && !matches!(self, Self::Discard { .. } | Self::Summary { .. })
+    }
+
     pub(crate) fn content_len(&self) -> usize {
         match self {
             Self::Put { body, .. } | Self::CopyBody { body, .. } => body.content.len(),
@@ -186,7 +193,7 @@ impl Outcome {
     }
 }
 
-/// What a change does to the index once it is durable.
+/// What a change does to the index.
 #[derive(Debug)]
 pub(crate) enum Effect {
     Body {
@@ -223,11 +230,6 @@ pub(crate) struct Renewal {
 }
 
 impl Effect {
-    /// Returns whether the record must be synced with its own batch, because a caller relies on it.
-    pub(super) fn must_be_durable(&self) -> bool {
-        !matches!(self, Self::Chunk(_) | Self::Release(_))
-    }
-
     pub(crate) fn apply(self, index: &mut State, segments: &mut SegmentTable, location: Location) {
         match self {
             Self::Body { key, time, len } => index.put(key, blob(len, location, time, None)),

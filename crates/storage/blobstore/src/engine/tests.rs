@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use disk::{Disk, DiskPath};
+use parking_lot::Mutex;
 use sim_disk::SimDisk;
 
-use super::{Body, Change, Outcome};
+use super::{Body, Change, Outcome, WriteMode};
 use crate::index::Key;
+use crate::queue::Job;
 use crate::{
     BlobId, BlobStore, BlobStoreOptions, CompactionStep, Engine, Error, GroupId, PackedBlob, Result, Summary,
     SummaryVersion, UnixSeconds,
@@ -19,6 +21,8 @@ use crate::{
 const LIVES: u64 = 8;
 const STEPS_PER_LIFE: u64 = 14;
 const CAPACITY_BYTES: u64 = u64::MAX / 2;
+
+type Blobs = BTreeMap<Key, (Vec<u8>, UnixSeconds)>;
 
 /// How a life ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,9 +56,11 @@ struct CrashTest {
     random: Random,
     options: BlobStoreOptions,
     /// Acknowledged blobs with their bytes and latest acknowledged touch time.
-    acknowledged: BTreeMap<Key, (Vec<u8>, UnixSeconds)>,
+    acknowledged: Blobs,
     /// Blobs stored without fsync and not synced since.
-    kept: BTreeMap<Key, (Vec<u8>, UnixSeconds)>,
+    kept: Blobs,
+    /// Blobs whose callbacks have reported success in this life.
+    answered: Arc<Mutex<Blobs>>,
     now: u64,
     bodies: u64,
     what: String,
@@ -78,6 +84,7 @@ impl CrashTest {
             options,
             acknowledged: BTreeMap::new(),
             kept: BTreeMap::new(),
+            answered: Arc::default(),
             now: 1000,
             bodies: seed << 32,
             what: String::new(),
@@ -134,6 +141,7 @@ impl CrashTest {
             let store = self.open();
             self.arm(killed, end);
             while self.step(&store).is_ok() {}
+            self.acknowledged.append(&mut self.answered.lock());
             std::mem::forget(store);
         }
         if killed {
@@ -156,7 +164,13 @@ impl CrashTest {
     /// Performs a random operation; an error ends this life.
     fn step(&mut self, store: &BlobStore) -> Result<()> {
         self.now += self.random.below(3);
-        match self.random.below(24) {
+        match self.random.below(30) {
+            24..=27 => self.write_before_sync(store),
+            28 => self.keep_in_new_segment(store),
+            29 => {
+                store.shared.sync_if_requested();
+                Ok(())
+            }
             20..=22 => self.keep(store),
             23 => {
                 store.sync()?;
@@ -191,6 +205,40 @@ impl CrashTest {
         Ok(())
     }
 
+    /// Does the writer's part of a put, sometimes twice, and leaves the sync to a later step.
+    fn write_before_sync(&mut self, store: &BlobStore) -> Result<()> {
+        let bytes = self.body();
+        let time = UnixSeconds(self.now);
+        let key = (GroupId(0), BlobId::of(&bytes));
+        for _ in 0..=self.random.below(2) {
+            let answered = Arc::clone(&self.answered);
+            let blob = (key, (bytes.clone(), time));
+            let done = Box::new(move |outcome: Result<_>| answered.lock().extend(outcome.map(|_| blob)));
+            store.shared.write_jobs(vec![Job {
+                change: put(key, time, &bytes),
+                done,
+            }]);
+        }
+        if store.contains(key.0, &key.1)? {
+            self.acknowledged.insert(key, (bytes, time));
+        }
+        Ok(())
+    }
+
+    /// Stores a blob in a segment whose file a later step creates.
+    fn keep_in_new_segment(&mut self, store: &BlobStore) -> Result<()> {
+        let bytes = self.body();
+        let time = UnixSeconds(self.now);
+        let key = (GroupId(0), BlobId::of(&bytes));
+        store.shared.engine.lock().roll()?;
+        store
+            .shared
+            .write(&[put(key, time, &bytes)], WriteMode::Buffered)?;
+        assert_eq!(store.read(key.0, &key.1, 0..u64::MAX)?, bytes, "{}", self.what);
+        self.kept.insert(key, (bytes, time));
+        Ok(())
+    }
+
     /// Commits a batch, as if queued by several callers.
     fn batch(&mut self, store: &BlobStore) -> Result<()> {
         let mut changes = Vec::new();
@@ -204,9 +252,9 @@ impl CrashTest {
             .iter()
             .map(|key| (*key, self.acknowledged.remove(key)))
             .collect();
-        let outcome = store.shared.engine.lock().commit(&changes);
-        match outcome {
+        match store.shared.write(&changes, WriteMode::Direct) {
             Ok(outcomes) => {
+                store.sync()?;
                 assert!(!outcomes.contains(&Outcome::Absent), "{}", self.what);
                 self.acknowledged.extend(expected);
                 // The writer thread would do this eventually.

@@ -10,5 +10,6 @@ mod missing_files;
 mod packed;
 mod ranges;
 mod replacing;
+mod slow_syncs;
 mod store;
 mod support;

@@ -1,9 +1,11 @@
-//! A disk that counts the bytes read and the open files.
+//! A disk that counts the bytes read and the open files, and can hold up syncs.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
 
 use disk::{Disk, DiskFile, DiskPath, Result};
+use parking_lot::Mutex;
 use sim_disk::SimDisk;
 
 /// Bytes read, by file type.
@@ -11,6 +13,8 @@ use sim_disk::SimDisk;
 pub struct Reads {
     segments: AtomicU64,
     indexes: AtomicU64,
+    /// If set, each sync of a segment sends a channel here, and returns when that is dropped.
+    pub syncs: Mutex<Option<SyncSender<SyncSender<()>>>>,
 }
 
 impl Reads {
@@ -108,7 +112,14 @@ impl DiskFile for CountingFile {
     }
 
     fn sync_data(&self) -> Result<()> {
-        self.file.sync_data()
+        let synced = self.file.sync_data();
+        let observer = self.reads.syncs.lock().clone();
+        if let Some(observer) = observer.filter(|_| self.is_segment) {
+            let (hold, released) = sync_channel(1);
+            drop(observer.send(hold));
+            let _ = released.recv();
+        }
+        synced
     }
 
     fn len(&self) -> Result<u64> {
