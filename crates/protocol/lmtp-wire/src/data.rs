@@ -1,5 +1,8 @@
 //! Decodes the mail data after DATA: finds its end and removes dot-stuffing.
 
+/// Number of bytes that are checked at once, without a branch.
+const BLOCK_BYTES: usize = 128;
+
 /// The progress of decoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataProgress {
@@ -56,7 +59,8 @@ impl DataDecoder {
         let mut rest = input;
         while self.state != State::End {
             if self.state == State::Text {
-                let plain = memchr::memchr2(b'\r', b'\n', rest).unwrap_or(rest.len());
+                let (clean, unchecked) = rest.split_at(clean_prefix(rest));
+                let plain = clean.len() + memchr::memchr2(b'\r', b'\n', unchecked).unwrap_or(unchecked.len());
                 let (text, after) = rest.split_at_checked(plain).unwrap_or((rest, &[]));
                 output.extend_from_slice(text);
                 rest = after;
@@ -116,6 +120,33 @@ impl DataDecoder {
             }
         }
     }
+}
+
+/// Returns the length of a prefix that needs no change, for input that starts within a line. Its lines end in CRLF, and none of
+/// them is followed by a dot.
+fn clean_prefix(input: &[u8]) -> usize {
+    if input.first() == Some(&b'\n') {
+        return 0;
+    }
+    let (blocks, _) = input.as_chunks();
+    let (successors, _) = input.get(1..).unwrap_or_default().as_chunks();
+    let clean = blocks
+        .iter()
+        .zip(successors)
+        .take_while(|(block, next)| is_clean(block, next));
+    let (prefix, _) = input.split_at(clean.count() * BLOCK_BYTES);
+    prefix.len() - usize::from(prefix.last() == Some(&b'\r'))
+}
+
+/// Checks each byte of a block against the byte that follows it.
+#[expect(clippy::indexing_slicing, reason = "both arrays have this length")]
+fn is_clean(block: &[u8; BLOCK_BYTES], next: &[u8; BLOCK_BYTES]) -> bool {
+    let mut needs_change = false;
+    for at in 0..BLOCK_BYTES {
+        needs_change |= (block[at] == b'\r') != (next[at] == b'\n');
+        needs_change |= (block[at] == b'\n') & (next[at] == b'.');
+    }
+    !needs_change
 }
 
 #[cfg(test)]
@@ -219,6 +250,12 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn blocks_are_decoded_like_single_bytes(input in "((a|a\\.|\r\n){70,110}[.\r\n]{1,3}){1,20}\r\n\\.\r\n") {
+            let bytes = Vec::from_iter(input.as_bytes().chunks(1));
+            prop_assert_eq!(decode(&[input.as_bytes()]), decode(&bytes));
+        }
+
         #[test]
         fn dot_stuffing_round_trips(lines in proptest::collection::vec("[.a]{0,4}", 0..8)) {
             let message: String = lines.iter().map(|line| format!("{line}\r\n")).collect();

@@ -208,6 +208,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         blob_grace: settings.storage.blob_retention,
         outgoing,
         notifies_script_failures: settings.sieve.failure_notices,
+        logs_message_ids: settings.log.mail_addresses,
         detail_filing: super::accounts::name_style(settings)
             .ok()
             .filter(|_| settings.lmtp.file_by_detail),

@@ -14,10 +14,12 @@ use account_store::MailEvent;
 use account_store::{AccountStore, tables};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use mailstore::account::Account;
 use mailstore::backend::BackendServer;
 use mailstore::border::AccountMarks;
 use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery, Subject};
 use mailstore::fallback::FallbackCopy;
+use mailstore::forwarding::Forward;
 use mailstore::ids::RequestId;
 use mailstore::message::EmailId;
 use mailstore::name::MailboxName;
@@ -25,9 +27,11 @@ use mailstore::name_style::NameStyle;
 use mailstore::ports::Overlap;
 use mailstore::ports::{Acceptance, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, ScriptDiagnostic};
 use mailstore::support::{HistoryItem, HistoryKind, clipped};
+use mailstore::target::Target;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, BlobId, Rejection, SessionId, StoreError};
 use mailstore_engine::read;
+use mailstore_engine::rows::ReadRows;
 use replicas::random;
 use topology::FeatureLevel;
 
@@ -58,6 +62,29 @@ pub struct Inbound {
     pub(crate) detail_filing: Option<NameStyle>,
     pub(crate) message_bytes_max: u64,
     pub(crate) grace_bytes: u64,
+    pub(crate) logs_message_ids: bool,
+}
+
+/// What an account's rows say about a delivery before it is decided.
+enum DeliveryState {
+    /// An earlier attempt has this outcome.
+    Committed(Result<(), StoreError>),
+    OnBackend,
+    Open(Box<Account>, Forward<Target>),
+}
+
+impl DeliveryState {
+    fn read(rows: &dyn ReadRows, request: Option<RequestId>, now: Timestamp) -> Result<Self, StoreError> {
+        if let Some(request) = request
+            && let Some(outcome) = read::recorded(rows, &request)?
+        {
+            return Ok(Self::Committed(outcome.map(drop).map_err(StoreError::from)));
+        }
+        Ok(match tables::backend(rows, now)? {
+            Some(_) => Self::OnBackend,
+            None => Self::Open(Box::new(tables::account(rows)?), read::forwarding(rows)?.forward),
+        })
+    }
 }
 
 impl Inbound {
@@ -153,24 +180,17 @@ impl Inbound {
     ) -> BoxFuture<'a, Result<DeliveryOutcome, StoreError>> {
         Box::pin(async move {
             let name = self.delivery_request_id(envelope, detail);
-            let recorded = self.recorded(account, name).await?;
-            let delivered = match recorded {
-                Some(outcome) => outcome.map(|()| DeliveryOutcome::Done),
-                None => {
-                    let now = self.store.steady_now();
-                    let kind = self.store.read_account(account, move |rows| {
-                        Ok((
-                            tables::backend(rows, now)?,
-                            tables::account(rows)?,
-                            read::forwarding(rows)?.forward,
-                        ))
-                    });
-                    let (None, owner, forward) = kind.await? else {
-                        return Ok(DeliveryOutcome::Deferred(ON_BACKEND));
-                    };
+            let now = self.store.steady_now();
+            let state = self
+                .store
+                .read_account(account, move |rows| DeliveryState::read(rows, name, now));
+            let delivered = match state.await? {
+                DeliveryState::Committed(outcome) => outcome.map(|()| DeliveryOutcome::Done),
+                DeliveryState::OnBackend => Ok(DeliveryOutcome::Deferred(ON_BACKEND)),
+                DeliveryState::Open(owner, forward) => {
                     let is_target = owner.marks.has(AccountMarks::TARGET);
                     let version = owner.credentials_version;
-                    let passing = self.passing(owner, &forward).await?;
+                    let passing = self.passing(*owner, &forward).await?;
                     let (content, bytes, inline_blobs) = match content {
                         DeliveryContent::Stored(stored) => (stored, None, Vec::new()),
                         DeliveryContent::Inline(bytes) => {
@@ -224,22 +244,6 @@ impl Inbound {
         }
     }
 
-    /// Returns the recorded outcome of a delivery that was already committed.
-    async fn recorded(
-        &self,
-        account: AccountId,
-        name: Option<RequestId>,
-    ) -> Result<Option<Result<(), StoreError>>, StoreError> {
-        let Some(name) = name else {
-            return Ok(None);
-        };
-        let recorded = self.store.read_account(account, move |rows| {
-            read::recorded(rows, &name).map_err(StoreError::from)
-        });
-        let outcome = recorded.await?;
-        Ok(outcome.map(|outcome| outcome.map(drop).map_err(StoreError::from)))
-    }
-
     /// Runs the filter and commits its decision in one entry. Repeats both if another message has invalidated the
     /// decision.
     async fn decide(
@@ -249,7 +253,7 @@ impl Inbound {
         inline_blobs: &[InlineBlob],
         credentials_version: u64,
     ) -> Result<DeliveryOutcome, StoreError> {
-        let base = describe_delivery(incoming).await;
+        let base = describe_delivery(incoming, self.logs_message_ids).await;
         for _ in 0..DECISIONS_MAX {
             let mut decision = self.filter.decide(incoming).await?;
             Box::pin(self.expand(incoming, &mut decision, inline_blobs)).await?;

@@ -111,15 +111,19 @@ impl DecisionLog {
 }
 
 /// Returns the fields that all events of an LMTP delivery share.
-pub(crate) async fn describe_delivery(incoming: &Incoming<'_>) -> MailEvent {
-    let header = incoming.bytes(0, HEADER_BYTES_MAX).await.unwrap_or_default();
-    let message_id = fields_named(&header, "Message-ID")
-        .next()
-        .map(|field| field.text());
+pub(crate) async fn describe_delivery(incoming: &Incoming<'_>, logs_message_id: bool) -> MailEvent {
+    let message_id = if logs_message_id {
+        let header = incoming.bytes(0, HEADER_BYTES_MAX).await.unwrap_or_default();
+        let field = fields_named(&header, "Message-ID").next();
+        field.map(|field| field.text().trim().chars().take(MESSAGE_ID_CHARS_MAX).collect())
+    } else {
+        // The log shows only that the field is withheld.
+        Some(String::new())
+    };
     MailEvent {
         protocol: "lmtp",
         transaction: Some(incoming.envelope.transaction),
-        message_id: message_id.map(|id| id.trim().chars().take(MESSAGE_ID_CHARS_MAX).collect()),
+        message_id,
         ..MailEvent::default()
     }
 }

@@ -31,6 +31,8 @@ pub struct DeliveryOptions {
     pub quota_warnings: Option<QuotaWarnings>,
     /// Whether users are notified by mail when their scripts fail.
     pub notifies_script_failures: bool,
+    /// Whether the mail log shows Message-IDs, for which a stored body is read again.
+    pub logs_message_ids: bool,
     /// How the detail of a subaddress spells the mailbox that keeps the message; with `None`, it selects no mailbox.
     pub detail_filing: Option<NameStyle>,
     /// Time budget of one FILTER command.
@@ -103,6 +105,7 @@ impl DeliveryService {
                 fallbacks: fallbacks.clone(),
                 script_failures: Arc::clone(&script_failures),
                 detail_filing: options.detail_filing,
+                logs_message_ids: options.logs_message_ids,
                 message_bytes_max: options.message_bytes_max,
                 grace_bytes: options.grace_bytes,
             },

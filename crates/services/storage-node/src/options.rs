@@ -70,6 +70,8 @@ pub struct NodeOptions {
     pub outgoing: OutgoingOptions,
     /// Whether users are notified by mail when their scripts fail.
     pub notifies_script_failures: bool,
+    /// Whether the mail log shows Message-IDs, for which a stored body is read again.
+    pub logs_message_ids: bool,
     /// How the detail of a subaddress spells the mailbox that keeps the message; with `None`, it selects no mailbox.
     pub detail_filing: Option<NameStyle>,
     /// How long one account key is used to encrypt new bodies; `None` disables account keys.
@@ -148,6 +150,7 @@ impl NodeOptions {
             grace_bytes: self.quota.grace_bytes,
             quota_warnings: self.quota.warnings.clone(),
             notifies_script_failures: self.notifies_script_failures,
+            logs_message_ids: self.logs_message_ids,
             detail_filing: self.detail_filing.clone(),
             filter_budget: self.search_budget,
             outgoing: self.outgoing.clone(),

@@ -18,6 +18,7 @@
 
 mod atomic_replace;
 mod chunk;
+mod chunk_tables;
 mod compaction;
 mod deferred_sync;
 mod engine;

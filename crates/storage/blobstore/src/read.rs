@@ -7,6 +7,7 @@ use bytes::Bytes;
 use disk::DiskFile;
 
 use crate::chunk::{self, CHUNK_BYTES};
+use crate::chunk_tables::ChunkTable;
 use crate::format::{
     CHUNK_ENTRY_BYTES, ChunkEntry, MANIFEST_ENTRY_BYTES, ManifestEntry, RECORD_HEADER_BYTES, RecordAddress,
     RecordHeader, RecordKind,
@@ -27,7 +28,9 @@ pub struct BlobReader {
     shared: Arc<Shared>,
     key: Key,
     blob: Blob,
+    /// The chunks that the range covers, and the number of the first.
     chunks: Vec<ChunkLocation>,
+    first: usize,
     range: Range<u64>,
 }
 
@@ -52,14 +55,16 @@ impl BlobReader {
             let Some(file) = shared.segments.file(blob.location.segment)? else {
                 continue;
             };
-            match resolve(&shared, key, &blob, &file)? {
+            let range = range.start.min(blob.len)..range.end.min(blob.len);
+            let first = chunk::count(range.start - range.start % CHUNK_BYTES as u64);
+            match resolve(&shared, key, &blob, &file, first..chunk::count(range.end))? {
                 Resolved::Chunks(chunks) => {
-                    let range = range.start.min(blob.len)..range.end.min(blob.len);
                     return Ok(Self {
                         shared,
                         key,
                         blob,
                         chunks,
+                        first,
                         range,
                     });
                 }
@@ -104,7 +109,7 @@ impl BlobReader {
             && self.remaining() == chunk::len_of(self.blob.len, number) as u64;
         let chunk = self
             .chunks
-            .get(number)
+            .get(number - self.first)
             .filter(|chunk| is_whole && chunk.line.compressed);
         chunk.map(|chunk| self.checked_chunk(chunk)).transpose()
     }
@@ -125,7 +130,7 @@ impl BlobReader {
         let start = self.range.start - self.range.start % CHUNK_BYTES as u64;
         let first = chunk::count(start);
         let end = chunk::count(self.range.end).min(first + PACKED_CHUNKS_MAX);
-        let Some(chunks) = self.chunks.get(first..end) else {
+        let Some(chunks) = self.chunks.get(first - self.first..end - self.first) else {
             return self.report_corruption();
         };
         let mut content = Vec::with_capacity(chunks.len() * (CHUNK_ENTRY_BYTES + CHUNK_BYTES));
@@ -150,7 +155,7 @@ impl BlobReader {
         let number = usize::try_from(self.range.start / CHUNK_BYTES as u64).unwrap_or(usize::MAX);
         let chunk_start = number as u64 * CHUNK_BYTES as u64;
         let raw_len = chunk::len_of(self.blob.len, number);
-        let raw = match self.chunks.get(number) {
+        let raw = match self.chunks.get(number - self.first) {
             Some(address) => load_chunk(address, raw_len)?,
             None => None,
         };
@@ -195,8 +200,58 @@ enum Resolved {
     Corrupt,
 }
 
-/// Reads a blob's chunk table.
-fn resolve(shared: &Shared, key: Key, blob: &Blob, file: &Arc<dyn DiskFile>) -> Result<Resolved> {
+/// Locates some chunks of a blob. A read of all of them, such as the scrub's, verifies the table on the disk.
+fn resolve(
+    shared: &Shared,
+    key: Key,
+    blob: &Blob,
+    file: &Arc<dyn DiskFile>,
+    wanted: Range<usize>,
+) -> Result<Resolved> {
+    let is_partial = wanted.len() < chunk::count(blob.len);
+    let cached = if is_partial {
+        shared.chunk_tables.lock().get(blob.location)
+    } else {
+        None
+    };
+    let (table, only_chunk) = match cached {
+        Some(table) => (table, None),
+        None => {
+            let Some((table, only_chunk)) = read_table(shared, key, blob, &**file)? else {
+                return Ok(Resolved::Corrupt);
+            };
+            if is_partial {
+                shared.chunk_tables.lock().insert(blob.location, &table);
+            }
+            (table, only_chunk)
+        }
+    };
+    let mut chunks = Vec::with_capacity(wanted.len());
+    for entry in table.get(wanted).unwrap_or_default() {
+        let file = match entry.segment == blob.location.segment {
+            true => Some(Arc::clone(file)),
+            false => shared.segments.file(entry.segment)?,
+        };
+        let Some(file) = file else {
+            return Ok(Resolved::Moved);
+        };
+        chunks.push(ChunkLocation {
+            file,
+            offset: entry.offset + RECORD_HEADER_BYTES as u64,
+            line: entry.line,
+            stored: only_chunk.clone(),
+        });
+    }
+    Ok(Resolved::Chunks(chunks))
+}
+
+/// Reads a blob's chunk table and, for a body of one chunk, its stored bytes; `None` if the table is corrupt.
+fn read_table(
+    shared: &Shared,
+    key: Key,
+    blob: &Blob,
+    file: &dyn DiskFile,
+) -> Result<Option<(ChunkTable, Option<Bytes>)>> {
     let kind = if blob.parts.is_none() {
         RecordKind::Body
     } else {
@@ -212,15 +267,15 @@ fn resolve(shared: &Shared, key: Key, blob: &Blob, file: &Arc<dyn DiskFile>) -> 
         .checked_mul(line_bytes)
         .filter(|len| *len <= blob.location.len as usize)
     else {
-        return Ok(Resolved::Corrupt);
+        return Ok(None);
     };
     // A single-chunk body is needed in full, so fetch it with one read.
     let wanted = match &blob.parts {
         None if count == 1 => blob.location.len as usize,
         None | Some(_) => RECORD_HEADER_BYTES + table_len,
     };
-    let Some(bytes) = read_bytes(&**file, blob.location.offset, wanted)?.map(Bytes::from) else {
-        return Ok(Resolved::Corrupt);
+    let Some(bytes) = read_bytes(file, blob.location.offset, wanted)?.map(Bytes::from) else {
+        return Ok(None);
     };
     let header = RecordHeader::decode(&bytes, record_address(shared, blob.location));
     let table = bytes
@@ -231,50 +286,30 @@ fn resolve(shared: &Shared, key: Key, blob: &Blob, file: &Arc<dyn DiskFile>) -> 
             && header.content_crc == crc32c::crc32c(table)
     };
     if !header.is_some_and(|header| expected(&header)) {
-        return Ok(Resolved::Corrupt);
+        return Ok(None);
     }
-    let chunks = if blob.parts.is_none() {
-        ChunkEntry::decode_table(table).map(|lines| body_chunks(blob.location, file, &lines, &bytes))
-    } else {
-        ManifestEntry::decode_table(table)
-            .map(|lines| manifest_chunks(shared, &lines))
-            .transpose()?
+    let entries = match blob.parts {
+        None => ChunkEntry::decode_table(table).map(|lines| body_chunks(blob.location, &lines)),
+        Some(_) => ManifestEntry::decode_table(table),
     };
-    Ok(chunks.unwrap_or(Resolved::Corrupt))
+    let rest = bytes
+        .get(RECORD_HEADER_BYTES + table_len..)
+        .filter(|rest| !rest.is_empty());
+    Ok(entries.map(|entries| (entries.into(), rest.map(|rest| bytes.slice_ref(rest)))))
 }
 
-/// Locates the chunks of a body. `read` is a prefix of its record, or all of it.
-fn body_chunks(address: Location, file: &Arc<dyn DiskFile>, lines: &[ChunkEntry], read: &Bytes) -> Resolved {
-    let mut offset = address.offset + (RECORD_HEADER_BYTES + lines.len() * CHUNK_ENTRY_BYTES) as u64;
-    let chunks = lines.iter().map(|line| {
-        let start = usize::try_from(offset - address.offset).unwrap_or(usize::MAX);
-        let end = start.saturating_add(line.stored_bytes as usize);
-        let chunk = ChunkLocation {
-            file: Arc::clone(file),
+fn body_chunks(body: Location, lines: &[ChunkEntry]) -> Vec<ManifestEntry> {
+    let mut offset = body.offset + (lines.len() * CHUNK_ENTRY_BYTES) as u64;
+    let entries = lines.iter().map(|line| {
+        let entry = ManifestEntry {
+            segment: body.segment,
             offset,
             line: *line,
-            stored: (end <= read.len()).then(|| read.slice(start..end)),
         };
         offset += u64::from(line.stored_bytes);
-        chunk
+        entry
     });
-    Resolved::Chunks(chunks.collect())
-}
-
-fn manifest_chunks(shared: &Shared, lines: &[ManifestEntry]) -> Result<Resolved> {
-    let mut chunks = Vec::with_capacity(lines.len());
-    for line in lines {
-        let Some(file) = shared.segments.file(line.segment)? else {
-            return Ok(Resolved::Moved);
-        };
-        chunks.push(ChunkLocation {
-            file,
-            offset: line.offset + RECORD_HEADER_BYTES as u64,
-            line: line.line,
-            stored: None,
-        });
-    }
-    Ok(Resolved::Chunks(chunks))
+    entries.collect()
 }
 
 fn record_address(shared: &Shared, location: Location) -> RecordAddress {

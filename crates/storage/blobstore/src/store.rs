@@ -11,6 +11,7 @@ use disk::{Disk, DiskPath};
 use parking_lot::Mutex;
 
 use crate::chunk::Packing;
+use crate::chunk_tables::ChunkTables;
 use crate::compaction::Backlog;
 use crate::engine::{Change, Outcome, Unconfirmed};
 use crate::index::{Index, Key, keys_of};
@@ -43,6 +44,7 @@ pub(crate) struct Shared {
     /// Held during a compaction step.
     pub(crate) compacting: Mutex<Backlog>,
     pub(crate) queue: Queue,
+    pub(crate) chunk_tables: Mutex<ChunkTables>,
     pub(crate) syncs: SyncRequests,
     pub(crate) unconfirmed: Arc<Unconfirmed>,
     /// Held while the file of a new segment is created. It says whether the last attempt found the disk full.
@@ -179,11 +181,13 @@ impl BlobStore {
     /// As [`BlobStore::reader`].
     pub fn read(&self, group: GroupId, blob: &BlobId, range: Range<u64>) -> Result<Bytes> {
         let mut reader = self.reader(group, blob, range)?;
+        let len = usize::try_from(reader.remaining()).unwrap_or(0);
         let first = reader.next().transpose()?.unwrap_or_default();
         let Some(second) = reader.next() else {
             return Ok(first);
         };
-        let mut whole = first.to_vec();
+        let mut whole = Vec::with_capacity(len);
+        whole.extend_from_slice(&first);
         whole.extend_from_slice(&second?);
         for chunk in reader {
             whole.extend_from_slice(&chunk?);
@@ -343,6 +347,7 @@ impl Shared {
             engine: Mutex::new(engine),
             has_sealed: AtomicBool::new(false),
             decodes_base64: AtomicBool::new(false),
+            chunk_tables: Mutex::new(ChunkTables::new()),
             indexing: Mutex::default(),
             compacting: Mutex::default(),
             options,

@@ -147,6 +147,7 @@ fn node_options(name: &str) -> NodeOptions {
             lifetime: Duration::from_secs(5 * 24 * 3600),
             sender_rewriting: None,
         },
+        logs_message_ids: true,
         notifies_script_failures: true,
         detail_filing: Some(mailstore::name_style::NameStyle::default()),
         body_key_lifetime: None,

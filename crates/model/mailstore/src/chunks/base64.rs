@@ -178,6 +178,7 @@ impl Parts<'_> {
 fn decode_run(rest: &[u8], width: usize, block: &mut Vec<u8>, data: &mut Vec<u8>) -> usize {
     let lines = rest.chunks_exact(width + CRLF.len());
     let mut lines = lines.map_while(|line| line.strip_suffix(CRLF));
+    data.reserve(rest.len() / 4 * 3);
     let mut count = 0;
     // Starts small, so that a short run does not pay for a whole block.
     for wanted in std::iter::successors(Some(1), |wanted| Some(BLOCK_LINES.min(wanted * 4))) {

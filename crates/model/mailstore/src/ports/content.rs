@@ -82,9 +82,15 @@ pub async fn store_content(mut upload: Box<dyn BlobUpload>, bytes: Bytes) -> Res
     upload.finish().await
 }
 
+/// Returns whether content has a NUL.
+#[must_use]
+pub fn has_nul(content: &[u8]) -> bool {
+    memchr::memchr(0, content).is_some()
+}
+
 /// Appends content for a client that cannot receive NUL (RFC 9051 §4.3.1). Sending 0x80 instead keeps sizes and offsets.
 pub fn extend_without_nul(out: &mut Vec<u8>, content: &[u8]) {
-    match content.contains(&0) {
+    match has_nul(content) {
         true => out.extend(content.iter().map(|&byte| if byte == 0 { 0x80 } else { byte })),
         false => out.extend_from_slice(content),
     }

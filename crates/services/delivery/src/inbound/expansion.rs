@@ -220,7 +220,10 @@ impl Inbound {
                 tracking_records: vec![self.record_of(key)],
                 ..NewDelivery::default()
             };
-            let events = DecisionLog::default().destinations(&describe_delivery(incoming).await, &delivery);
+            let events = DecisionLog::default().destinations(
+                &describe_delivery(incoming, self.logs_message_ids).await,
+                &delivery,
+            );
             let command = Command::Message(MessageCommand::Deliver(delivery));
             self.store
                 .propose_with(

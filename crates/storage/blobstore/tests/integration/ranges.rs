@@ -1,7 +1,8 @@
 //! Property test of range reads over arbitrarily split uploads.
 
-use crate::support::{noise, open, text};
-use blobstore::{BlobId, GroupId, UnixSeconds};
+use crate::support::counting::CountingDisk;
+use crate::support::{dir, noise, open, options, text};
+use blobstore::{BlobId, BlobStore, CHUNK_BYTES, Engine, GroupId, UnixSeconds};
 use proptest::prelude::*;
 use sim_disk::SimDisk;
 
@@ -27,4 +28,27 @@ proptest! {
         let chunks = store.reader(GroupId(1), &blob, range.0 as u64..range.1 as u64).unwrap();
         prop_assert!(chunks.map(|chunk| chunk.unwrap().len()).all(|len| len <= blobstore::CHUNK_BYTES));
     }
+}
+
+#[test]
+fn reading_chunk_by_chunk_reads_the_table_once() {
+    let (disk, reads) = CountingDisk::new(&SimDisk::new(1));
+    let store = BlobStore::inline(Engine::open(disk, dir(), options()).unwrap().0);
+    let bytes = noise(60 * CHUNK_BYTES);
+    let mut upload = store.begin(GroupId(1));
+    upload.push(&bytes).unwrap();
+    let blob = upload.finish(UnixSeconds(1)).unwrap();
+    let read_in = |piece: usize| {
+        reads.take();
+        for (expected, start) in bytes.chunks(piece).zip((0..).step_by(piece)) {
+            assert_eq!(
+                store
+                    .read(GroupId(1), &blob, start..start + piece as u64)
+                    .unwrap(),
+                expected
+            );
+        }
+        reads.take().0
+    };
+    assert_eq!(read_in(CHUNK_BYTES), read_in(bytes.len()));
 }
