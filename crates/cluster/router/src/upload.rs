@@ -42,8 +42,8 @@ pub(crate) struct SpooledUpload {
     /// Holds the bytes that are neither spooled nor sent yet.
     packer: Packer,
     spooled: Spooled,
-    /// `None` once the client has been too slow.
-    upload: Option<Parked>,
+    /// Empty once the client has been too slow.
+    upload: Parking,
     /// The node receiving the content.
     node: String,
     /// Nodes to try before backing off, the likeliest leader last.
@@ -63,13 +63,13 @@ impl SpooledUpload {
             router,
             target,
             size,
-            upload: None,
+            upload: Parking::default(),
             node: String::new(),
             attempts: None,
         };
         let opened = begun.open().await;
         let upload = begun.router.log_refusal(begun.target.account(), opened)?;
-        begun.upload = Some(Parked::new(upload, PATIENCE_MAX));
+        begun.upload.park(upload, PATIENCE_MAX);
         begun.attempts = None;
         Ok(begun)
     }
@@ -125,7 +125,7 @@ impl SpooledUpload {
     /// Spools a piece unpacked, and sends it.
     async fn send(&mut self, piece: Piece) -> Result<(), StoreError> {
         name_destination(&self.node, self.group());
-        let resumed = self.upload.take().and_then(Parked::resume);
+        let resumed = self.upload.resume();
         let spooled = self.spooled.push(piece.raw()).await;
         self.router.log_refusal(self.target.account(), spooled)?;
         let Some((mut upload, patience)) = resumed else {
@@ -141,7 +141,7 @@ impl SpooledUpload {
                 upload = self.replay().await?;
             }
         }
-        self.upload = Some(Parked::new(upload, patience + earned));
+        self.upload.park(upload, patience + earned);
         Ok(())
     }
 
@@ -208,7 +208,7 @@ impl BlobUpload for SpooledUpload {
         if let Some(last) = self.packer.finish() {
             self.send(last).await?;
         }
-        let mut upload = match self.upload.take().and_then(Parked::resume) {
+        let mut upload = match self.upload.resume() {
             Some((upload, _)) => upload,
             None => {
                 self.attempts = None;
@@ -236,38 +236,60 @@ impl BlobUpload for SpooledUpload {
     }
 }
 
-/// A node's upload while it waits for the client. It is abandoned at a deadline.
-struct Parked {
-    upload: Arc<Mutex<Option<Box<dyn BlobUpload>>>>,
-    deadline: Instant,
+/// Holds a node's upload while it waits for the client, and abandons it at a deadline.
+#[derive(Default)]
+struct Parking {
+    slot: Arc<Mutex<Slot>>,
     /// Aborted on drop.
-    _expiry: JoinSet<()>,
+    timers: JoinSet<()>,
 }
 
-impl Parked {
-    fn new(upload: Box<dyn BlobUpload>, patience: Duration) -> Self {
-        let upload = Arc::new(Mutex::new(Some(upload)));
-        let deadline = Instant::now() + patience.min(PATIENCE_MAX);
-        let (mut expiry, parked) = (JoinSet::new(), Arc::downgrade(&upload));
-        expiry.spawn(async move {
-            tokio::time::sleep_until(deadline).await;
-            if parked
-                .upgrade()
-                .is_some_and(|parked| parked.lock().take().is_some())
-            {
-                tracing::debug!("the client is slow; its upload is sent when it is complete");
+#[derive(Default)]
+struct Slot {
+    parked: Option<(Box<dyn BlobUpload>, Instant)>,
+    /// The deadline never moves closer, so one timer serves all pieces until it finds the slot empty.
+    has_timer: bool,
+}
+
+impl Parking {
+    fn park(&mut self, upload: Box<dyn BlobUpload>, patience: Duration) {
+        let mut deadline = Instant::now() + patience.min(PATIENCE_MAX);
+        let mut slot = self.slot.lock();
+        slot.parked = Some((upload, deadline));
+        if std::mem::replace(&mut slot.has_timer, true) {
+            return;
+        }
+        let slot = Arc::downgrade(&self.slot);
+        self.timers.try_join_next();
+        self.timers.spawn(async move {
+            loop {
+                tokio::time::sleep_until(deadline).await;
+                match slot.upgrade().and_then(|slot| slot.lock().expire()) {
+                    Some(later) => deadline = later,
+                    None => return,
+                }
             }
         });
-        Self {
-            upload,
-            deadline,
-            _expiry: expiry,
-        }
     }
 
     /// Returns the upload and the remaining patience, unless it was abandoned.
-    fn resume(self) -> Option<(Box<dyn BlobUpload>, Duration)> {
-        let upload = self.upload.lock().take()?;
-        Some((upload, self.deadline.saturating_duration_since(Instant::now())))
+    fn resume(&self) -> Option<(Box<dyn BlobUpload>, Duration)> {
+        let (upload, deadline) = self.slot.lock().parked.take()?;
+        Some((upload, deadline.saturating_duration_since(Instant::now())))
+    }
+}
+
+impl Slot {
+    /// Abandons an upload that is overdue, and returns the deadline of one that is not.
+    fn expire(&mut self) -> Option<Instant> {
+        if self
+            .parked
+            .take_if(|(_, deadline)| *deadline <= Instant::now())
+            .is_some()
+        {
+            tracing::debug!("the client is slow; its upload is sent when it is complete");
+        }
+        self.has_timer = self.parked.is_some();
+        self.parked.as_ref().map(|(_, deadline)| *deadline)
     }
 }

@@ -7,12 +7,12 @@ use std::future::poll_fn;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
-use std::task::ready;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use tls::MailServer;
-use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout};
 use zeroize::Zeroize;
 
@@ -149,11 +149,49 @@ impl Transport {
             if let Some(traffic) = traffic {
                 traffic.received(buffer.filled().len());
             }
-            std::task::Poll::Ready(Ok::<_, io::Error>(buffer.filled().len()))
+            Poll::Ready(Ok::<_, io::Error>(buffer.filled().len()))
         });
         let read = awaiting_client(&mut self.waited, read).await?;
         self.count_held();
         Ok(read)
+    }
+
+    /// Like [`read_more`](Self::read_more), but reads at most `bytes_max` straight into the spare capacity of the caller's buffer.
+    /// All earlier input must have been consumed.
+    pub async fn read_into(
+        &mut self,
+        buffer: &mut (impl BufMut + Send),
+        bytes_max: usize,
+    ) -> io::Result<usize> {
+        debug_assert!(self.unread().is_empty() && bytes_max > 0);
+        self.count_held();
+        let mut space = buffer.limit(bytes_max);
+        let read = awaiting_client(&mut self.waited, pin!(self.stream.read_buf(&mut space))).await?;
+        if let Some(traffic) = &self.traffic {
+            traffic.received(read);
+        }
+        Ok(read)
+    }
+
+    /// Adds much output. What the stream takes at once is not copied.
+    pub async fn write_through(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while self.output.is_empty() && !bytes.is_empty() {
+            let attempt = poll_fn(|cx| Poll::Ready(Pin::new(&mut *self.stream).poll_write(cx, bytes)));
+            let Poll::Ready(written @ 1..) = attempt.await? else {
+                break;
+            };
+            bytes.advance(written);
+            self.count_sent(written);
+        }
+        self.output.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn count_sent(&mut self, bytes: usize) {
+        self.unflushed = true;
+        if let Some(traffic) = &self.traffic {
+            traffic.sent(bytes);
+        }
     }
 
     /// Flushes pending output, then waits for more input. Fails if the client has disconnected. Cancel-safe.
@@ -335,10 +373,7 @@ impl Transport {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             self.sent += written;
-            self.unflushed = true;
-            if let Some(traffic) = &self.traffic {
-                traffic.sent(written);
-            }
+            self.count_sent(written);
         }
         self.output.clear();
         self.sent = 0;

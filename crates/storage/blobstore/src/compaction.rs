@@ -4,8 +4,6 @@
 //! writers are not blocked. The old segment is removed once the index no longer references it and
 //! all changes are durable. Readers that have it open can finish.
 
-use std::sync::mpsc::sync_channel;
-
 use bytes::Bytes;
 
 use crate::chunk::{self, StoredChunk};
@@ -241,18 +239,7 @@ impl BlobStore {
     /// Writes a step's copies as one batch. Each write starts a new sector, so small records written one by one would
     /// be just as sparse in their new segment.
     fn commit(&self, copies: Copies) -> Result<()> {
-        let (jobs, outcomes): (Vec<_>, Vec<_>) = copies
-            .changes
-            .into_iter()
-            .map(|change| {
-                let (sender, receiver) = sync_channel::<Result<Outcome>>(1);
-                let done = Box::new(move |result| {
-                    // The step waits for every change that it has queued unless another one failed first.
-                    let _ = sender.send(result);
-                });
-                (Job { change, done }, receiver)
-            })
-            .unzip();
+        let (jobs, outcomes): (Vec<_>, Vec<_>) = copies.changes.into_iter().map(Job::awaited).unzip();
         if !jobs.is_empty() {
             self.shared.submit_all(jobs)?;
         }

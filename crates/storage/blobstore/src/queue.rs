@@ -1,6 +1,7 @@
 //! The bounded queue between callers and the writer.
 
 use std::collections::VecDeque;
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
@@ -15,6 +16,15 @@ pub(crate) type Done = Box<dyn FnOnce(Result<Outcome>) + Send>;
 pub(crate) struct Job {
     pub(crate) change: Change,
     pub(crate) done: Done,
+}
+
+impl Job {
+    /// Returns a job, and where its outcome arrives. The caller may drop that unread.
+    pub(crate) fn awaited(change: Change) -> (Self, Receiver<Result<Outcome>>) {
+        let (sender, receiver) = sync_channel(1);
+        let done = Box::new(move |result| drop(sender.send(result)));
+        (Self { change, done }, receiver)
+    }
 }
 
 #[derive(Debug)]

@@ -398,12 +398,8 @@ impl Shared {
     }
 
     pub(crate) fn submit_and_wait(&self, change: Change) -> Result<Outcome> {
-        let (sender, receiver) = sync_channel(1);
-        let done = Box::new(move |result| {
-            // The receiver waits below unless its thread died, in which case the result is not needed.
-            let _ = sender.send(result);
-        });
-        self.submit(Job { change, done })?;
+        let (job, receiver) = Job::awaited(change);
+        self.submit(job)?;
         receiver.recv().unwrap_or(Err(Error::Closed))
     }
 

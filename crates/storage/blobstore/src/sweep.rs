@@ -1,6 +1,6 @@
 //! Garbage collection of unreferenced blobs.
 
-use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::mpsc::Receiver;
 
 use crate::engine::{Change, Outcome};
 use crate::queue::Job;
@@ -108,17 +108,11 @@ impl BlobStore {
         let (jobs, outcomes): (Vec<_>, Vec<_>) = dead
             .iter()
             .map(|info| {
-                let (sender, receiver) = sync_channel(1);
-                let done = Box::new(move |result| {
-                    // The caller waits for every removal unless an earlier one failed, in which case the result is not
-                    // needed.
-                    let _ = sender.send(result);
-                });
                 let change = Change::Delete {
                     key: (group, info.blob),
                     unless_touched_since,
                 };
-                (Job { change, done }, receiver)
+                Job::awaited(change)
             })
             .unzip();
         if !jobs.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use std::sync::mpsc::{Receiver, TryRecvError};
 
 use bytes::Bytes;
 use mailstore::chunks::Packer;
@@ -16,7 +16,9 @@ use crate::store::Shared;
 use crate::{BlobId, BlobStore, Callback, Error, GroupId, Result, Summary, UnixSeconds};
 
 /// Maximum number of queued chunks per upload. Together with the queue's limit, this bounds its memory.
-const CHUNKS_IN_FLIGHT_MAX: usize = 8;
+const CHUNKS_IN_FLIGHT_MAX: usize = 3 * BATCH_CHUNKS;
+/// Number of chunks that go to the writer together, which saves wake-ups and system calls.
+const BATCH_CHUNKS: usize = 4;
 
 /// An upload in progress. A short one stays in memory until it is finished; a longer one is written chunk by chunk.
 /// Dropping it unfinished leaves only garbage for compaction.
@@ -27,8 +29,10 @@ pub struct Upload {
     hasher: Box<blake3::Hasher>,
     len: u64,
     packer: Packer,
-    /// Chunks that have not been sent to the disk.
+    /// The chunks of a short upload.
     held: VecDeque<Piece>,
+    /// The chunks of a long upload that the writer does not have yet.
+    batch: Vec<StoredChunk>,
     in_flight: VecDeque<Receiver<Result<Outcome>>>,
     written: Vec<ManifestEntry>,
     streaming: bool,
@@ -43,6 +47,7 @@ impl Upload {
             hasher: Box::default(),
             len: 0,
             held: VecDeque::new(),
+            batch: Vec::new(),
             in_flight: VecDeque::new(),
             written: Vec::new(),
             streaming: false,
@@ -92,11 +97,11 @@ impl Upload {
             self.in_flight.pop_front();
             self.record(outcome?);
         }
-        while self.streaming && !self.held.is_empty() {
+        if self.gather() >= BATCH_CHUNKS {
             if self.in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
                 return Ok(false);
             }
-            match self.send_oldest(|store, job| store.shared.try_submit_all(vec![job])) {
+            match self.send_batch(Shared::try_submit_all) {
                 Err(Error::QueueFull) => return Ok(false),
                 sent => sent?,
             }
@@ -109,11 +114,11 @@ impl Upload {
     /// # Errors
     /// As [`Upload::push`].
     pub fn flush(&mut self) -> Result<()> {
-        while self.streaming && !self.held.is_empty() {
-            if self.in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
+        if self.gather() >= BATCH_CHUNKS {
+            while self.in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
                 self.collect_oldest()?;
             }
-            self.send_oldest(|store, job| store.shared.submit(job))?;
+            self.send_batch(Shared::submit_all)?;
         }
         Ok(())
     }
@@ -199,7 +204,9 @@ impl Upload {
             self.store.shared.require_space(body.content.len())?;
             return Ok(Change::Put { key, time, body });
         }
-        self.flush()?;
+        if self.gather() > 0 {
+            self.send_batch(Shared::submit_all)?;
+        }
         while !self.in_flight.is_empty() {
             self.collect_oldest()?;
         }
@@ -211,21 +218,28 @@ impl Upload {
         })
     }
 
-    /// Sends the oldest held chunk to the writer. It stays held if that fails.
-    fn send_oldest(&mut self, submit: fn(&BlobStore, Job) -> Result<()>) -> Result<()> {
-        let Some(chunk) = self.held.front() else {
-            return Ok(());
-        };
-        let change = Change::Chunk(StoredChunk::of(chunk));
-        self.store.shared.require_space(change.content_len())?;
-        let (sender, receiver) = sync_channel(1);
-        let done = Box::new(move |result| {
-            // A dropped upload still collects its outcomes, in order to discard the chunks.
-            let _ = sender.send(result);
-        });
-        submit(&self.store, Job { change, done })?;
-        self.held.pop_front();
-        self.in_flight.push_back(receiver);
+    /// Moves the held chunks of a long upload to the batch, and returns how many that has.
+    fn gather(&mut self) -> usize {
+        if self.streaming {
+            self.batch
+                .extend(self.held.drain(..).map(|piece| StoredChunk::of(&piece)));
+        }
+        self.batch.len()
+    }
+
+    /// Sends the batch to the writer. It stays here if that fails.
+    fn send_batch(&mut self, submit: fn(&Shared, Vec<Job>) -> Result<()>) -> Result<()> {
+        self.store
+            .shared
+            .require_space(self.batch.iter().map(|chunk| chunk.bytes.len()).sum())?;
+        let (jobs, outcomes): (Vec<_>, Vec<_>) = self
+            .batch
+            .iter()
+            .map(|chunk| Job::awaited(Change::Chunk(chunk.clone())))
+            .unzip();
+        submit(&self.store.shared, jobs)?;
+        self.batch.clear();
+        self.in_flight.extend(outcomes);
         Ok(())
     }
 
@@ -308,7 +322,7 @@ mod tests {
         let accepted = std::iter::repeat_with(|| upload.offer(chunk()).unwrap());
         assert_eq!(
             accepted.take_while(|accepted| *accepted).count(),
-            CHUNKS_IN_FLIGHT_MAX
+            CHUNKS_IN_FLIGHT_MAX + BATCH_CHUNKS - 1
         );
         drop(upload);
         drop(hung);

@@ -14,6 +14,8 @@ use zeroize::{Zeroize, Zeroizing};
 
 /// Maximum number of bytes buffered before a write.
 const BUFFER_BYTES_MAX: usize = 64 * 1024;
+/// A write of this size is worth a system call of its own, and is not copied.
+const DIRECT_BYTES_MIN: usize = 32 * 1024;
 /// Maximum number of flushes deferred before a write. A call flushes for its headers, its body and its end.
 const DEFERRED_FLUSHES_MAX: u32 = 3;
 
@@ -50,6 +52,24 @@ impl<IO> Coalescing<IO> {
 }
 
 impl<IO: AsyncWrite + Unpin> Coalescing<IO> {
+    /// Writes out the buffer together with some of the bytes, and returns how many of those.
+    fn poll_write_direct(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        loop {
+            let buffered = self.pending.get(self.written..).unwrap_or_default();
+            let parts = [buffered, bytes].map(io::IoSlice::new);
+            let written = ready!(Pin::new(&mut self.inner).poll_write_vectored(context, &parts))?;
+            if written == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            let taken = written.saturating_sub(buffered.len());
+            if taken > 0 {
+                self.clear();
+                return Poll::Ready(Ok(taken));
+            }
+            self.written += written;
+        }
+    }
+
     /// Writes out the whole buffer.
     fn poll_write_out(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Some(rest) = self.pending.get(self.written..).filter(|rest| !rest.is_empty()) {
@@ -59,10 +79,14 @@ impl<IO: AsyncWrite + Unpin> Coalescing<IO> {
             }
             self.written += written;
         }
+        self.clear();
+        Poll::Ready(Ok(()))
+    }
+
+    fn clear(&mut self) {
         self.pending.as_mut_slice().zeroize();
         self.pending.clear();
         (self.written, self.deferred) = (0, 0);
-        Poll::Ready(Ok(()))
     }
 }
 
@@ -71,6 +95,9 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for Coalescing<IO> {
         let this = self.get_mut();
         if bytes.is_empty() {
             return Poll::Ready(Ok(0));
+        }
+        if bytes.len() >= DIRECT_BYTES_MIN {
+            return this.poll_write_direct(context, bytes);
         }
         if this.pending.len() >= BUFFER_BYTES_MAX {
             ready!(this.poll_write_out(context))?;

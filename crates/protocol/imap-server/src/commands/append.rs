@@ -330,24 +330,18 @@ async fn receive(
     upload: Option<Box<dyn BlobUpload>>,
 ) -> Result<Received, Failure> {
     let mut upload = Ok(upload);
-    let chunk_bytes = usize::try_from(literal.bytes)
-        .unwrap_or(usize::MAX)
-        .min(UPLOAD_CHUNK_BYTES_MAX);
+    let pause = connection.services.options.times.literal_pause_max;
+    let mut missing = usize::try_from(literal.bytes).unwrap_or(usize::MAX);
     let mut chunk = Vec::new();
-    let nul = loop {
-        match next(connection).await? {
-            // Most messages arrive in one chunk.
-            Input::Body(bytes) if chunk.is_empty() => chunk = bytes,
-            Input::Body(bytes) => {
-                chunk.reserve(chunk_bytes.saturating_sub(chunk.len()));
-                chunk.extend_from_slice(&bytes);
-            }
-            Input::BodyEnd { nul } => break nul,
-            Input::Rejected(_) => {
-                return Err(Disconnect::Bye(None, "Protocol error, closing the connection").into());
-            }
-            _ => return Err(Disconnect::Silent.into()),
-        }
+    while missing > 0 {
+        let before = chunk.len();
+        let room = UPLOAD_CHUNK_BYTES_MAX - before % UPLOAD_CHUNK_BYTES_MAX;
+        announced(
+            pause,
+            connection.client.read_message(&mut chunk, room.min(missing)),
+        )
+        .await?;
+        missing -= chunk.len() - before;
         if chunk.len() < UPLOAD_CHUNK_BYTES_MAX {
             continue;
         }
@@ -359,6 +353,9 @@ async fn receive(
                 Err(error)
             }
         };
+    }
+    let Input::BodyEnd { nul } = next(connection).await? else {
+        return Err(Disconnect::Silent.into());
     };
     let received = match upload {
         Ok(None) if nul => encoded(literal, &chunk).ok_or_else(|| holds_nul(literal).into()),
@@ -425,10 +422,20 @@ async fn discard_rest(connection: &mut Connection) -> Result<(), Failure> {
     }
 }
 
-/// Waits, with a timeout, for input that the client has announced.
 async fn next(connection: &mut Connection) -> Result<Input, Failure> {
-    let pause: Duration = connection.services.options.times.literal_pause_max;
-    match tokio::time::timeout(pause, connection.client.next()).await {
+    announced(
+        connection.services.options.times.literal_pause_max,
+        connection.client.next(),
+    )
+    .await
+}
+
+/// Waits, with a timeout, for input that the client has announced.
+async fn announced<T>(
+    pause: Duration,
+    input: impl Future<Output = std::io::Result<T>>,
+) -> Result<T, Failure> {
+    match tokio::time::timeout(pause, input).await {
         Ok(input) => Ok(input?),
         Err(_) => Err(Disconnect::Bye(None, "Message did not arrive in time").into()),
     }

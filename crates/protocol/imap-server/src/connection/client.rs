@@ -73,6 +73,31 @@ impl Client {
         }
     }
 
+    /// Appends at least one byte of a message to `chunk`, and at most `bytes_max`, which the message must still have. Cancel-safe.
+    pub(crate) async fn read_message(&mut self, chunk: &mut Vec<u8>, bytes_max: usize) -> io::Result<()> {
+        let start = chunk.len();
+        chunk.reserve_exact(bytes_max);
+        if self.transport.unread().is_empty() {
+            self.transport.flush().await?;
+            self.transport.release_buffers();
+            let ready = self.transport.read_into(chunk, bytes_max).now_or_never();
+            if ready.transpose()?.is_none() {
+                self.transport.acknowledge();
+                self.transport.read_into(chunk, bytes_max).await?;
+            }
+        } else {
+            let buffered = self
+                .transport
+                .consume(|rest| rest.split_off(..bytes_max.min(rest.len())));
+            chunk.extend_from_slice(buffered.unwrap_or_default());
+        }
+        let (_, mut received) = chunk.split_at(start);
+        match self.framer.advance(&mut received) {
+            Some(Event::Body(_)) if received.is_empty() => Ok(()),
+            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
     /// Returns the next input that can be framed without reading more.
     fn next_buffered(&mut self) -> Option<Input> {
         loop {

@@ -1,7 +1,6 @@
 //! Connection I/O with LMTP's timeouts.
 
 use std::io;
-use std::time::Duration;
 
 use bytes::BytesMut;
 use listener::{Drain, Transport};
@@ -13,6 +12,7 @@ use crate::options::Timeouts;
 
 /// Maximum bytes of buffered replies before a pipelining client must read them.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 16 * 1024;
+const DATA_READ_BYTES: usize = 64 * 1024;
 
 /// A connection's transport, adapted to LMTP.
 pub(crate) struct Channel {
@@ -37,17 +37,29 @@ impl Channel {
 
     /// Waits for more input. Cancel-safe.
     pub(crate) async fn read_more(&mut self) -> io::Result<()> {
+        self.transport.release_buffers();
         match self.transport.read_more().await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
         }
     }
 
-    /// Waits for more input, for at most `pause_max`.
-    pub(crate) async fn read_within(&mut self, pause_max: Duration) -> io::Result<()> {
-        match timeout(pause_max, self.read_more()).await {
-            Ok(read) => read,
-            Err(_) => Err(io::ErrorKind::TimedOut.into()),
+    /// Waits for more of a message, when no input is left. It reads more at once, and copies nothing.
+    pub(crate) async fn read_data(&mut self) -> io::Result<()> {
+        let mut input = std::mem::take(self.input());
+        input.reserve(DATA_READ_BYTES);
+        self.transport.set_pending_bytes(input.capacity());
+        let read = timeout(
+            self.timeouts.data_pause_max,
+            self.transport.read_into(&mut input, DATA_READ_BYTES),
+        )
+        .await??;
+        *self.input() = input;
+        self.transport.set_pending_bytes(0);
+        if read == 0 {
+            Err(io::ErrorKind::UnexpectedEof.into())
+        } else {
+            Ok(())
         }
     }
 

@@ -415,8 +415,7 @@ impl Driver {
     }
 
     async fn read_within_message(&mut self) -> Result<(), Disconnect> {
-        let pause_max = self.channel.timeouts.data_pause_max;
-        match self.channel.read_within(pause_max).await {
+        match self.channel.read_data().await {
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(timed_out()),
             read => Ok(read?),
         }

@@ -81,7 +81,9 @@ pub(super) struct Incoming {
     /// Covers the message from its start to its last reply.
     pub(super) span: Span,
     pub(super) upload: Result<Upload, Failure>,
-    /// Bytes buffered until a chunk is full or the upload starts.
+    /// Chunks that wait for the upload to start.
+    chunks: Vec<Bytes>,
+    /// The start of the next chunk.
     pending: Vec<u8>,
     /// Bytes received, excluding the trace fields.
     pub(super) received: u64,
@@ -101,6 +103,7 @@ impl Incoming {
             name,
             span,
             upload,
+            chunks: Vec::new(),
             pending: prefix.as_bytes().to_vec(),
             received: 0,
             limits,
@@ -121,15 +124,23 @@ impl Incoming {
         if self.hops.read(data) {
             return self.fail(Failure::Loop);
         }
-        self.pending.extend_from_slice(data);
+        let (fitting, rest) = data.split_at(data.len().min(UPLOAD_CHUNK_BYTES_MAX - self.pending.len()));
+        if self.pending.len() > UPLOAD_CHUNK_BYTES_MAX / 4 {
+            self.pending
+                .reserve_exact(UPLOAD_CHUNK_BYTES_MAX - self.pending.len());
+        }
+        self.pending.extend_from_slice(fitting);
+        if !rest.is_empty() {
+            let full = std::mem::replace(&mut self.pending, Vec::with_capacity(UPLOAD_CHUNK_BYTES_MAX));
+            self.chunks.push(full.into());
+            self.pending.extend_from_slice(rest);
+        }
         match &self.upload {
-            Ok(Upload::Later(destination)) if self.pending.len() > UPLOAD_BUFFER_BYTES_MAX => {
+            Ok(Upload::Later(destination)) if self.buffered_bytes() > UPLOAD_BUFFER_BYTES_MAX => {
                 self.upload = destination.begin(destination.size_max).await;
-                self.upload_pending().await;
+                self.upload_chunks().await;
             }
-            Ok(Upload::Begun(_)) if self.pending.len() >= UPLOAD_CHUNK_BYTES_MAX / 2 => {
-                self.upload_pending().await
-            }
+            Ok(Upload::Begun(_)) => self.upload_chunks().await,
             Ok(_) | Err(_) => {}
         }
     }
@@ -138,19 +149,23 @@ impl Incoming {
     pub(super) async fn finish(&mut self) {
         self.span.record("bytes", self.received);
         if let Ok(Upload::Later(destination)) = &self.upload {
-            self.upload = destination.begin(self.pending.len() as u64).await;
+            self.upload = destination.begin(self.buffered_bytes() as u64).await;
         }
-        self.upload_pending().await;
+        self.chunks.push(std::mem::take(&mut self.pending).into());
+        self.upload_chunks().await;
     }
 
-    async fn upload_pending(&mut self) {
+    fn buffered_bytes(&self) -> usize {
+        self.chunks.len() * UPLOAD_CHUNK_BYTES_MAX + self.pending.len()
+    }
+
+    async fn upload_chunks(&mut self) {
+        let chunks = std::mem::take(&mut self.chunks);
         let Ok(Upload::Begun(upload)) = &mut self.upload else {
             self.pending = Vec::new();
             return;
         };
-        let mut data = Bytes::from(std::mem::take(&mut self.pending));
-        while !data.is_empty() {
-            let piece = data.split_to(data.len().min(UPLOAD_CHUNK_BYTES_MAX));
+        for piece in chunks {
             let pushed = timeout(self.limits.storage_max, upload.push(piece))
                 .instrument(storage_span!(wait: "upload"))
                 .await;
@@ -166,6 +181,7 @@ impl Incoming {
     /// Aborts the upload immediately; the rest of the message is discarded.
     fn fail(&mut self, failure: Failure) {
         self.upload = Err(failure);
+        self.chunks.clear();
         self.pending = Vec::new();
     }
 }

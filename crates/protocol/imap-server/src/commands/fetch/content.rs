@@ -5,8 +5,9 @@ use futures::StreamExt;
 use imap_wire::response::FetchWriter;
 use imap_wire::types::SeqNum;
 use mail_message::{Span, SummaryRef};
+use mailstore::chunks::CHUNK_BYTES;
 use mailstore::message::MessageRecord;
-use mailstore::ports::content::extend_without_nul;
+use mailstore::ports::content::{extend_without_nul, has_nul};
 use mailstore::query::{ContentChunk, ContentTicket, FetchedMessage};
 use mailstore::{StoreError, Uid, UidSet};
 use smallvec::SmallVec;
@@ -24,6 +25,9 @@ use crate::convert;
 use crate::session::decode_position::LastSlice;
 use crate::session::report;
 use crate::status;
+
+/// Room for the end of a response, so that adding it does not move the content.
+const TRAILER_BYTES: usize = 128;
 
 /// How much content is read ahead of a commit that sets `\Seen`. A larger message gets the flag after it was sent.
 const WINDOW_BYTES_MAX: usize = 256 * 1024;
@@ -374,7 +378,12 @@ pub(super) async fn stream(
                 "content length differs from the announced length".to_owned(),
             )));
         }
-        extend_without_nul(connection.out(), &bytes);
+        if !last && bytes.len() == CHUNK_BYTES && !has_nul(&bytes) {
+            connection.client.transport.write_through(&bytes).await?;
+        } else {
+            connection.out().reserve(bytes.len() + TRAILER_BYTES);
+            extend_without_nul(connection.out(), &bytes);
+        }
         drop(bytes);
         connection.client.transport.checkpoint().await?;
         if last {
