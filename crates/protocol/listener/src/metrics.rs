@@ -13,10 +13,13 @@ pub struct ConnectionMetrics {
 }
 
 /// Counts the bytes of one connection, before compression and TLS.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Traffic {
     counter: Counter<u64>,
     protocol: &'static str,
+    /// Bytes that the counter does not have yet.
+    received: usize,
+    sent: usize,
 }
 
 impl ConnectionMetrics {
@@ -44,24 +47,48 @@ impl ConnectionMetrics {
         Traffic {
             counter: self.traffic.clone(),
             protocol,
+            received: 0,
+            sent: 0,
         }
     }
 }
 
 impl Traffic {
-    pub(crate) fn received(&self, bytes: usize) {
-        self.count("in", bytes);
+    /// A long transfer is counted in steps of this size.
+    const UNCOUNTED_BYTES_MAX: usize = 1024 * 1024;
+
+    pub(crate) fn received(&mut self, bytes: usize) {
+        self.received += bytes;
+        self.publish_if_much();
     }
 
-    pub(crate) fn sent(&self, bytes: usize) {
-        self.count("out", bytes);
+    pub(crate) fn sent(&mut self, bytes: usize) {
+        self.sent += bytes;
+        self.publish_if_much();
     }
 
-    fn count(&self, direction: &'static str, bytes: usize) {
-        let labels = [
-            KeyValue::new("protocol", self.protocol),
-            KeyValue::new("direction", direction),
-        ];
-        self.counter.add(bytes as u64, &labels);
+    /// Updates the counter, which costs too much for each read and write.
+    pub(crate) fn publish(&mut self) {
+        for (direction, bytes) in [("in", &mut self.received), ("out", &mut self.sent)] {
+            if *bytes > 0 {
+                let labels = [
+                    KeyValue::new("protocol", self.protocol),
+                    KeyValue::new("direction", direction),
+                ];
+                self.counter.add(std::mem::take(bytes) as u64, &labels);
+            }
+        }
+    }
+
+    fn publish_if_much(&mut self) {
+        if self.received + self.sent >= Self::UNCOUNTED_BYTES_MAX {
+            self.publish();
+        }
+    }
+}
+
+impl Drop for Traffic {
+    fn drop(&mut self) {
+        self.publish();
     }
 }

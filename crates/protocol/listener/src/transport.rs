@@ -140,7 +140,7 @@ impl Transport {
             ));
         }
         let (stream, input) = (&mut self.stream, &mut self.input);
-        let traffic = self.traffic.as_ref();
+        let traffic = &mut self.traffic;
         let read = poll_fn(move |cx| {
             let mut space = [MaybeUninit::uninit(); READ_BYTES];
             let mut buffer = ReadBuf::uninit(&mut space);
@@ -167,7 +167,7 @@ impl Transport {
         self.count_held();
         let mut space = buffer.limit(bytes_max);
         let read = awaiting_client(&mut self.waited, pin!(self.stream.read_buf(&mut space))).await?;
-        if let Some(traffic) = &self.traffic {
+        if let Some(traffic) = &mut self.traffic {
             traffic.received(read);
         }
         Ok(read)
@@ -189,7 +189,7 @@ impl Transport {
 
     fn count_sent(&mut self, bytes: usize) {
         self.unflushed = true;
-        if let Some(traffic) = &self.traffic {
+        if let Some(traffic) = &mut self.traffic {
             traffic.sent(bytes);
         }
     }
@@ -263,6 +263,9 @@ impl Transport {
             )
             .await?;
             self.unflushed = false;
+            if let Some(traffic) = &mut self.traffic {
+                traffic.publish();
+            }
         }
         Ok(())
     }

@@ -7,40 +7,42 @@
 /// The placeholder for a redacted value.
 pub const WITHHELD: &str = "[withheld]";
 
-/// Words that mark a field as private. Names are split at dots and underscores, so `auth.password` and `new_password`
+/// Returns whether a word marks a field as private. Names are split at dots and underscores, so `auth.password` and `new_password`
 /// both match. So does `token_ttl`: redacting too much is preferred.
-const PRIVATE_WORDS: &[&str] = &[
-    // Secrets.
-    "password",
-    "passwd",
-    "secret",
-    "token",
-    "credential",
-    "credentials",
-    "authorization",
-    "salt",
-    "verifier",
-    // Content.
-    "body",
-    "content",
-    "literal",
-    "subject",
-    "preview",
-    "payload",
-    // Personal data.
-    "user",
-    "username",
-    "login",
-    "email",
-    "sender",
-    "recipient",
-    "recipients",
-    "mailbox",
-    "address",
-    "peer",
-    "client",
-    "ip",
-];
+fn is_private_word(word: &str) -> bool {
+    let is_secret = matches!(
+        word,
+        "password"
+            | "passwd"
+            | "secret"
+            | "token"
+            | "credential"
+            | "credentials"
+            | "authorization"
+            | "salt"
+            | "verifier"
+    );
+    let is_content = matches!(
+        word,
+        "body" | "content" | "literal" | "subject" | "preview" | "payload"
+    );
+    let is_personal = matches!(
+        word,
+        "user"
+            | "username"
+            | "login"
+            | "email"
+            | "sender"
+            | "recipient"
+            | "recipients"
+            | "mailbox"
+            | "address"
+            | "peer"
+            | "client"
+            | "ip"
+    );
+    is_secret || is_content || is_personal
+}
 
 /// The target of events that report what happened to a message or a mailbox.
 pub const MAIL_TARGET: &str = "facteur::mail_log";
@@ -63,7 +65,7 @@ pub fn is_private(field: &str) -> bool {
     match field {
         "mailbox_id" | "to_mailbox_id" => false,
         "message_id" => true,
-        _ => field.split(['.', '_']).any(|word| PRIVATE_WORDS.contains(&word)),
+        _ => field.split(['.', '_']).any(is_private_word),
     }
 }
 

@@ -8,6 +8,7 @@ mod conventions;
 mod stages;
 mod tail;
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use opentelemetry_sdk::trace::{
     SpanEvents, SpanLinks, SpanProcessor,
 };
 use trace_context::TraceContext;
+use tracing::field::Field;
 use tracing::span::{self, Id, Record};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
@@ -66,7 +68,9 @@ impl Command {
 /// A span that has not ended.
 struct OpenSpan {
     command: Arc<Command>,
-    record: SpanRecord,
+    context: TraceContext,
+    /// `None` for a stage of a command while nothing is exported. Only its time counts then.
+    record: Option<Box<SpanRecord>>,
 }
 
 /// What is exported of a span.
@@ -86,7 +90,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             return;
         };
         let (started, is_local_root) = (Instant::now(), kind == SpanKind::Server);
-        let mut attributes = Attributes::new(self.mail_addresses);
+        let mut attributes = match self.processor {
+            Some(_) => Attributes::new(self.mail_addresses),
+            None => Attributes::for_log(),
+        };
         let (parent, command) = if is_local_root {
             fields.record(&mut attributes);
             let command = Command {
@@ -99,16 +106,21 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
                 let extensions = span.extensions();
                 extensions
                     .get::<OpenSpan>()
-                    .map(|open| (open.record.context, Arc::clone(&open.command)))
+                    .map(|open| (open.context, Arc::clone(&open.command)))
             });
             // Background work starts no trace.
             let Some((parent, command)) = enclosing else {
                 return;
             };
             command.stages.enter(conventions::stage(span.name()), started);
-            if self.processor.is_some() {
-                fields.record(&mut attributes);
+            if self.processor.is_none() {
+                return span.extensions_mut().insert(OpenSpan {
+                    command,
+                    context: parent,
+                    record: None,
+                });
             }
+            fields.record(&mut attributes);
             (Some(parent), command)
         };
         let (context, name, events) = (self.new_context(parent), span.name(), SpanEvents::default());
@@ -126,22 +138,25 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             attributes,
             events,
         };
-        extensions.insert(OpenSpan { command, record });
+        extensions.insert(OpenSpan {
+            command,
+            context,
+            record: Some(Box::new(record)),
+        });
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
         let Some(span) = context.span(id) else { return };
-        let has_outcome =
-            span.extensions_mut()
-                .get_mut::<OpenSpan>()
-                .is_some_and(|OpenSpan { record, .. }| {
-                    if record.kind == SpanKind::Server || self.processor.is_some() {
-                        values.record(&mut record.attributes);
-                    }
-                    span.fields()
-                        .field("outcome")
-                        .is_some_and(|outcome| values.contains(&outcome))
-                });
+        let needs_attributes = self.processor.is_some() || kind_of(span.metadata()) == Some(SpanKind::Server);
+        if needs_attributes
+            && let Some(OpenSpan {
+                record: Some(record), ..
+            }) = span.extensions_mut().get_mut()
+        {
+            values.record(&mut record.attributes);
+        }
+        let mut has_outcome = false;
+        values.record(&mut |field: &Field, _: &dyn fmt::Debug| has_outcome |= field.name() == "outcome");
         if has_outcome {
             self.end(&span);
         }
@@ -152,7 +167,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             return;
         };
         let mut extensions = span.extensions_mut();
-        let Some(OpenSpan { record: open, .. }) = extensions
+        let Some(OpenSpan {
+            record: Some(open), ..
+        }) = extensions
             .get_mut::<OpenSpan>()
             .filter(|_| self.processor.is_some())
         else {
@@ -203,8 +220,13 @@ impl TraceLayer {
     fn end<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) {
         // Logging reads the extensions, so they must be unlocked by then.
         let open = span.extensions_mut().remove::<OpenSpan>();
-        let Some(OpenSpan { command, mut record }) = open else {
+        let Some(OpenSpan { command, record, .. }) = open else {
             return;
+        };
+        let Some(mut record) = record.map(|record| *record) else {
+            return command
+                .stages
+                .leave(conventions::stage(span.name()), Instant::now());
         };
         let (now, is_sampled) = (Instant::now(), record.context.is_sampled);
         if record.kind != SpanKind::Server {
@@ -212,7 +234,7 @@ impl TraceLayer {
             let is_trivial = conventions::is_wait(record.name)
                 && now - record.started < WAIT_MIN
                 && record.error().is_none();
-            if self.processor.is_some() && !is_trivial {
+            if !is_trivial {
                 let ended = if is_sampled {
                     Some((record, now))
                 } else {

@@ -88,7 +88,7 @@ impl Transport {
         let mut up = Direction::new(std::mem::take(&mut self.input));
         let mut down = Direction::new(BytesMut::from(owed.as_slice()));
         self.count_held();
-        let (client, traffic) = (&mut self.stream, self.traffic.as_ref());
+        let (client, traffic) = (&mut self.stream, &mut self.traffic);
         let mut deadline = pin!(sleep(idle_max));
         let mut has_closed = false;
         poll_fn(|cx| -> Poll<io::Result<()>> {
@@ -108,6 +108,7 @@ impl Transport {
             if let Some(traffic) = traffic {
                 traffic.received(received);
                 traffic.sent(sent);
+                traffic.publish();
             }
             match downstream {
                 Poll::Ready(()) => Poll::Ready(Ok(())),

@@ -1,6 +1,6 @@
 //! Collects the fields of spans and events, redacting private ones.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 use tracing::Event;
 use tracing::field::{Field, Visit};
@@ -11,6 +11,9 @@ use tracing_subscriber::fmt::{FormatFields, FormattedFields};
 
 use crate::privacy::{MAIL_ADDRESSES, MAIL_TARGET, WITHHELD, is_private};
 use crate::traces::TRACE_ONLY_FIELDS;
+
+/// Enough for the fields of a command.
+const SPAN_FIELDS_BYTES: usize = 128;
 
 /// The message and, in order, the other fields.
 #[derive(Default)]
@@ -95,20 +98,45 @@ pub struct SpanFields;
 
 impl<'w> FormatFields<'w> for SpanFields {
     fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, record: R) -> fmt::Result {
-        let mut fields = Fields::default();
-        record.record(&mut fields);
-        fields
-            .others
-            .retain(|(name, _)| !TRACE_ONLY_FIELDS.contains(name));
-        write_pairs(&mut writer, &fields.others)
+        let mut text = String::with_capacity(SPAN_FIELDS_BYTES);
+        record.record(&mut SpanText(&mut text));
+        writer.write_str(&text)
     }
 
     fn add_fields(&self, current: &'w mut FormattedFields<Self>, record: &Record<'_>) -> fmt::Result {
-        let length = current.fields.len();
-        self.format_fields(current.as_writer(), record)?;
-        if length > 0 && current.fields.len() > length {
-            current.fields.insert(length, ' ');
-        }
+        current
+            .fields
+            .reserve(SPAN_FIELDS_BYTES.saturating_sub(current.fields.len()));
+        record.record(&mut SpanText(&mut current.fields));
         Ok(())
+    }
+}
+
+/// Appends the fields of a span to a text. Every command has spans, and few have an event, so this allocates nothing.
+struct SpanText<'a>(&'a mut String);
+
+impl Visit for SpanText<'_> {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        let Self(text) = self;
+        let name = field.name();
+        if TRACE_ONLY_FIELDS.contains(&name) || name == "message" {
+            return;
+        }
+        let gap = if text.is_empty() { "" } else { " " };
+        text.extend([gap, name, "="]);
+        if is_private(name) {
+            return text.push_str(WITHHELD);
+        }
+        let start = text.len();
+        // Writing to a string does not fail.
+        let _ = write!(text, "{value:?}");
+        if !text.get(start..).is_some_and(is_plain) {
+            let value = text.split_off(start);
+            let _ = write!(text, "{value:?}");
+        }
+    }
+
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.record_debug(field, &format_args!("{value}"));
     }
 }

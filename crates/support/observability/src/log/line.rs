@@ -45,6 +45,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, SpanFields> for Line
             LogFormat::Text => text_line(event, &fields, &spans)?,
             LogFormat::Json => json_line(event, fields, &spans)?,
         };
+        if line.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            return writeln!(writer, "{line}");
+        }
         let line = audit::escape_controls(&line);
         // A line break inside a message must not look like a second event.
         writeln!(writer, "{}", line.replace('\n', "\\n").replace('\r', "\\r"))

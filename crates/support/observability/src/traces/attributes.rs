@@ -13,6 +13,8 @@ use crate::privacy::is_private;
 #[derive(Default)]
 pub struct Attributes {
     mail_addresses: bool,
+    /// Whether nothing is exported, so that only the line about a slow or failed command needs attributes.
+    is_for_log: bool,
     pub message: String,
     pub remote_parent: Option<TraceContext>,
     pub pairs: Vec<KeyValue>,
@@ -22,6 +24,13 @@ impl Attributes {
     pub fn new(mail_addresses: bool) -> Self {
         Self {
             mail_addresses,
+            ..Self::default()
+        }
+    }
+
+    pub fn for_log() -> Self {
+        Self {
+            is_for_log: true,
             ..Self::default()
         }
     }
@@ -36,7 +45,11 @@ impl Attributes {
 
     fn set(&mut self, field: &Field, value: impl FnOnce() -> Value) {
         let name = field.name();
-        if !is_private(name) || self.mail_addresses && ADDRESS_FIELDS.contains(&name) {
+        let is_kept = match self.is_for_log {
+            true => matches!(name, "command" | "method" | "account" | "error.type"),
+            false => !is_private(name) || self.mail_addresses && ADDRESS_FIELDS.contains(&name),
+        };
+        if is_kept {
             self.pairs.retain(|pair| pair.key.as_str() != name);
             self.pairs.push(KeyValue::new(name, value()));
         }
