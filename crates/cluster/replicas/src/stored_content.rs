@@ -1,5 +1,6 @@
 //! Stores message content in local segments and replicates it to a quorum of the group.
 
+mod arrival;
 mod batch;
 mod cache;
 mod copy;
@@ -73,6 +74,8 @@ struct Inner {
     placement: Arc<dyn ContentPlacement>,
     environment: Arc<dyn Environment>,
     writers: Pool,
+    /// One permit for each byte of [`arrival::KeptPieces`].
+    kept_memory: Arc<Semaphore>,
     /// Uploads to slow followers that continue after a quorum has acknowledged.
     stragglers: TaskTracker,
     free_bytes: Box<dyn Fn() -> u64 + Send + Sync>,
@@ -123,6 +126,7 @@ impl StoredContent {
             placement: parts.placement,
             environment: parts.environment,
             writers: Pool::new(mode, parts.writers.0, parts.writers.1),
+            kept_memory: Arc::new(Semaphore::new(arrival::KEPT_BYTES_MAX)),
             stragglers: TaskTracker::new(),
             free_bytes: parts.free_bytes,
             fetches: Semaphore::new(FETCHES_MAX),

@@ -209,7 +209,9 @@ pub(super) fn summarise(content: &[u8]) -> Result<Bytes, StoreError> {
     stored_form(mail_message::Summary::of(content))
 }
 
-fn stored_form(summary: Result<mail_message::Summary, mail_message::Error>) -> Result<Bytes, StoreError> {
+pub(super) fn stored_form(
+    summary: Result<mail_message::Summary, mail_message::Error>,
+) -> Result<Bytes, StoreError> {
     let summary =
         summary.map_err(|error| StoreError::Internal(format!("failed to summarize message: {error}")))?;
     Ok(Bytes::from(summary.into_bytes()))

@@ -62,7 +62,8 @@ impl StoredContent {
             });
             upload = pushed.await?;
         }
-        verify_id(LocalUpload(upload).finish_without_summary(self).await?, blob)
+        let local = LocalUpload { upload, kept: None };
+        verify_id(local.finish_without_summary(self).await?, blob)
     }
 
     /// Streams a local or cached blob.

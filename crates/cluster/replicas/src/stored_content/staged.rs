@@ -57,9 +57,9 @@ impl BlobUpload for StagedUpload {
             local,
         } = *self;
         let mut local = local.ok_or(StoreError::OutcomeUnknown)?;
-        let size = u32::try_from(local.0.len()).map_err(|_| Rejection::MessageTooLarge)?;
-        let cipher = cipher_for((account, &key), BlobId(local.0.id().0), size);
-        let blob = match local.0.end() {
+        let size = u32::try_from(local.upload.len()).map_err(|_| Rejection::MessageTooLarge)?;
+        let cipher = cipher_for((account, &key), BlobId(local.upload.id().0), size);
+        let blob = match local.upload.end() {
             Some(message) => {
                 drop(local);
                 let sealed = cipher.seal(0, &message);

@@ -15,6 +15,7 @@ use mailstore::{BlobId, GroupId, StoreError};
 use tokio::sync::oneshot;
 use tracing::Instrument;
 
+use super::arrival::KeptPieces;
 use super::fanout::Fanout;
 use super::peers::{AckRequirements, Followers};
 use super::read::{SUMMARY_PENDING, summarise};
@@ -30,7 +31,10 @@ pub(super) const UNKNOWN_SIZE: u64 = u64::MAX;
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An upload to the local segments. It leaves the calling task only to wait for the writer.
-pub(super) struct LocalUpload(pub(super) Box<Upload>);
+pub(super) struct LocalUpload {
+    pub(super) upload: Box<Upload>,
+    pub(super) kept: Option<KeptPieces>,
+}
 
 impl LocalUpload {
     pub(super) fn begin(content: &StoredContent, group: GroupId, size: u64) -> Self {
@@ -39,29 +43,42 @@ impl LocalUpload {
         if size > MEMORY_BYTES_MAX && size != UNKNOWN_SIZE {
             upload.stream();
         }
-        Self(upload)
-    }
-
-    pub(super) async fn push(mut self, content: &StoredContent, piece: Piece) -> Result<Self, StoreError> {
-        match self
-            .0
-            .offer(piece)
-            .map_err(|error| content.change_error(&error))?
-        {
-            true => Ok(self),
-            false => content.write_to(self.0, Upload::flush).await.map(Self),
+        Self {
+            upload,
+            kept: Some(KeptPieces::default()),
         }
     }
 
-    /// Finishes the upload and waits until it is durable locally. Short content is stored with its summary.
+    pub(super) async fn push(mut self, content: &StoredContent, piece: Piece) -> Result<Self, StoreError> {
+        self.kept = self
+            .kept
+            .and_then(|kept| kept.with(piece.raw(), &content.inner.kept_memory));
+        if !self
+            .upload
+            .offer(piece)
+            .map_err(|error| content.change_error(&error))?
+        {
+            self.upload = content.write_to(self.upload, Upload::flush).await?;
+        }
+        Ok(self)
+    }
+
+    /// Finishes the upload and waits until it is durable locally. Its summary is stored too.
     pub(super) async fn finish(
         mut self,
         content: &StoredContent,
         group: GroupId,
     ) -> Result<BlobId, StoreError> {
-        let is_short = self.0.len() <= MEMORY_BYTES_MAX;
-        let Some(data) = is_short.then(|| self.0.end()).flatten() else {
-            return self.finish_without_summary(content).await;
+        let is_short = self.upload.len() <= MEMORY_BYTES_MAX;
+        let Some(data) = is_short.then(|| self.upload.end()).flatten() else {
+            let writer = content.clone();
+            let now = content.now();
+            let finish = move || {
+                writer
+                    .stored(self.upload.finish(now))
+                    .inspect(|blob| writer.summarise_new(group, *blob, self.kept))
+            };
+            return content.inner.writers.run(finish).await?;
         };
         let summary = summary(&data)?;
         drop(data);
@@ -70,7 +87,7 @@ impl LocalUpload {
             // The receiver is gone if the client disconnected.
             let _ = stored.send(result);
         });
-        match self.0.finish_then(&summary, content.now(), done) {
+        match self.upload.finish_then(&summary, content.now(), done) {
             Ok(()) => {
                 drop(self);
                 content.stored(outcome.await.unwrap_or(Err(blobstore::Error::Closed)))
@@ -95,7 +112,7 @@ impl LocalUpload {
         content
             .inner
             .writers
-            .run(move || writer.stored(self.0.finish(now)))
+            .run(move || writer.stored(self.upload.finish(now)))
             .await?
     }
 }
@@ -206,7 +223,7 @@ impl BlobUpload for ReplicatedUpload {
         }
         let size = u32::try_from(self.size).map_err(|_| mailstore::Rejection::MessageTooLarge)?;
         let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
-        let blob = BlobId(local.0.id().0);
+        let blob = BlobId(local.upload.id().0);
         let needs = self.followers.needs().clone();
         let needed_now = || Ok(self.content.inner.placement.followers(self.group)?.needs);
         let majority = majority(self.followers.finish(blob), needs, needed_now, self.group);

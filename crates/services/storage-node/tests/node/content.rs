@@ -15,6 +15,7 @@ use replicas::{Content, ReferencedBlobs, Replication};
 use simulation::{RunningNode, Session, World, WorldOptions};
 use storage_node::ContentReport;
 
+use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, flagged, inbox, mail, mailbox_id, no_flags, uid, uids, world};
 
 const GRACE: Duration = Duration::from_secs(24 * 3600);
@@ -328,4 +329,58 @@ async fn follower_refetches_lost_content() {
         assert_eq!(running.node.reconcile_content().await, report(0, 3, 0), "{name}");
     }
     assert!(world.router().status().await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_replica_summarises_a_long_message_when_it_arrives() {
+    // The second is too long to stay in memory.
+    for lines in [900, 22_000] {
+        check_summarised_on_arrival(lines).await;
+    }
+}
+
+/// A summary that had to be computed would be written to the disk.
+async fn check_summarised_on_arrival(lines: usize) {
+    let mut world = World::new(&WorldOptions {
+        machines: 3,
+        ..WorldOptions::single(1)
+    });
+    for name in world.names().to_vec() {
+        world.machine_mut(&name).options.node.message_bytes_max = 32 << 20;
+    }
+    world.boot_all().await.expect("the nodes boot");
+    let account = world.add_account(DEMO, PASSWORD).await.expect("an account");
+    let group = world.layout().slots().group_of(account.slot());
+    let part = format!(
+        "--b\r\nContent-Type: text/plain\r\n\r\n{}",
+        "A line of text\r\n".repeat(lines)
+    );
+    let message = format!(
+        "Content-Type: multipart/mixed; boundary=b\r\n\r\n{}--b--\r\n",
+        part.repeat(50)
+    )
+    .into_bytes();
+    let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
+    session
+        .append(&inbox(), &message, no_flags())
+        .await
+        .expect("appended");
+    let expected = world
+        .first_running()
+        .content
+        .inline_blob(&message.into())
+        .expect("packed");
+    for name in world.names().to_vec() {
+        let content = world.running(&name).expect("running").content.clone();
+        until("the replica has it", async || {
+            content.has(group, expected.blob).then_some(())
+        })
+        .await;
+        let stored = content.usage().stored_bytes;
+        assert_eq!(
+            content.summary(group, expected.blob).as_ref(),
+            Ok(&expected.summary)
+        );
+        assert_eq!(content.usage().stored_bytes, stored, "{name}");
+    }
 }
