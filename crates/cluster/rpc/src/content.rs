@@ -97,7 +97,7 @@ impl ContentClient {
     /// Returns a client that connects when first used.
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
-        let channel = Channel::new(dialer.quiet_channel());
+        let channel = Channel::striped(dialer.for_bulk(Dialer::quiet_channel));
         Self {
             whole: Multiplexer::over(channel.clone(), content::STORE),
             channel,

@@ -70,7 +70,7 @@ pub struct NodeClient {
     changes: Changes,
     subscriptions: Subscriptions,
 
-    // On the connection for bulk content.
+    // On the connections for bulk content.
     bulk: Channel,
     bulk_calls: SharedStream,
     bulk_changes: Changes,
@@ -90,7 +90,7 @@ impl NodeClient {
     pub fn new(dialer: &Dialer) -> Self {
         let untimed = Channel::new(dialer.channel()).response_bytes_max(MESSAGE_BYTES_MAX);
         let requests = untimed.clone().reporting_unreachable().timeout(CALL_TIMEOUT);
-        let imports = Channel::new(dialer.channel())
+        let imports = Channel::striped(dialer.for_bulk(Dialer::channel))
             .reporting_unreachable()
             .timeout(SLOW_CALL_TIMEOUT);
         let bulk = imports

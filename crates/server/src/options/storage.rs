@@ -182,6 +182,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         sharing: super::accounts::sharing(settings),
         email_views_bytes_max: memory.summary_cache.as_usize().max(memory.bytes.as_usize() / 10),
         key_cache_bytes_max: memory.summary_cache.as_usize(),
+        indexers: indexers(&memory),
         content_readers: readers,
         content_readers_waiting: readers * WAITING_PER_THREAD,
         hashers: count(memory.hash_threads),
@@ -334,6 +335,16 @@ pub fn starts_max(settings: &Settings) -> NonZeroUsize {
     let cpus = thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let starts = cpus.max(STARTS_MIN).min(blocking_threads(settings) / 2);
     NonZeroUsize::new(starts).unwrap_or(NonZeroUsize::MIN)
+}
+
+/// Returns how many groups are indexed at once. Each takes two threads and about 50 MiB, a twentieth of its share of the budget.
+fn indexers(memory: &MemoryBudget) -> usize {
+    const INDEXERS_MAX: usize = 8;
+    const BUDGET_BYTES_EACH: usize = 1 << 30;
+    let cpus = thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    (cpus / 2)
+        .min(memory.bytes.as_usize() / BUDGET_BYTES_EACH)
+        .clamp(1, INDEXERS_MAX)
 }
 
 /// Returns the number of concurrent content writes and the length of their queue.

@@ -26,6 +26,8 @@ pub struct SearchOptions {
     pub refresh_timeout: Duration,
     /// Total size of the sort and threading key caches, in bytes.
     pub key_cache_bytes_max: usize,
+    /// Number of groups whose text is indexed at once.
+    pub indexers: usize,
 }
 
 /// Searches, sorts and threads the mail of a store, and maintains its full-text indexes.
@@ -36,8 +38,11 @@ pub struct SearchService {
     pub(crate) sort_key_cache: MessageKeyCache<SortKeyTable>,
     pub(crate) thread_key_cache: MessageKeyCache<ThreadKeyTable>,
     text_indexes: Option<Arc<TextIndexes>>,
-    /// One thread for index updates, which keeps them from delaying reads.
+    /// The threads for index updates, which keep them from delaying reads.
     pub(crate) text_pool: Pool,
+    pub(crate) indexers: usize,
+    /// Shared by batches, and exclusive while indexes are compacted or removed.
+    pub(crate) index_turns: tokio::sync::RwLock<()>,
     pub(crate) times: SearchTimes,
 }
 
@@ -51,7 +56,13 @@ impl SearchService {
             sort_key_cache: MessageKeyCache::new(options.key_cache_bytes_max / 2),
             thread_key_cache: MessageKeyCache::new(options.key_cache_bytes_max / 2),
             text_indexes: text_indexes.map(Arc::new),
-            text_pool: Pool::new(store.environment().blocking_work(), 1, TEXT_INDEX_QUEUE_MAX),
+            text_pool: Pool::new(
+                store.environment().blocking_work(),
+                options.indexers,
+                TEXT_INDEX_QUEUE_MAX,
+            ),
+            indexers: options.indexers,
+            index_turns: tokio::sync::RwLock::new(()),
             times: SearchTimes::default(),
             store,
         }

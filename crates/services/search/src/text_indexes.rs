@@ -73,6 +73,8 @@ struct Waiting {
     searched: Queue,
     /// The remaining messages of searched accounts.
     others: Queue,
+    /// The groups that are being indexed. An index takes one batch at a time.
+    busy: BTreeSet<GroupId>,
 }
 
 /// The priority of messages queued for indexing.
@@ -118,6 +120,7 @@ impl TextIndexes {
             waiting: Mutex::new(Waiting {
                 searched: Queue::new(WAITING_MAX),
                 others: Queue::new(WAITING_MAX),
+                busy: BTreeSet::new(),
             }),
             arrived: Notify::new(),
             rebuild_requests: Mutex::default(),
@@ -164,7 +167,7 @@ impl TextIndexes {
     /// Queues messages that a search had to scan.
     pub(crate) fn enqueue_searched(&self, group: GroupId, account: AccountId, messages: &[BlobId]) {
         self.waiting.lock().searched.add(group, account, messages);
-        self.arrived.notify_one();
+        self.arrived.notify_waiters();
     }
 
     /// Returns the persisted list of a group's indexed accounts. Blocks.
@@ -226,7 +229,7 @@ impl TextIndexes {
         }
         messages.retain(|blob| is_here(*blob));
         self.waiting.lock().others.add(group, account, &messages);
-        self.arrived.notify_one();
+        self.arrived.notify_waiters();
         Ok(())
     }
 
@@ -242,28 +245,43 @@ impl TextIndexes {
         waiting.searched.len() + waiting.others.len()
     }
 
-    /// Waits for the next batch to index.
+    /// Waits for the next batch to index. Its group gets no other until it is [finished](Self::finish).
     pub(crate) async fn next(&self) -> (Batch, IndexPriority) {
         loop {
-            if let Some(next) = self.take() {
-                return next;
+            let arrived = self.arrived.notified();
+            if let Some((batch, priority)) = self.take() {
+                self.waiting.lock().busy.insert(batch.group);
+                return (batch, priority);
             }
-            self.arrived.notified().await;
+            arrived.await;
         }
+    }
+
+    pub(crate) fn finish(&self, group: GroupId) {
+        self.waiting.lock().busy.remove(&group);
+        self.arrived.notify_waiters();
     }
 
     /// Waits until searched messages are queued, and leaves them for [`next`](Self::next).
     pub(crate) async fn wait_for_searched(&self) {
-        while self.waiting.lock().searched.len() == 0 {
-            self.arrived.notified().await;
+        loop {
+            let arrived = self.arrived.notified();
+            if self.waiting.lock().searched.len() > 0 {
+                return;
+            }
+            arrived.await;
         }
     }
 
     fn take(&self) -> Option<(Batch, IndexPriority)> {
-        let mut waiting = self.waiting.lock();
-        match waiting.searched.take() {
+        let Waiting {
+            searched,
+            others,
+            busy,
+        } = &mut *self.waiting.lock();
+        match searched.take(busy) {
             Some(batch) => Some((batch, IndexPriority::Searched)),
-            None => waiting.others.take().map(|batch| (batch, IndexPriority::None)),
+            None => others.take(busy).map(|batch| (batch, IndexPriority::None)),
         }
     }
 

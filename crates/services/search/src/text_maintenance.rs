@@ -4,7 +4,8 @@
 //! of a node that is expensive, and mostly wasted on users who never search. A user who has searched once will do so
 //! again, and receives little mail in an hour, so an account is indexed completely once it has been searched. Every
 //! replica does this, so that searches stay fast after a leader change and a node failure adds no work for the others.
-//! Background indexing uses half of one CPU, and only disk space that mail will not need soon.
+//! In the background, each worker pauses half of the time, and uses only disk space that mail will not need soon. All workers
+//! but the first have a low priority, so they take CPUs that mail leaves free.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use account_store::{AccountStore, GroupContent, tables};
 use consensus::CallCost;
 use fts::ContentKey;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use mailstore::command::Subject;
 use mailstore::{AccountId, BlobId, GroupId, ModSeq, Rejection, StoreError};
 use mailstore_engine::read;
@@ -67,27 +68,28 @@ impl SearchService {
             let Some(indexes) = self.text_indexes() else {
                 return;
             };
-            loop {
-                let work = async {
-                    let (batch, priority) = indexes.next().await;
-                    let began = Instant::now();
-                    // Skipped messages are queued again later.
-                    if self.index_space() == IndexSpace::Ample {
-                        self.index_batch(Arc::clone(&indexes), batch, stop.clone()).await;
-                    }
-                    if priority == IndexPriority::None {
-                        // A search ends this pause immediately.
-                        let _ = tokio::time::timeout(began.elapsed(), indexes.wait_for_searched()).await;
-                    }
-                };
-                // A cancelled batch keeps running until it checks the token, and then commits nothing.
-                tokio::select! {
-                    biased;
-                    () = stop.cancelled() => return,
-                    () = work => {}
-                }
-            }
+            let workers = (0..self.indexers).map(|number| self.run_indexer(&indexes, number > 0, stop));
+            // A cancelled batch keeps running until it checks the token, and then commits nothing.
+            stop.run_until_cancelled(join_all(workers)).await;
         })
+    }
+
+    async fn run_indexer(&self, indexes: &Arc<TextIndexes>, is_spare: bool, stop: &CancellationToken) {
+        while !stop.is_cancelled() {
+            let (batch, priority) = indexes.next().await;
+            let group = batch.group;
+            let began = Instant::now();
+            // Skipped messages are queued again later.
+            if self.index_space() == IndexSpace::Ample {
+                self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone())
+                    .await;
+            }
+            indexes.finish(group);
+            if priority == IndexPriority::None {
+                // A search ends this pause immediately.
+                let _ = tokio::time::timeout(began.elapsed(), indexes.wait_for_searched()).await;
+            }
+        }
     }
 
     fn index_space(&self) -> IndexSpace {
@@ -126,13 +128,24 @@ impl SearchService {
         })
     }
 
-    async fn index_batch(&self, indexes: Arc<TextIndexes>, batch: Batch, stop: CancellationToken) {
+    async fn index_batch(
+        &self,
+        indexes: Arc<TextIndexes>,
+        batch: Batch,
+        is_spare: bool,
+        stop: CancellationToken,
+    ) {
         let store = self.store.clone();
         let add = move || {
             let reader_of = |account| GroupContent::for_scan(&store, (batch.group, account));
             indexes.add(&batch, reader_of, &stop)
         };
-        match self.text_pool.run(add).await {
+        let _turn = self.index_turns.read().await;
+        match self
+            .text_pool
+            .run(move || if is_spare { at_low_priority(add) } else { add() })
+            .await
+        {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(%error, "failed to index messages; will retry"),
             Err(error) => tracing::warn!(%error, "failed to schedule indexing; will retry"),
@@ -253,6 +266,7 @@ impl SearchService {
                 return;
             };
             let groups = groups.to_vec();
+            let _turn = self.index_turns.write().await;
             if let Err(error) = self.text_pool.run(move || indexes.retain(&groups)).await {
                 tracing::debug!(%error, "failed to remove the full-text indexes of departed groups; will retry");
             }
@@ -271,12 +285,27 @@ impl SearchService {
                     count_live(&store, (group, account), indexed)
                 })
             };
+            let _turn = self.index_turns.write().await;
             if let Err(error) = self.text_pool.run(compact).await? {
                 tracing::warn!(group = group.0, %error, "failed to compact a full-text index; will retry");
             }
             Ok(())
         })
     }
+}
+
+/// Runs work on a new thread, because a thread cannot take its priority back. The threads that the work starts inherit it.
+fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    const NICE: i32 = 10;
+    let lowered = || {
+        // Only Linux has a priority for each thread. It fails if that is lower already.
+        if cfg!(target_os = "linux") {
+            let _ = rustix::process::setpriority_process(None, NICE);
+        }
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(lowered).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Returns how many of an account's indexed messages it still has in this group; all if that is unknown. Blocks.

@@ -34,6 +34,8 @@ pub struct NodeOptions {
     pub refresh_timeout: Duration,
     /// Total size of the sort and threading key caches, in bytes.
     pub key_cache_bytes_max: usize,
+    /// Number of groups whose text is indexed at once.
+    pub indexers: usize,
     /// Memory for the accounts that use JMAP.
     pub email_views_bytes_max: usize,
     /// Maximum number of concurrent content reads.
@@ -141,6 +143,7 @@ impl NodeOptions {
             budget: self.search_budget,
             refresh_timeout: self.refresh_timeout,
             key_cache_bytes_max: self.key_cache_bytes_max,
+            indexers: self.indexers,
         }
     }
 

@@ -122,6 +122,7 @@ fn node_options(name: &str) -> NodeOptions {
             sent_recipients: 100,
             tallies_bytes: 1 << 20,
         },
+        indexers: 2,
         key_cache_bytes_max: 64 * 1024,
         email_views_bytes_max: 64 * 1024,
         content_readers: 4,

@@ -1,6 +1,8 @@
 //! The client side of a call.
 
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -26,7 +28,9 @@ const QUEUED_MESSAGES_MAX: usize = 4;
 /// A connection, with the limits of the calls made through it. Clones share the connection.
 #[derive(Clone)]
 pub(crate) struct Channel {
-    connection: Connection,
+    connections: Arc<[Connection]>,
+    /// Counts the calls, which take the connections in turn.
+    calls: Arc<AtomicUsize>,
     response_bytes_max: usize,
     timeout: Option<Duration>,
     error: fn(&Status) -> StoreError,
@@ -35,8 +39,14 @@ pub(crate) struct Channel {
 impl Channel {
     /// Returns a channel without a timeout.
     pub(crate) fn new(connection: Connection) -> Self {
+        Self::striped([connection])
+    }
+
+    /// Like [`new`](Self::new), with several connections.
+    pub(crate) fn striped(connections: impl IntoIterator<Item = Connection>) -> Self {
         Self {
-            connection,
+            connections: connections.into_iter().collect(),
+            calls: Arc::default(),
             response_bytes_max: MESSAGE_BYTES_MAX,
             timeout: None,
             error: store_error,
@@ -133,7 +143,9 @@ impl Channel {
         path: &'static str,
         request: Streamed<Frame>,
     ) -> BoxFuture<'static, Result<Response<Streaming<Bytes>>, Status>> {
-        let mut grpc = Grpc::new(self.connection.clone()).max_decoding_message_size(self.response_bytes_max);
+        let turn = self.calls.fetch_add(1, Ordering::Relaxed) % self.connections.len();
+        let mut grpc =
+            Grpc::new(self.connections[turn].clone()).max_decoding_message_size(self.response_bytes_max);
         Box::pin(async move {
             let ready = grpc.ready().await;
             ready.map_err(|error| Status::unknown(format!("connection is not ready: {error}")))?;

@@ -196,3 +196,17 @@ async fn shared_stream_gives_the_results_of_direct_calls_even_if_the_server_lack
         .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 24)]
+async fn many_threads_spread_bulk_calls_over_several_connections() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("socket");
+    let listener = UnixListener::bind(&path).expect("a socket");
+    let connections = Dialer::unix(path).for_bulk(Dialer::quiet_channel);
+    assert_eq!(connections.len(), 3);
+    let channel = Channel::striped(connections);
+    let calls = futures::future::select_all((0..3).map(|_| channel.send(ECHO, blob(1))));
+    let accepted = futures::future::try_join_all((0..3).map(|_| listener.accept()));
+    let has_three = tokio::select! { accepted = accepted => accepted.is_ok(), _ = calls => false };
+    assert!(has_three, "a call ended before each had a connection");
+}

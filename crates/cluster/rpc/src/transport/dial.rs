@@ -31,6 +31,8 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keepalive interval where no mail depends on a single node: replicas need only a quorum, and every node has the
 /// topology. There are many such connections.
 const QUIET_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+const THREADS_PER_CONNECTION: usize = 8;
+const BULK_CONNECTIONS_MAX: usize = 4;
 const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// The URI authority of requests. It is unused, because the certificate identifies the server.
@@ -144,6 +146,15 @@ impl Dialer {
     /// Returns a connection without idle keepalives, for calls that do not depend on this particular node.
     pub(crate) fn quiet_channel(&self) -> Connection {
         self.connection(QUIET_KEEPALIVE_INTERVAL, false)
+    }
+
+    /// Returns the connections for message content. One task encrypts and frames all of a connection's traffic, so a process
+    /// with many threads needs several.
+    pub(crate) fn for_bulk(&self, connect: fn(&Self) -> Connection) -> Vec<Connection> {
+        let threads = tokio::runtime::Handle::current().metrics().num_workers();
+        (0..threads.div_ceil(THREADS_PER_CONNECTION).min(BULK_CONNECTIONS_MAX))
+            .map(|_| connect(self))
+            .collect()
     }
 
     /// Returns the cluster that its calls name.

@@ -69,9 +69,10 @@ impl Queue {
         self.count += waiting.len() - before;
     }
 
-    /// Takes the next messages, all of one group.
-    pub(super) fn take(&mut self) -> Option<Batch> {
-        let group = self.next_group()?;
+    /// Takes the next messages, all of one group that is not busy.
+    pub(super) fn take(&mut self, busy: &BTreeSet<GroupId>) -> Option<Batch> {
+        let in_turn = std::iter::successors(self.group_after(self.served), |group| self.group_after(*group));
+        let group = in_turn.take(busy.len() + 1).find(|group| !busy.contains(group))?;
         self.served = group;
         let (mut taken, mut remaining) = (Vec::new(), BATCH_MESSAGES_MAX);
         while remaining > 0
@@ -92,8 +93,8 @@ impl Queue {
         })
     }
 
-    fn next_group(&self) -> Option<GroupId> {
-        let later = (Bound::Excluded((self.served, LAST)), Bound::Unbounded);
+    fn group_after(&self, group: GroupId) -> Option<GroupId> {
+        let later = (Bound::Excluded((group, LAST)), Bound::Unbounded);
         let next = self.messages.range(later).next();
         let next = next.or_else(|| self.messages.first_key_value());
         next.map(|((group, _), _)| *group)
@@ -135,7 +136,7 @@ mod tests {
         let by_group = [1, 2, 3].map(|group| queue.len_of(GroupId(group)));
         assert_eq!(by_group, [BATCH_MESSAGES_MAX + 30, 5, 0]);
         let mut taken = Vec::new();
-        while let Some(batch) = queue.take() {
+        while let Some(batch) = queue.take(&BTreeSet::new()) {
             taken.push(sizes(&batch));
         }
         let expected = [
@@ -154,7 +155,10 @@ mod tests {
         queue.add(GroupId(1), account(1), &messages(0..20));
         queue.add(GroupId(1), account(2), &messages(0..1));
         assert!(queue.len() == 10 && !queue.has_capacity());
-        assert_eq!(queue.take().as_ref().map(sizes), Some((1, vec![(1, 10)])));
-        assert_eq!(queue.take(), None);
+        assert_eq!(
+            queue.take(&BTreeSet::new()).as_ref().map(sizes),
+            Some((1, vec![(1, 10)]))
+        );
+        assert_eq!(queue.take(&BTreeSet::new()), None);
     }
 }

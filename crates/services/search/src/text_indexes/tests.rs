@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use mail_message::Summary;
 use mailstore::flags::FlagBits;
 use mailstore::message::{EmailId, MessageRecord, MessageState};
@@ -375,4 +376,20 @@ fn repeatedly_failing_index_is_not_completed() {
         assert!(failed.is_err());
     }
     assert!(!waits(FAILURES_MAX));
+}
+
+#[test]
+fn groups_are_indexed_in_parallel_but_each_by_one_worker() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let indexes = TextIndexes::new(directory.path().to_owned());
+    let enqueue =
+        |group| indexes.enqueue_searched(GroupId(group), AccountId([1; 16]), &[BlobId::of(b"text")]);
+    let next = || indexes.next().now_or_never().map(|(batch, _)| batch.group.0);
+    enqueue(1);
+    assert_eq!(next(), Some(1));
+    enqueue(1);
+    enqueue(2);
+    assert_eq!([next(), next()], [Some(2), None]);
+    indexes.finish(GroupId(1));
+    assert_eq!(next(), Some(1));
 }
