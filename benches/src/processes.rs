@@ -1,11 +1,17 @@
 //! Memory use and CPU time of the server, read from `/proc`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs;
 use std::time::Duration;
 
 /// Clock ticks per second in `/proc/PID/stat`; Linux reports 100 to user space on every platform.
 const TICKS_PER_SECOND: u64 = 100;
+
+/// The threads of which a Facteur node has only one, and through which every message passes.
+const SERIAL_THREADS: [&str; 4] = ["blob-writer", "blob-sync", "wal-writer", "table-writer"];
+
+/// CPU time by the name of a thread.
+pub type ThreadTimes = BTreeMap<&'static str, Duration>;
 
 /// A set of processes and their descendants.
 #[derive(Debug, Clone)]
@@ -39,6 +45,37 @@ impl Processes {
             Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
         };
         self.roots.iter().map(of_root).collect()
+    }
+
+    /// Returns the CPU time of each serial thread so far, as the mean of the processes that have it.
+    pub fn serial_times(&self) -> ThreadTimes {
+        let threads = self
+            .roots
+            .iter()
+            .flat_map(|pid| fs::read_dir(format!("/proc/{pid}/task")))
+            .flatten()
+            .flatten();
+        let threads = Vec::from_iter(threads.filter_map(|thread| {
+            let read = |file| fs::read_to_string(thread.path().join(file)).ok();
+            Some((
+                read("comm")?,
+                Duration::from_nanos(read("schedstat")?.split(' ').next()?.parse().ok()?),
+            ))
+        }));
+        let mean = |name| {
+            let times = threads
+                .iter()
+                .filter(|(own, _)| own.trim() == name)
+                .map(|(_, time)| time);
+            Some((
+                name,
+                times
+                    .clone()
+                    .sum::<Duration>()
+                    .checked_div(times.count().try_into().ok()?)?,
+            ))
+        };
+        SERIAL_THREADS.into_iter().filter_map(mean).collect()
     }
 
     /// Returns the proportional set size (PSS) in bytes, which divides shared pages among the processes that map them.

@@ -1,5 +1,6 @@
 //! Benchmark results, as a table and as JSON.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -51,6 +52,8 @@ pub struct RowResult {
     pub processor_ms: Option<f64>,
     /// The same for each --pid, in their order.
     pub processor_ms_by_pid: Vec<f64>,
+    /// The same for each serial thread of one Facteur node.
+    pub processor_ms_by_thread: BTreeMap<&'static str, f64>,
     /// Cores that the server used, and that were idle on this machine, as the median over the runs of a throughput row.
     pub server_cores: Option<f64>,
     pub idle_cores: Option<f64>,

@@ -69,6 +69,7 @@ async fn measure(row: Row, runs: &mut Runs<'_>) -> anyhow::Result<()> {
         Kind::Deliver => rates::deliver(runs, count, filing::ORDINARY).await,
         Kind::DeliverFiled => rates::deliver(runs, count, filing::BY_SCRIPT).await,
         Kind::Read => rates::read(runs, count).await,
+        Kind::Life => rates::life(runs, count).await,
         Kind::Download => rates::download(runs, count).await,
         Kind::Populate => rates::populate(runs, count).await,
         Kind::Fill => mailbox::fill(runs, count, 1).await,

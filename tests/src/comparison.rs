@@ -114,7 +114,7 @@ impl Comparison {
                 .baseline
                 .iter()
                 .flat_map(|_| ours.map(ServerVariant::baseline));
-            variants = [ServerVariant::DovecotAlways]
+            variants = [ServerVariant::DovecotAlways, ServerVariant::DovecotZstd]
                 .into_iter()
                 .chain(ours)
                 .chain(earlier)

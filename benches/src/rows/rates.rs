@@ -9,6 +9,7 @@ use anyhow::{Context, ensure};
 use tokio::task::JoinSet;
 
 use super::filing::Filed;
+use super::mailbox::LIST_ITEMS;
 use crate::imap::Imap;
 use crate::lmtp::Lmtp;
 use crate::message::Topic;
@@ -223,6 +224,60 @@ pub async fn download(runs: &mut Runs<'_>, connections: usize) -> anyhow::Result
         .map(|number| open(runs.target.clone(), number))
         .collect();
     let mut workers = opening.join_all().await.into_iter().collect::<Result<_, _>>()?;
+    for _ in 0..runs.count() {
+        workers = runs.throughput(workers).await?;
+    }
+    Ok(())
+}
+
+/// An MTA and a mail client of one account.
+struct Life {
+    mta: Lmtp,
+    client: Imap,
+    recipient: String,
+    messages: Messages,
+}
+
+impl Worker for Life {
+    async fn step(&mut self) -> anyhow::Result<()> {
+        let message = self.messages.next(Topic::default());
+        self.mta.deliver(&self.recipient, &message).await?;
+        let number = self
+            .client
+            .command("NOOP")
+            .await?
+            .exists
+            .context("the delivery was not announced")?;
+        self.client
+            .command(&format!("FETCH {number} {LIST_ITEMS}"))
+            .await?;
+        let body = self.client.command(&format!("FETCH {number} BODY[]")).await?;
+        ensure!(
+            body.literal_bytes >= message.len(),
+            "message {number} is incomplete"
+        );
+        Ok(())
+    }
+}
+
+/// Takes each message from its delivery to its reader.
+pub async fn life(runs: &mut Runs<'_>, accounts: usize) -> anyhow::Result<()> {
+    let target = runs.target;
+    ensure!(
+        accounts <= target.arguments.accounts,
+        "this row needs --accounts {accounts}"
+    );
+    let mut workers = Vec::new();
+    for number in 0..accounts {
+        let mut client = target.session(number).await?;
+        client.select("INBOX").await?;
+        workers.push(Life {
+            mta: target.lmtp(number).await?,
+            client,
+            recipient: target.recipient(number),
+            messages: Messages::of_connection(target, number, accounts),
+        });
+    }
     for _ in 0..runs.count() {
         workers = runs.throughput(workers).await?;
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
-use crate::processes::idle_time;
+use crate::processes::{ThreadTimes, idle_time};
 use crate::report::{RowResult, Sample, Unit};
 use crate::statistics::{Summary, quantile};
 use crate::target::Target;
@@ -17,6 +17,7 @@ pub struct Runs<'a> {
     samples: Vec<Sample>,
     /// By process.
     cpu_times: Vec<Duration>,
+    serial_times: ThreadTimes,
     /// Cores used by the server, and idle cores, in each throughput run.
     cores: Vec<[f64; 2]>,
 }
@@ -27,6 +28,7 @@ impl<'a> Runs<'a> {
             target,
             samples: Vec::new(),
             cpu_times: Vec::new(),
+            serial_times: ThreadTimes::new(),
             cores: Vec::new(),
         }
     }
@@ -77,11 +79,16 @@ impl<'a> Runs<'a> {
     /// Measures the throughput of `workers` for one run and returns them.
     pub async fn throughput<W: Worker>(&mut self, workers: Vec<W>) -> anyhow::Result<Vec<W>> {
         let used = self.target.processes.cpu_times();
+        let serial = self.target.processes.serial_times();
         let duration = Duration::from_secs_f64(self.target.arguments.seconds);
         let (start, idle) = (Instant::now(), idle_time());
         let (sample, workers) = throughput::measure(workers, duration).await?;
         let (idle, elapsed) = (idle_time().saturating_sub(idle), start.elapsed());
         let times = [self.push(sample, &used), idle];
+        for (name, time) in self.target.processes.serial_times() {
+            *self.serial_times.entry(name).or_default() +=
+                time.saturating_sub(serial.get(name).copied().unwrap_or_default());
+        }
         self.cores.push(times.map(|time| time.div_duration_f64(elapsed)));
         Ok(workers)
     }
@@ -137,6 +144,11 @@ impl<'a> Runs<'a> {
             p99_ms: median(self.samples.iter().filter_map(|sample| Some(sample.latency?.1))),
             processor_ms: by_process.iter().copied().reduce(|sum, time| sum + time),
             processor_ms_by_pid: by_process,
+            processor_ms_by_thread: self
+                .serial_times
+                .iter()
+                .map(|(name, time)| (*name, each(time)))
+                .collect(),
             server_cores: median(self.cores.iter().map(|[server, _]| *server)),
             idle_cores: median(self.cores.iter().map(|[_, idle]| *idle)),
             row,

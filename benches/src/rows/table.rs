@@ -17,6 +17,7 @@ pub enum Kind {
     DeliverFiled,
     Read,
     Download,
+    Life,
     Populate,
     Fill,
     MultiAppend,
@@ -137,6 +138,13 @@ const ROWS: &[Description] = &[
         32,
         PerSecond,
         "FETCH of one body at a time over N connections, one mailbox each",
+    ),
+    row(
+        Kind::Life,
+        "life",
+        32,
+        PerSecond,
+        "delivery, first listing and FETCH of a message, in N accounts",
     ),
     row(
         Kind::Fill,

@@ -83,6 +83,8 @@ impl Load {
             Unit::Milliseconds | Unit::PerSecond => vec![number("median").ok_or("the report has no median")?],
         };
         let sample = |value| Sample {
+            thread_ms: serde_json::from_value(measurement["processor_ms_by_thread"].clone())
+                .unwrap_or_default(),
             value,
             unit,
             processor_ms: serde_json::from_value(measurement["processor_ms_by_pid"].clone())

@@ -1,5 +1,7 @@
 //! The results of one server's runs of one row.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 /// The unit of a measurement.
@@ -41,6 +43,8 @@ pub struct Sample {
     pub unit: Unit,
     /// CPU time per operation of each server process, in milliseconds.
     pub processor_ms: Vec<f64>,
+    /// The same for each serial thread of one node.
+    pub thread_ms: BTreeMap<String, f64>,
 }
 
 /// All runs of a server in a row.
@@ -109,6 +113,24 @@ impl Measurement {
         (0..).map_while(|process: usize| of(process)).collect()
     }
 
+    /// Returns the same for each serial thread of one node.
+    #[must_use]
+    pub fn processor_ms_by_thread(&self) -> BTreeMap<&String, f64> {
+        let names = self
+            .samples
+            .iter()
+            .take(1)
+            .flat_map(|sample| sample.thread_ms.keys());
+        let of = |name| {
+            median(
+                self.samples
+                    .iter()
+                    .filter_map(|sample| sample.thread_ms.get(name).copied()),
+            )
+        };
+        names.filter_map(|name| Some((name, of(name)?))).collect()
+    }
+
     /// Returns the results as JSON.
     #[must_use]
     pub fn json(&self) -> Value {
@@ -117,6 +139,7 @@ impl Measurement {
             "spread": self.spread(),
             "processor_ms": self.processor_ms(),
             "processor_ms_by_process": self.processor_ms_by_process(),
+            "processor_ms_by_thread": self.processor_ms_by_thread(),
             "values": self.samples.iter().map(|sample| sample.value).collect::<Vec<_>>(),
             "failure": self.failure,
         })
@@ -139,6 +162,7 @@ mod tests {
         let mut measurement = Measurement::default();
         for value in values {
             measurement.add(Ok(vec![Sample {
+                thread_ms: BTreeMap::new(),
                 value: *value,
                 unit: Unit::PerSecond,
                 processor_ms: vec![*value, 1.0],

@@ -232,7 +232,13 @@ impl Row {
     pub fn variants(&self) -> Vec<ServerVariant> {
         let (dovecot, facteur) = self.sides;
         let optimized = self.optimized.then_some(ServerVariant::DovecotOptimized);
-        dovecot.into_iter().chain(optimized).chain([facteur]).collect()
+        let zstd = (self.optimized && self.size_mix).then_some(ServerVariant::DovecotZstd);
+        dovecot
+            .into_iter()
+            .chain(optimized)
+            .chain(zstd)
+            .chain([facteur])
+            .collect()
     }
 
     /// Returns whether it applies to the cluster, which has default settings and no Sieve scripts.

@@ -122,11 +122,13 @@ fn speeds(lines: &[RowResult]) -> String {
         "",
         reference_name(lines),
         "Dovecot, default",
+        "Dovecot, zstd",
         "Facteur",
         "Cluster",
         "Unit",
         "Ratio",
         "Ratio, default",
+        "Ratio, zstd",
     ];
     let rows = lines.iter().map(|line| {
         let (dovecot, facteur) = line.row.sides();
@@ -137,11 +139,13 @@ fn speeds(lines: &[RowResult]) -> String {
             line.row.title(),
             dovecot.map(measurement).unwrap_or_default(),
             optimized,
+            measurement(ServerVariant::DovecotZstd),
             measurement(facteur),
             measurement(ServerVariant::Cluster),
             line.unit().name().to_owned(),
             times(ratio),
             times(ratio_optimized),
+            times(line.ratio(facteur, ServerVariant::DovecotZstd)),
         ]
     });
     table(&header, rows)
@@ -158,6 +162,7 @@ fn cpu_times(lines: &[RowResult]) -> String {
         let variants = [
             dovecot,
             line.optimized(),
+            Some(ServerVariant::DovecotZstd),
             Some(facteur),
             Some(ServerVariant::Cluster),
         ];
@@ -169,6 +174,7 @@ fn cpu_times(lines: &[RowResult]) -> String {
         "CPU time per operation, ms",
         reference_name(lines),
         "Dovecot, default",
+        "Dovecot, zstd",
         "Facteur",
         "Cluster",
     ];
@@ -188,6 +194,10 @@ pub fn by_process(lines: &[RowResult]) -> String {
                 .copied()
                 .map(micros)
                 .collect();
+            let threads = measurement
+                .processor_ms_by_thread()
+                .into_iter()
+                .map(|(name, ms)| format!("{name} {}", micros(ms)));
             vec![
                 line.row.name(),
                 variant.name().to_owned(),
@@ -195,6 +205,7 @@ pub fn by_process(lines: &[RowResult]) -> String {
                 times(line.ratio(*variant, ServerVariant::DovecotAlways)),
                 measurement.processor_ms().map(micros).unwrap_or_default(),
                 parts.join(" + "),
+                Vec::from_iter(threads).join(", "),
             ]
         })
     });
@@ -205,6 +216,7 @@ pub fn by_process(lines: &[RowResult]) -> String {
         "Ratio",
         "CPU time, µs",
         "Storage nodes, then proxies",
+        "Serial threads of a node",
     ];
     let notes: Vec<String> = lines.iter().flat_map(notes).collect();
     format!("{}\n\n{}\n", table(&header, rows), notes.join("\n"))
@@ -298,6 +310,7 @@ mod tests {
         let measurement = |value| {
             let mut measurement = Measurement::default();
             measurement.add(Ok(vec![Sample {
+                thread_ms: BTreeMap::new(),
                 value,
                 unit,
                 processor_ms: Vec::new(),

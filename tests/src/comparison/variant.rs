@@ -71,6 +71,15 @@ service imap-hibernate {
 }
 ";
 
+/// Compression at the level that Facteur uses.
+const ZSTD: &str = "
+mail_fsync = always
+mail_plugins = zlib
+plugin {
+  zlib_save = zstd
+  zlib_save_level = 1
+}
+";
 /// A full-text index with Debian's `dovecot-fts-xapian`, configured as in its README.
 const XAPIAN: &str = "
 mail_fsync = always
@@ -102,6 +111,8 @@ pub enum ServerVariant {
     DovecotAlways,
     /// Dovecot with its default, which fsyncs only where it considers that necessary.
     DovecotOptimized,
+    /// Dovecot that fsyncs every write and compresses mail, as Facteur does.
+    DovecotZstd,
     /// Dovecot with imap-hibernate.
     DovecotHibernating,
     /// Dovecot with a full-text index.
@@ -129,6 +140,7 @@ impl ServerVariant {
         match self {
             Self::DovecotAlways => "Dovecot, always",
             Self::DovecotOptimized => "Dovecot, optimized",
+            Self::DovecotZstd => "Dovecot, zstd",
             Self::DovecotHibernating => "Dovecot, hibernating",
             Self::DovecotXapian => "Dovecot, Xapian",
             Self::DovecotFiling => "Dovecot, Pigeonhole",
@@ -166,6 +178,7 @@ impl ServerVariant {
         match self {
             Self::DovecotAlways => dovecot("mail_fsync = always\n", None),
             Self::DovecotOptimized => dovecot("mail_fsync = optimized\n", None),
+            Self::DovecotZstd => dovecot(ZSTD, None),
             Self::DovecotHibernating => dovecot(HIBERNATING, None),
             Self::DovecotXapian => dovecot(XAPIAN, None),
             Self::DovecotFiling => dovecot("mail_fsync = always\n", Some(FILING)),

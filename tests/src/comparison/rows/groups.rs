@@ -3,7 +3,7 @@
 use super::{EquivalenceCheck, Preparation, Row, ServerVariant, row};
 
 /// The rows of `--write-path`.
-pub const WRITE_PATH: [&str; 8] = [
+pub const WRITE_PATH: [&str; 9] = [
     "append:32",
     "lmtp:32",
     "download:32",
@@ -12,6 +12,7 @@ pub const WRITE_PATH: [&str; 8] = [
     "download:32+mix",
     "append:32+mix+tls",
     "download:32+mix+tls",
+    "life:32+mix+tls",
 ];
 
 /// The rows of a group run sequentially on each server, since each may depend on the state left by the previous one.
@@ -281,6 +282,14 @@ pub const GROUPS: &[&[Row]] = &[
         "download",
         32,
         EquivalenceCheck::Bodies,
+    )
+    .size_mix()
+    .tls()],
+    &[row(
+        "delivery, first listing and FETCH of the size mix, 32 accounts, TLS",
+        "life",
+        32,
+        EquivalenceCheck::Deliver,
     )
     .size_mix()
     .tls()],
