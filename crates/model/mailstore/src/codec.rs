@@ -37,6 +37,7 @@ mod session;
 mod slots;
 mod status;
 mod support;
+mod table;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]

@@ -5,6 +5,7 @@ use super::field::{
     uid_validity,
 };
 use super::proto;
+use super::table::messages;
 use crate::account::{
     Account, AccountState, Credentials, NewAccount, QuotaChange, QuotaLimits, QuotaUsage, Restoration,
 };
@@ -203,26 +204,9 @@ impl TryFrom<proto::NewAccount> for NewAccount {
     }
 }
 
-impl From<&Restoration> for proto::Restoration {
-    fn from(restoration: &Restoration) -> Self {
-        Self {
-            of: restoration.of.map(|of| bytes_of(&of.0)),
-            complete: restoration.is_complete,
-            partial_at: restoration.partial_at,
-        }
-    }
-}
-
-impl TryFrom<proto::Restoration> for Restoration {
-    type Error = DecodeError;
-
-    fn try_from(restoration: proto::Restoration) -> Result<Self, DecodeError> {
-        Ok(Self {
-            of: restoration.of.as_deref().map(account_id).transpose()?,
-            is_complete: restoration.complete,
-            partial_at: restoration.partial_at,
-        })
-    }
+messages! {
+    Restoration => Restoration { of, is_complete => complete, partial_at };
+    Quota => Quota { limits as Required, usage as Required, mailboxes };
 }
 
 impl From<&BodyKey> for proto::BodyKey {
@@ -306,28 +290,6 @@ impl From<proto::QuotaUsage> for QuotaUsage {
             storage_bytes: usage.storage_bytes,
             messages: usage.messages,
         }
-    }
-}
-
-impl From<&Quota> for proto::Quota {
-    fn from(quota: &Quota) -> Self {
-        Self {
-            limits: Some((&quota.limits).into()),
-            usage: Some((&quota.usage).into()),
-            mailboxes: quota.mailboxes,
-        }
-    }
-}
-
-impl TryFrom<proto::Quota> for Quota {
-    type Error = DecodeError;
-
-    fn try_from(quota: proto::Quota) -> Result<Self, DecodeError> {
-        Ok(Self {
-            limits: required(quota.limits, "limits")?,
-            usage: required(quota.usage, "usage")?,
-            mailboxes: quota.mailboxes,
-        })
     }
 }
 

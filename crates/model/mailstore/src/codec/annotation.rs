@@ -1,7 +1,8 @@
 //! Annotations.
 
-use super::field::{account_id, all, bytes_of, each, name, optional, special_use};
+use super::field::{all, each, name};
 use super::proto;
+use super::table::messages;
 use crate::annotation::{
     Annotate, Annotation, AnnotationChange, AnnotationQuery, AnnotationScope, EntryDepth, EntryName,
 };
@@ -14,30 +15,8 @@ fn entry(text: &str) -> Result<EntryName, DecodeError> {
         .ok_or(DecodeError::Invalid("entry"))
 }
 
-impl From<&Annotate> for proto::Annotate {
-    fn from(annotate: &Annotate) -> Self {
-        Self {
-            mailbox: annotate.mailbox.as_ref().map(|name| name.as_str().to_owned()),
-            user: bytes_of(&annotate.user.0),
-            changes: all(&annotate.changes),
-            special_use: annotate.special_use.map(|uses| u32::from(uses.0)),
-            search: annotate.search.as_ref().map(proto::SearchChange::from),
-        }
-    }
-}
-
-impl TryFrom<proto::Annotate> for Annotate {
-    type Error = DecodeError;
-
-    fn try_from(annotate: proto::Annotate) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: annotate.mailbox.as_deref().map(name).transpose()?,
-            user: account_id(&annotate.user)?,
-            changes: each(annotate.changes)?,
-            special_use: annotate.special_use.map(special_use).transpose()?,
-            search: optional(annotate.search)?,
-        })
-    }
+messages! {
+    Annotate => Annotate { mailbox, user, changes as Repeated, special_use, search as Optional };
 }
 
 impl From<&AnnotationChange> for proto::AnnotationChange {

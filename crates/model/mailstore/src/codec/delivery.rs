@@ -1,12 +1,12 @@
 //! Delivery.
 
-use super::field::{account_id, all, bytes_of, each, email_id, fixed, name, optional, percent, required};
+use super::field::{all, bytes_of, each, email_id, fixed, name, optional, percent, required};
 use super::proto;
 use super::reply::{rejection, rejection_number};
+use super::table::messages;
 use crate::command::{DeliveredCopy, NewDelivery, SharedCopy};
 use crate::error::{DecodeError, Rejection};
 use crate::fallback::{Fallback, FallbackCopy, ScriptLine};
-use crate::ids::BlobId;
 use crate::message::NewMessage;
 use crate::ports::{DeliveryEnvelope, DeliveryOutcome, MessageKey, Overlap, StoredBlob};
 use crate::script::{ScriptName, TrackingKey};
@@ -43,26 +43,9 @@ impl TryFrom<proto::Deliver> for NewDelivery {
     }
 }
 
-impl From<&SharedCopy> for proto::SharedCopy {
-    fn from(shared: &SharedCopy) -> Self {
-        Self {
-            owner: bytes_of(&shared.owner.0),
-            copy: Some((&shared.copy).into()),
-            fallback: Some((&shared.fallback).into()),
-        }
-    }
-}
-
-impl TryFrom<proto::SharedCopy> for SharedCopy {
-    type Error = DecodeError;
-
-    fn try_from(shared: proto::SharedCopy) -> Result<Self, DecodeError> {
-        Ok(Self {
-            owner: account_id(&shared.owner)?,
-            copy: required(shared.copy, "copy")?,
-            fallback: required(shared.fallback, "fallback")?,
-        })
-    }
+messages! {
+    SharedCopy => SharedCopy { owner, copy as Required, fallback as Required };
+    StoredBlob => StoredBlob { blob, size };
 }
 
 impl From<&Fallback> for proto::Fallback {
@@ -222,26 +205,6 @@ impl TryFrom<proto::Delivered> for DeliveryOutcome {
             Kind::Done(_) => Self::Done,
             Kind::Refused(number) => Self::Refused(rejection(number)?),
             Kind::Later(error) => Self::Deferred(error.try_into()?),
-        })
-    }
-}
-
-impl From<&StoredBlob> for proto::StoredBlob {
-    fn from(stored: &StoredBlob) -> Self {
-        Self {
-            blob: bytes_of(&stored.blob.0),
-            size: stored.size,
-        }
-    }
-}
-
-impl TryFrom<proto::StoredBlob> for StoredBlob {
-    type Error = DecodeError;
-
-    fn try_from(stored: proto::StoredBlob) -> Result<Self, DecodeError> {
-        Ok(Self {
-            blob: BlobId(fixed(&stored.blob, "blob")?),
-            size: stored.size,
         })
     }
 }

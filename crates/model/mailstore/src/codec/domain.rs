@@ -2,6 +2,7 @@
 
 use super::field::{account_id, address, all, bytes_of, each, fixed, required};
 use super::proto;
+use super::table::messages;
 use crate::command::AccountCommand;
 use crate::domain::{
     Domain, DomainChange, DomainCommand, DomainField, DomainId, DomainName, DomainPolicy, DomainSettings,
@@ -125,26 +126,8 @@ impl TryFrom<proto::SetDomainPolicy> for AccountCommand {
     }
 }
 
-impl From<&Member> for proto::Member {
-    fn from(member: &Member) -> Self {
-        Self {
-            account: bytes_of(&member.account.0),
-            team: member.is_team,
-            storage_bytes: member.storage_bytes,
-        }
-    }
-}
-
-impl TryFrom<proto::Member> for Member {
-    type Error = DecodeError;
-
-    fn try_from(member: proto::Member) -> Result<Self, DecodeError> {
-        Ok(Self {
-            account: account_id(&member.account)?,
-            is_team: member.team,
-            storage_bytes: member.storage_bytes,
-        })
-    }
+messages! {
+    Member => Member { account, is_team => team, storage_bytes };
 }
 
 impl From<&DomainChange> for proto::DomainChange {

@@ -2,10 +2,11 @@
 
 use super::account::{account_kind, address_kind, removal};
 use super::domain::domain_id;
-use super::field::{account_id, address, all, bytes_of, each, fixed, name, optional, required};
+use super::field::{account_id, address, all, bytes_of, each, name, optional, required};
 use super::imapsieve_event::imapsieve_command;
 use super::message_command::{copy_command, message_kind, move_command};
 use super::outgoing::outgoing_kind;
+use super::table::messages;
 use super::transfer::transfer_kind;
 use super::{ENTRY_FORMAT, proto};
 use crate::account::Credentials;
@@ -13,7 +14,7 @@ use crate::command::{
     AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
 };
 use crate::error::DecodeError;
-use crate::ids::{AccountId, BlobId, RequestId, SessionId};
+use crate::ids::{AccountId, RequestId};
 use crate::imapsieve_event::ImapSieveCommand;
 use crate::numbering::NumberingCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingNumber};
@@ -54,30 +55,9 @@ impl TryFrom<proto::Entry> for Entry {
     }
 }
 
-impl From<&InlineBlob> for proto::Enclosure {
-    fn from(inline_blob: &InlineBlob) -> Self {
-        Self {
-            blob: bytes_of(&inline_blob.blob.0),
-            size: inline_blob.size,
-            packed: inline_blob.packed.clone(),
-            summary_version: inline_blob.summary_version,
-            summary: inline_blob.summary.clone(),
-        }
-    }
-}
-
-impl TryFrom<proto::Enclosure> for InlineBlob {
-    type Error = DecodeError;
-
-    fn try_from(inline_blob: proto::Enclosure) -> Result<Self, DecodeError> {
-        Ok(Self {
-            blob: BlobId(fixed(&inline_blob.blob, "blob")?),
-            size: inline_blob.size,
-            packed: inline_blob.packed,
-            summary_version: inline_blob.summary_version,
-            summary: inline_blob.summary,
-        })
-    }
+messages! {
+    InlineBlob => Enclosure { blob, size, packed, summary_version, summary };
+    RequestId => RequestId { session, sequence, created };
 }
 
 impl From<&Subject> for proto::Subject {
@@ -104,28 +84,6 @@ impl TryFrom<proto::Subject> for Subject {
             Kind::Domain(id) => domain_id(&id).map(Self::Domain),
             Kind::Header(_) => Ok(Self::Header),
         }
-    }
-}
-
-impl From<&RequestId> for proto::RequestId {
-    fn from(request: &RequestId) -> Self {
-        Self {
-            session: bytes_of(&request.session.0),
-            sequence: request.sequence,
-            created: request.created.0,
-        }
-    }
-}
-
-impl TryFrom<proto::RequestId> for RequestId {
-    type Error = DecodeError;
-
-    fn try_from(request: proto::RequestId) -> Result<Self, DecodeError> {
-        Ok(Self {
-            session: SessionId(fixed(&request.session, "session")?),
-            sequence: request.sequence,
-            created: Timestamp(request.created),
-        })
     }
 }
 

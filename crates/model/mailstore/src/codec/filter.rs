@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::field::{all, each, optional_uid, required, uid};
+use super::field::{all, each, optional_uid, required};
 use super::proto;
 use super::script::script_name;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::filter::{FilterProgram, FilterResult, FilterSelection, FilteredMessage};
 use crate::ids::{MailboxId, Uid};
@@ -73,22 +74,6 @@ impl TryFrom<proto::FilterResult> for FilterResult {
     }
 }
 
-impl From<&FilteredMessage> for proto::FilteredMessage {
-    fn from(message: &FilteredMessage) -> Self {
-        Self {
-            uid: message.uid.get(),
-            fault: message.fault.clone(),
-        }
-    }
-}
-
-impl TryFrom<proto::FilteredMessage> for FilteredMessage {
-    type Error = DecodeError;
-
-    fn try_from(message: proto::FilteredMessage) -> Result<Self, DecodeError> {
-        Ok(Self {
-            uid: uid(message.uid)?,
-            fault: message.fault,
-        })
-    }
+messages! {
+    FilteredMessage => FilteredMessage { uid, fault };
 }

@@ -1,34 +1,20 @@
 //! Team addresses, forwards and vacation replies.
 
-use super::field::{account_id, address, bytes_of, optional, required};
+use super::field::{account_id, address, bytes_of, required};
 use super::proto;
 use super::proto::forwarding_command::Kind;
 use super::proto::target::Binding as WireBinding;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::forwarding::{
     Forward, Forwarding, ForwardingCommand, TargetChange, Vacation, VacationState, VacationSwap,
 };
 use crate::target::{Binding, BoundTargets, Target};
-use crate::time::Timestamp;
 
-impl From<&Forwarding> for proto::Forwarding {
-    fn from(forwarding: &Forwarding) -> Self {
-        Self {
-            forward: Some((&forwarding.forward).into()),
-            vacation: forwarding.vacation.as_ref().map(Into::into),
-        }
-    }
-}
-
-impl TryFrom<proto::Forwarding> for Forwarding {
-    type Error = DecodeError;
-
-    fn try_from(forwarding: proto::Forwarding) -> Result<Self, DecodeError> {
-        Ok(Self {
-            forward: required(forwarding.forward, "forward")?,
-            vacation: optional(forwarding.vacation)?,
-        })
-    }
+messages! {
+    Forwarding => Forwarding { forward as Required, vacation as Optional };
+    Vacation => Vacation { subject, text, start, end };
+    VacationState => VacationState { enabled as Optional, saved };
 }
 
 impl From<&Forward<Target>> for proto::Forward {
@@ -108,50 +94,6 @@ fn bound(targets: &BoundTargets) -> Vec<proto::Target> {
 fn targets(unbound: &[String], bound: Vec<proto::Target>) -> Result<BoundTargets, DecodeError> {
     let unbound = unbound.iter().map(|text| address(text).map(Target::from));
     unbound.chain(bound.into_iter().map(Target::try_from)).collect()
-}
-
-impl From<&Vacation> for proto::Vacation {
-    fn from(vacation: &Vacation) -> Self {
-        Self {
-            subject: vacation.subject.clone(),
-            text: vacation.text.clone(),
-            start: vacation.start.map(|time| time.0),
-            end: vacation.end.map(|time| time.0),
-        }
-    }
-}
-
-impl TryFrom<proto::Vacation> for Vacation {
-    type Error = DecodeError;
-
-    fn try_from(vacation: proto::Vacation) -> Result<Self, DecodeError> {
-        Ok(Self {
-            subject: vacation.subject,
-            text: vacation.text,
-            start: vacation.start.map(Timestamp),
-            end: vacation.end.map(Timestamp),
-        })
-    }
-}
-
-impl From<&VacationState> for proto::VacationState {
-    fn from(state: &VacationState) -> Self {
-        Self {
-            enabled: state.enabled.as_ref().map(Into::into),
-            saved: state.saved.clone(),
-        }
-    }
-}
-
-impl TryFrom<proto::VacationState> for VacationState {
-    type Error = DecodeError;
-
-    fn try_from(state: proto::VacationState) -> Result<Self, DecodeError> {
-        Ok(Self {
-            enabled: optional(state.enabled)?,
-            saved: state.saved,
-        })
-    }
 }
 
 impl From<&ForwardingCommand> for proto::ForwardingCommand {

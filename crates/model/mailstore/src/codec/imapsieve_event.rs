@@ -1,7 +1,8 @@
 //! IMAPSIEVE commands.
 
-use super::field::{account_id, bytes_of, required, uid};
+use super::field::{required, uid};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
 use crate::imapsieve_event::{
@@ -48,24 +49,8 @@ impl TryFrom<proto::OccasionChange> for ImapSieveCommand {
     }
 }
 
-impl From<&ImapSieveContext> for proto::Witness {
-    fn from(context: &ImapSieveContext) -> Self {
-        Self {
-            user: context.user.map(|user| bytes_of(&user.0)),
-            has_site_script: context.has_site_script,
-        }
-    }
-}
-
-impl TryFrom<proto::Witness> for ImapSieveContext {
-    type Error = DecodeError;
-
-    fn try_from(context: proto::Witness) -> Result<Self, DecodeError> {
-        Ok(Self {
-            user: context.user.as_deref().map(account_id).transpose()?,
-            has_site_script: context.has_site_script,
-        })
-    }
+messages! {
+    ImapSieveContext => Witness { user, has_site_script };
 }
 
 impl From<&ScriptDecision> for proto::Review {

@@ -1,14 +1,14 @@
 //! Import commands and replies.
 
-use super::field::{all, each, name, optional, optional_uid, required, special_use, uid, uid_validity};
+use super::field::{all, each, required, uid};
 use super::proto;
 use super::script::script_name;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::flags::NamedFlags;
-use crate::ids::{MailboxId, ModSeq, Uid, UidValidity};
+use crate::ids::{MailboxId, Uid};
 use crate::import::{ImportCommand, ImportReply, ImportedMailbox, ImportedMessage, Uidl};
 use crate::script::Script;
-use crate::time::Timestamp;
 
 impl From<&ImportCommand> for proto::ImportCommand {
     fn from(command: &ImportCommand) -> Self {
@@ -59,56 +59,15 @@ impl TryFrom<proto::ImportCommand> for ImportCommand {
     }
 }
 
-impl From<&ImportedMailbox> for proto::ImportedMailbox {
-    fn from(mailbox: &ImportedMailbox) -> Self {
-        Self {
-            name: mailbox.name.as_str().to_owned(),
-            special_use: u32::from(mailbox.special_use.0),
-            subscribed: mailbox.subscribed,
-            uid_validity: mailbox.uid_validity.map(UidValidity::get),
-            uid_next: mailbox.uid_next.map(Uid::get),
-            highest_modseq: mailbox.highest_modseq.0,
-        }
-    }
-}
-
-impl TryFrom<proto::ImportedMailbox> for ImportedMailbox {
-    type Error = DecodeError;
-
-    fn try_from(mailbox: proto::ImportedMailbox) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: name(&mailbox.name)?,
-            special_use: special_use(mailbox.special_use)?,
-            subscribed: mailbox.subscribed,
-            uid_validity: mailbox.uid_validity.map(uid_validity).transpose()?,
-            uid_next: optional_uid(mailbox.uid_next)?,
-            highest_modseq: ModSeq(mailbox.highest_modseq),
-        })
-    }
-}
-
-impl From<&ImportedMessage> for proto::ImportedMessage {
-    fn from(message: &ImportedMessage) -> Self {
-        Self {
-            message: Some((&message.message).into()),
-            uid: message.uid.map(Uid::get),
-            saved: message.saved.map(|saved| saved.0),
-            uidl: message.uidl.as_ref().map(proto::Uidl::from),
-        }
-    }
-}
-
-impl TryFrom<proto::ImportedMessage> for ImportedMessage {
-    type Error = DecodeError;
-
-    fn try_from(message: proto::ImportedMessage) -> Result<Self, DecodeError> {
-        Ok(Self {
-            message: required(message.message, "message")?,
-            uid: optional_uid(message.uid)?,
-            saved: message.saved.map(Timestamp),
-            uidl: optional(message.uidl)?,
-        })
-    }
+messages! {
+    ImportedMailbox => ImportedMailbox {
+        name, special_use, subscribed, uid_validity, uid_next, highest_modseq,
+    };
+    ImportedMessage => ImportedMessage { message as Required, uid, saved, uidl as Optional };
+    ImportReply => Imported {
+        mailbox, uid_validity, preserves_uids => keeps_numbers, uid_next, imported as Required,
+        keywords_dropped,
+    };
 }
 
 impl From<&(Uid, NamedFlags)> for proto::ImportedFlags {
@@ -147,34 +106,6 @@ impl TryFrom<proto::Uidl> for Uidl {
         Ok(match uidl.place {
             Some(place) => named.at(place),
             None => named,
-        })
-    }
-}
-
-impl From<&ImportReply> for proto::Imported {
-    fn from(reply: &ImportReply) -> Self {
-        Self {
-            mailbox: reply.mailbox.0,
-            uid_validity: reply.uid_validity.get(),
-            keeps_numbers: reply.preserves_uids,
-            uid_next: reply.uid_next.map(Uid::get),
-            imported: Some((&reply.imported).into()),
-            keywords_dropped: reply.keywords_dropped,
-        }
-    }
-}
-
-impl TryFrom<proto::Imported> for ImportReply {
-    type Error = DecodeError;
-
-    fn try_from(imported: proto::Imported) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: MailboxId(imported.mailbox),
-            uid_validity: uid_validity(imported.uid_validity)?,
-            preserves_uids: imported.keeps_numbers,
-            uid_next: optional_uid(imported.uid_next)?,
-            imported: required(imported.imported, "imported")?,
-            keywords_dropped: imported.keywords_dropped,
         })
     }
 }

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::field::thread_id;
 use super::field::{
-    account_id, all, bytes_of, each, email_id, fixed, keywords, name, optional, optional_uid, required,
-    special_use, strings, uid, uid_validity,
+    account_id, all, bytes_of, each, keywords, name, optional_uid, required, special_use, strings,
+    uid_validity,
 };
 use super::proto;
+use super::table::messages;
 use crate::command::MailboxCommand;
 use crate::error::DecodeError;
 use crate::flags::FlagBits;
-use crate::ids::{BlobId, MailboxId, ModSeq, Uid};
+use crate::ids::{MailboxId, ModSeq, Uid};
 use crate::mailbox::Mailbox;
 use crate::message::{MessageRecord, MessageState};
 use crate::query::{MailboxTree, TreeEntry};
@@ -77,26 +77,11 @@ impl TryFrom<proto::Mailbox> for Mailbox {
     }
 }
 
-impl From<&TreeEntry> for proto::TreeEntry {
-    fn from(entry: &TreeEntry) -> Self {
-        Self {
-            name: entry.name.as_str().to_owned(),
-            mailbox: entry.mailbox.as_ref().map(proto::Mailbox::from),
-            subscribed: entry.subscribed,
-        }
-    }
-}
-
-impl TryFrom<proto::TreeEntry> for TreeEntry {
-    type Error = DecodeError;
-
-    fn try_from(entry: proto::TreeEntry) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: name(&entry.name)?,
-            mailbox: optional(entry.mailbox)?,
-            subscribed: entry.subscribed,
-        })
-    }
+messages! {
+    TreeEntry => TreeEntry { name, mailbox as Optional, subscribed };
+    MessageRecord => MessageRecord {
+        uid, blob, size, internal_date as Required, saved, email_id, joined_thread,
+    };
 }
 
 impl From<&MailboxTree> for proto::MailboxTree {
@@ -116,36 +101,6 @@ impl TryFrom<proto::MailboxTree> for MailboxTree {
         Ok(Self {
             entries: each(tree.entries)?,
             sharers: sharers.collect::<Result<_, _>>()?,
-        })
-    }
-}
-
-impl From<&MessageRecord> for proto::MessageRecord {
-    fn from(record: &MessageRecord) -> Self {
-        Self {
-            uid: record.uid.get(),
-            blob: bytes_of(&record.blob.0),
-            size: record.size,
-            internal_date: Some((&record.internal_date).into()),
-            saved: record.saved.0,
-            email_id: bytes_of(&record.email_id.0),
-            joined_thread: record.joined_thread.map(|id| bytes_of(&id.0)),
-        }
-    }
-}
-
-impl TryFrom<proto::MessageRecord> for MessageRecord {
-    type Error = DecodeError;
-
-    fn try_from(record: proto::MessageRecord) -> Result<Self, DecodeError> {
-        Ok(Self {
-            uid: uid(record.uid)?,
-            blob: BlobId(fixed(&record.blob, "blob")?),
-            size: record.size,
-            internal_date: required(record.internal_date, "internal_date")?,
-            saved: Timestamp(record.saved),
-            email_id: email_id(&record.email_id)?,
-            joined_thread: record.joined_thread.as_deref().map(thread_id).transpose()?,
         })
     }
 }

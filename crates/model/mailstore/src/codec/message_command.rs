@@ -1,13 +1,14 @@
 //! Commands on messages.
 
-use super::field::{all, bytes_of, each, email_id, fixed, name, optional, optional_uid, required, uid};
+use super::field::{all, each, name, optional, optional_uid, required, uid};
 use super::proto;
 use super::rights::rights;
+use super::table::messages;
 use crate::account::QuotaUsage;
 use crate::command::{Expire, MessageCommand};
 use crate::error::DecodeError;
 use crate::flags::FlagOperation;
-use crate::ids::{BlobId, MailboxId, ModSeq, Uid};
+use crate::ids::{MailboxId, ModSeq, Uid};
 use crate::import::Uidl;
 use crate::message::NewMessage;
 use crate::name::MailboxName;
@@ -220,30 +221,8 @@ fn flag_operation(store: &proto::Store) -> Result<FlagOperation, DecodeError> {
     }
 }
 
-impl From<&NewMessage> for proto::NewMessage {
-    fn from(message: &NewMessage) -> Self {
-        Self {
-            blob: bytes_of(&message.blob.0),
-            size: message.size,
-            flags: Some((&message.flags).into()),
-            internal_date: Some((&message.internal_date).into()),
-            email_id: bytes_of(&message.email_id.0),
-        }
-    }
-}
-
-impl TryFrom<proto::NewMessage> for NewMessage {
-    type Error = DecodeError;
-
-    fn try_from(message: proto::NewMessage) -> Result<Self, DecodeError> {
-        Ok(Self {
-            blob: BlobId(fixed(&message.blob, "blob")?),
-            size: message.size,
-            flags: required(message.flags, "flags")?,
-            internal_date: required(message.internal_date, "internal_date")?,
-            email_id: email_id(&message.email_id)?,
-        })
-    }
+messages! {
+    NewMessage => NewMessage { blob, size, flags as Required, internal_date as Required, email_id };
 }
 
 fn pin_kind(mailbox: MailboxId, uidls: &[(Uid, Uidl)]) -> Kind {

@@ -1,7 +1,8 @@
 //! The outgoing queue.
 
-use super::field::{account_id, address, all, bytes_of, each, fixed, optional};
+use super::field::{account_id, all, bytes_of, each, fixed, optional};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::outgoing::{
     DeliverBy, DsnNotify, DsnReturn, Expansion, OutgoingCommand, OutgoingMail, OutgoingNumber,
@@ -150,38 +151,10 @@ impl TryFrom<proto::OutgoingMail> for OutgoingMail {
     }
 }
 
-impl From<&QueuedMail> for proto::QueuedMail {
-    fn from(queued: &QueuedMail) -> Self {
-        Self {
-            account: bytes_of(&queued.account.0),
-            address: queued.address.as_str().to_owned(),
-            number: queued.number.0,
-            sender: queued.sender.clone(),
-            recipients: queued.recipients.clone(),
-            created: queued.created.0,
-            attempts: queued.attempts,
-            due: queued.due.0,
-            answer: queued.last_result.clone(),
-        }
-    }
-}
-
-impl TryFrom<proto::QueuedMail> for QueuedMail {
-    type Error = DecodeError;
-
-    fn try_from(queued: proto::QueuedMail) -> Result<Self, DecodeError> {
-        Ok(Self {
-            account: account_id(&queued.account)?,
-            address: address(&queued.address)?,
-            number: OutgoingNumber(queued.number),
-            sender: queued.sender,
-            recipients: queued.recipients,
-            created: Timestamp(queued.created),
-            attempts: queued.attempts,
-            due: Timestamp(queued.due),
-            last_result: queued.answer,
-        })
-    }
+messages! {
+    QueuedMail => QueuedMail {
+        account, address, number, sender, recipients, created, attempts, due, last_result => answer,
+    };
 }
 
 impl From<&OutgoingRecipient> for proto::OutgoingRecipient {

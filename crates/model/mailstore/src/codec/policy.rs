@@ -3,6 +3,7 @@
 use super::field;
 use super::field::{all, each, name, special_use};
 use super::proto;
+use super::table::messages;
 use crate::annotation::EntryName;
 use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
@@ -64,24 +65,8 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
     }
 }
 
-impl From<&Guard> for proto::Guard {
-    fn from(guard: &Guard) -> Self {
-        Self {
-            modseq: guard.modseq.map(|modseq| modseq.0),
-            conditions: all(&guard.conditions),
-        }
-    }
-}
-
-impl TryFrom<proto::Guard> for Guard {
-    type Error = DecodeError;
-
-    fn try_from(guard: proto::Guard) -> Result<Self, DecodeError> {
-        Ok(Self {
-            modseq: guard.modseq.map(ModSeq),
-            conditions: each(guard.conditions)?,
-        })
-    }
+messages! {
+    Guard => Guard { modseq, conditions as Repeated };
 }
 
 impl From<&Condition> for proto::Condition {

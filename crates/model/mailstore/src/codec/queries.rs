@@ -1,8 +1,9 @@
 //! Queries and responses about mailboxes and messages.
 
-use super::field::{all, each, name, optional, required, uid};
+use super::field::{all, each, name, required};
 use super::mailbox::states;
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
 use crate::query::{
@@ -34,24 +35,12 @@ impl TryFrom<proto::MailboxRef> for MailboxRef {
     }
 }
 
-impl From<&MailboxSummary> for proto::MailboxGlance {
-    fn from(mailbox_summary: &MailboxSummary) -> Self {
-        Self {
-            mailbox: Some((&mailbox_summary.mailbox).into()),
-            first_unseen: mailbox_summary.first_unseen,
-        }
-    }
-}
-
-impl TryFrom<proto::MailboxGlance> for MailboxSummary {
-    type Error = DecodeError;
-
-    fn try_from(mailbox_summary: proto::MailboxGlance) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: required(mailbox_summary.mailbox, "mailbox")?,
-            first_unseen: mailbox_summary.first_unseen,
-        })
-    }
+messages! {
+    MailboxSummary => MailboxGlance { mailbox as Required, first_unseen };
+    MessageParts => MessageParts { summary, ticket, uidl };
+    FetchedMessage => MessageAnswer { record as Required, summary, ticket, uidl as Optional };
+    ContentRange => ContentRange { uid, offset, length };
+    ContentChunk => ContentChunk { range, bytes, last, missing, unpacked_size };
 }
 
 impl From<&MailboxChanges> for proto::MailboxChanges {
@@ -88,52 +77,6 @@ impl TryFrom<proto::MailboxChanges> for MailboxChanges {
     }
 }
 
-impl From<&MessageParts> for proto::MessageParts {
-    fn from(parts: &MessageParts) -> Self {
-        Self {
-            summary: parts.summary,
-            ticket: parts.ticket,
-            uidl: parts.uidl,
-        }
-    }
-}
-
-impl TryFrom<proto::MessageParts> for MessageParts {
-    type Error = DecodeError;
-
-    fn try_from(parts: proto::MessageParts) -> Result<Self, DecodeError> {
-        Ok(Self {
-            summary: parts.summary,
-            ticket: parts.ticket,
-            uidl: parts.uidl,
-        })
-    }
-}
-
-impl From<&FetchedMessage> for proto::MessageAnswer {
-    fn from(answer: &FetchedMessage) -> Self {
-        Self {
-            record: Some((&answer.record).into()),
-            summary: answer.summary.clone(),
-            ticket: answer.ticket.clone(),
-            uidl: answer.uidl.as_ref().map(proto::Uidl::from),
-        }
-    }
-}
-
-impl TryFrom<proto::MessageAnswer> for FetchedMessage {
-    type Error = DecodeError;
-
-    fn try_from(answer: proto::MessageAnswer) -> Result<Self, DecodeError> {
-        Ok(Self {
-            record: required(answer.record, "record")?,
-            summary: answer.summary,
-            ticket: answer.ticket,
-            uidl: optional(answer.uidl)?,
-        })
-    }
-}
-
 impl From<&[FetchedMessage]> for proto::MessageAnswers {
     fn from(answers: &[FetchedMessage]) -> Self {
         Self {
@@ -150,28 +93,6 @@ impl TryFrom<proto::MessageAnswers> for Vec<FetchedMessage> {
     }
 }
 
-impl From<&ContentRange> for proto::ContentRange {
-    fn from(range: &ContentRange) -> Self {
-        Self {
-            uid: range.uid.get(),
-            offset: range.offset,
-            length: range.length,
-        }
-    }
-}
-
-impl TryFrom<proto::ContentRange> for ContentRange {
-    type Error = DecodeError;
-
-    fn try_from(range: proto::ContentRange) -> Result<Self, DecodeError> {
-        Ok(Self {
-            uid: uid(range.uid)?,
-            offset: range.offset,
-            length: range.length,
-        })
-    }
-}
-
 impl From<&[ContentRange]> for proto::ContentRanges {
     fn from(ranges: &[ContentRange]) -> Self {
         Self { ranges: all(ranges) }
@@ -183,31 +104,5 @@ impl TryFrom<proto::ContentRanges> for Vec<ContentRange> {
 
     fn try_from(ranges: proto::ContentRanges) -> Result<Self, DecodeError> {
         each(ranges.ranges)
-    }
-}
-
-impl From<&ContentChunk> for proto::ContentChunk {
-    fn from(chunk: &ContentChunk) -> Self {
-        Self {
-            range: chunk.range,
-            bytes: chunk.bytes.clone(),
-            last: chunk.last,
-            missing: chunk.missing,
-            unpacked_size: chunk.unpacked_size,
-        }
-    }
-}
-
-impl TryFrom<proto::ContentChunk> for ContentChunk {
-    type Error = DecodeError;
-
-    fn try_from(chunk: proto::ContentChunk) -> Result<Self, DecodeError> {
-        Ok(Self {
-            range: chunk.range,
-            bytes: chunk.bytes,
-            last: chunk.last,
-            missing: chunk.missing,
-            unpacked_size: chunk.unpacked_size,
-        })
     }
 }

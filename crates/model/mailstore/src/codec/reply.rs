@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::field::{account_id, bytes_of, optional_uid, required, uid_validity};
 use super::mailbox::states;
+use super::table::messages;
 use super::{Outcome, proto};
 use crate::border::BorderError;
 use crate::domain::DomainError;
@@ -101,52 +102,9 @@ impl TryFrom<proto::Reply> for Reply {
     }
 }
 
-impl From<&Copied> for proto::Copied {
-    fn from(copied: &Copied) -> Self {
-        Self {
-            target: copied.target.0,
-            uid_validity: copied.uid_validity.get(),
-            source: Some((&copied.source).into()),
-            uids: Some((&copied.uids).into()),
-            modseq: copied.modseq.0,
-            quota_reached: copied.quota_reached,
-        }
-    }
-}
-
-impl TryFrom<proto::Copied> for Copied {
-    type Error = DecodeError;
-
-    fn try_from(copied: proto::Copied) -> Result<Self, DecodeError> {
-        Ok(Self {
-            target: MailboxId(copied.target),
-            uid_validity: uid_validity(copied.uid_validity)?,
-            source: required(copied.source, "source")?,
-            uids: required(copied.uids, "uids")?,
-            modseq: ModSeq(copied.modseq),
-            quota_reached: copied.quota_reached,
-        })
-    }
-}
-
-impl From<&Expunged> for proto::Expunged {
-    fn from(expunged: &Expunged) -> Self {
-        Self {
-            uids: Some((&expunged.uids).into()),
-            modseq: expunged.modseq.0,
-        }
-    }
-}
-
-impl TryFrom<proto::Expunged> for Expunged {
-    type Error = DecodeError;
-
-    fn try_from(expunged: proto::Expunged) -> Result<Self, DecodeError> {
-        Ok(Self {
-            uids: required(expunged.uids, "uids")?,
-            modseq: ModSeq(expunged.modseq),
-        })
-    }
+messages! {
+    Copied => Copied { target, uid_validity, source as Required, uids as Required, modseq, quota_reached };
+    Expunged => Expunged { uids as Required, modseq };
 }
 
 /// Generates both directions of a one-to-one mapping between a domain enum and its protobuf enum.

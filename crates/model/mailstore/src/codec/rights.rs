@@ -3,9 +3,9 @@
 use super::domain::domain_name;
 use super::field::{account_id, address, all, bytes_of, each, name, required};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::rights::{AccountAccess, Grant, GrantChange, Grantee, MailboxAccess, Rights, SharingNotice};
-use crate::transfer::TransferNumber;
 
 pub(crate) fn rights(bits: u32) -> Result<Rights, DecodeError> {
     u16::try_from(bits)
@@ -96,26 +96,9 @@ impl TryFrom<proto::GrantChange> for GrantChange {
     }
 }
 
-impl From<&SharingNotice> for proto::SharingNotice {
-    fn from(notice: &SharingNotice) -> Self {
-        Self {
-            from: bytes_of(&notice.account.0),
-            number: notice.number.0,
-            shares: notice.shares,
-        }
-    }
-}
-
-impl TryFrom<proto::SharingNotice> for SharingNotice {
-    type Error = DecodeError;
-
-    fn try_from(notice: proto::SharingNotice) -> Result<Self, DecodeError> {
-        Ok(Self {
-            account: account_id(&notice.from)?,
-            number: TransferNumber(notice.number),
-            shares: notice.shares,
-        })
-    }
+messages! {
+    SharingNotice => SharingNotice { account => from, number, shares };
+    AccountAccess => Access { owner, mailboxes as Repeated };
 }
 
 impl From<&MailboxAccess> for proto::MailboxAccess {
@@ -136,26 +119,6 @@ impl TryFrom<proto::MailboxAccess> for MailboxAccess {
             mailbox: required(access.mailbox, "mailbox")?,
             rights: rights(access.rights)?,
             grants: each(access.grants)?,
-        })
-    }
-}
-
-impl From<&AccountAccess> for proto::Access {
-    fn from(access: &AccountAccess) -> Self {
-        Self {
-            owner: access.owner.as_str().to_owned(),
-            mailboxes: all(&access.mailboxes),
-        }
-    }
-}
-
-impl TryFrom<proto::Access> for AccountAccess {
-    type Error = DecodeError;
-
-    fn try_from(access: proto::Access) -> Result<Self, DecodeError> {
-        Ok(Self {
-            owner: address(&access.owner)?,
-            mailboxes: each(access.mailboxes)?,
         })
     }
 }

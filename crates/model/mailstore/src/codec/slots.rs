@@ -1,7 +1,7 @@
 //! Slot move commands and slot sets.
 
-use super::field::{all, each};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::ids::{GroupId, Slot};
 use crate::slots::{CopiedRow, InstallRows, MoveId, SlotCommand, SlotSet, SlotStep};
@@ -72,52 +72,7 @@ impl TryFrom<proto::SlotCommand> for SlotCommand {
     }
 }
 
-impl From<&InstallRows> for proto::InstallRows {
-    fn from(piece: &InstallRows) -> Self {
-        Self {
-            moving: piece.move_id.0,
-            copy: piece.copy,
-            source_index: piece.source_index,
-            piece: piece.piece,
-            last: piece.last,
-            rows: all(&piece.rows),
-        }
-    }
-}
-
-impl TryFrom<proto::InstallRows> for InstallRows {
-    type Error = DecodeError;
-
-    fn try_from(piece: proto::InstallRows) -> Result<Self, DecodeError> {
-        Ok(Self {
-            move_id: MoveId(piece.moving),
-            copy: piece.copy,
-            source_index: piece.source_index,
-            piece: piece.piece,
-            last: piece.last,
-            rows: each(piece.rows)?,
-        })
-    }
-}
-
-impl From<&CopiedRow> for proto::CopiedRow {
-    fn from(row: &CopiedRow) -> Self {
-        Self {
-            key: row.key.clone(),
-            value: row.value.clone(),
-            append: row.append,
-        }
-    }
-}
-
-impl TryFrom<proto::CopiedRow> for CopiedRow {
-    type Error = DecodeError;
-
-    fn try_from(row: proto::CopiedRow) -> Result<Self, DecodeError> {
-        Ok(Self {
-            key: row.key,
-            value: row.value,
-            append: row.append,
-        })
-    }
+messages! {
+    InstallRows => InstallRows { move_id => moving, copy, source_index, piece, last, rows as Repeated };
+    CopiedRow => CopiedRow { key, value, append };
 }

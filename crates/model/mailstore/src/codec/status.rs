@@ -2,12 +2,10 @@
 
 use zeroize::Zeroize;
 
-use super::field::{all, each, required};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
-use crate::ids::GroupId;
 use crate::ports::{GroupStatus, LeaderStatus, NodeStatus, SecretChange};
-use crate::time::Timestamp;
 
 impl From<&SecretChange> for proto::SecretChange {
     fn from(secret: &SecretChange) -> Self {
@@ -68,62 +66,11 @@ impl TryFrom<proto::LeaderStatus> for LeaderStatus {
     }
 }
 
-impl From<&GroupStatus> for proto::GroupStatus {
-    fn from(group: &GroupStatus) -> Self {
-        Self {
-            group: group.group.0,
-            leader: Some((&group.leader).into()),
-            term: group.term,
-            last_log_index: group.last_log_index,
-            applied_index: group.applied_index,
-            snapshot_index: group.snapshot_index,
-            voters: group.voters.clone(),
-        }
-    }
-}
-
-impl TryFrom<proto::GroupStatus> for GroupStatus {
-    type Error = DecodeError;
-
-    fn try_from(group: proto::GroupStatus) -> Result<Self, DecodeError> {
-        Ok(Self {
-            group: GroupId(group.group),
-            leader: required(group.leader, "leader")?,
-            term: group.term,
-            last_log_index: group.last_log_index,
-            applied_index: group.applied_index,
-            snapshot_index: group.snapshot_index,
-            voters: group.voters,
-        })
-    }
-}
-
-impl From<&NodeStatus> for proto::NodeStatus {
-    fn from(node: &NodeStatus) -> Self {
-        Self {
-            node: node.node.clone(),
-            version: node.version.clone(),
-            started: node.started.0,
-            groups: all(&node.groups),
-            blob_bytes: node.blob_bytes,
-            disk_free_bytes: node.disk_free_bytes,
-            sessions: node.sessions,
-        }
-    }
-}
-
-impl TryFrom<proto::NodeStatus> for NodeStatus {
-    type Error = DecodeError;
-
-    fn try_from(node: proto::NodeStatus) -> Result<Self, DecodeError> {
-        Ok(Self {
-            node: node.node,
-            version: node.version,
-            started: Timestamp(node.started),
-            groups: each(node.groups)?,
-            blob_bytes: node.blob_bytes,
-            disk_free_bytes: node.disk_free_bytes,
-            sessions: node.sessions,
-        })
-    }
+messages! {
+    GroupStatus => GroupStatus {
+        group, leader as Required, term, last_log_index, applied_index, snapshot_index, voters,
+    };
+    NodeStatus => NodeStatus {
+        node, version, started, groups as Repeated, blob_bytes, disk_free_bytes, sessions,
+    };
 }

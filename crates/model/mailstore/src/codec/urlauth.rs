@@ -1,9 +1,9 @@
 //! URLAUTH URLs and access key changes.
 
-use super::field::{account_id, bytes_of, fixed, name, required, uid, uid_validity};
+use super::field::{account_id, bytes_of, fixed, name, uid, uid_validity};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
-use crate::ids::MailboxId;
 use crate::name::MailboxName;
 use crate::time::Timestamp;
 use crate::urlauth::{AccessKey, AccessKeyChange, UrlAuth, UrlAuthAudience, UrlAuthMessage};
@@ -91,22 +91,6 @@ impl TryFrom<proto::Link> for UrlAuth {
     }
 }
 
-impl From<&UrlAuthMessage> for proto::LinkedMessage {
-    fn from(target: &UrlAuthMessage) -> Self {
-        Self {
-            mailbox: target.mailbox.0,
-            message: Some((&target.message).into()),
-        }
-    }
-}
-
-impl TryFrom<proto::LinkedMessage> for UrlAuthMessage {
-    type Error = DecodeError;
-
-    fn try_from(target: proto::LinkedMessage) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: MailboxId(target.mailbox),
-            message: required(target.message, "message")?,
-        })
-    }
+messages! {
+    UrlAuthMessage => LinkedMessage { mailbox, message as Required };
 }

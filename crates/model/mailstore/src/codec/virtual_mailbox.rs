@@ -1,31 +1,17 @@
 //! Saved searches and refresh results of virtual mailboxes.
 
-use super::field::{all, each, name, required};
+use super::field::{all, each, name};
 use super::proto;
+use super::table::messages;
 use crate::error::DecodeError;
 use crate::ids::{MailboxId, ModSeq};
 use crate::virtual_mailbox::{
     RefreshKind, RefreshResult, SavedSearch, SearchChange, SearchedMailboxes, SourceDelta,
 };
 
-impl From<&SavedSearch> for proto::SavedSearch {
-    fn from(search: &SavedSearch) -> Self {
-        Self {
-            key: Some((&search.key).into()),
-            mailboxes: all(&search.mailboxes),
-        }
-    }
-}
-
-impl TryFrom<proto::SavedSearch> for SavedSearch {
-    type Error = DecodeError;
-
-    fn try_from(search: proto::SavedSearch) -> Result<Self, DecodeError> {
-        Ok(Self {
-            key: required(search.key, "key")?,
-            mailboxes: each(search.mailboxes)?,
-        })
-    }
+messages! {
+    SavedSearch => SavedSearch { key as Required, mailboxes as Repeated };
+    SourceDelta => FoundMessages { mailbox, added as Required, changed as Required, removed as Required };
 }
 
 impl From<&SearchedMailboxes> for proto::SearchedMailboxes {
@@ -115,30 +101,6 @@ impl TryFrom<proto::Gathered> for RefreshResult {
             sources: refresh_result.sources.into_iter().map(MailboxId).collect(),
             found: each(refresh_result.found)?,
             parser_version: refresh_result.parser_version,
-        })
-    }
-}
-
-impl From<&SourceDelta> for proto::FoundMessages {
-    fn from(found: &SourceDelta) -> Self {
-        Self {
-            mailbox: found.mailbox.0,
-            added: Some((&found.added).into()),
-            changed: Some((&found.changed).into()),
-            removed: Some((&found.removed).into()),
-        }
-    }
-}
-
-impl TryFrom<proto::FoundMessages> for SourceDelta {
-    type Error = DecodeError;
-
-    fn try_from(found: proto::FoundMessages) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: MailboxId(found.mailbox),
-            added: required(found.added, "added")?,
-            changed: required(found.changed, "changed")?,
-            removed: required(found.removed, "removed")?,
         })
     }
 }

@@ -1,10 +1,10 @@
 //! The queue of webhook events.
 
-use super::field::{address, name, optional, required, uid_validity};
+use super::field::{address, name, optional, required};
 use super::proto;
 use super::proto::webhook_command::Kind;
+use super::table::messages;
 use crate::error::DecodeError;
-use crate::ids::MailboxId;
 use crate::time::Timestamp;
 use crate::webhook::{
     EventKind, EventMailbox, EventNumber, EventQueue, LostEvents, WebhookCommand, WebhookEvent,
@@ -70,30 +70,8 @@ impl TryFrom<proto::WebhookEvent> for WebhookEvent {
     }
 }
 
-impl From<&EventMailbox> for proto::WebhookMailbox {
-    fn from(mailbox: &EventMailbox) -> Self {
-        Self {
-            id: mailbox.id.0,
-            name: mailbox.name.to_string(),
-            uid_validity: mailbox.uid_validity.get(),
-            messages: mailbox.messages,
-            unseen: mailbox.unseen,
-        }
-    }
-}
-
-impl TryFrom<proto::WebhookMailbox> for EventMailbox {
-    type Error = DecodeError;
-
-    fn try_from(mailbox: proto::WebhookMailbox) -> Result<Self, DecodeError> {
-        Ok(Self {
-            id: MailboxId(mailbox.id),
-            name: name(&mailbox.name)?,
-            uid_validity: uid_validity(mailbox.uid_validity)?,
-            messages: mailbox.messages,
-            unseen: mailbox.unseen,
-        })
-    }
+messages! {
+    EventMailbox => WebhookMailbox { id, name, uid_validity, messages, unseen };
 }
 
 impl From<&EventQueue> for proto::WebhookQueue {
