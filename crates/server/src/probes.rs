@@ -9,7 +9,8 @@ use std::time::Duration;
 use backup::Destination;
 use diagnosis::Check;
 use futures::future::{BoxFuture, FutureExt, OptionFuture};
-use host::exit::{Exit, Failure, chain};
+use host::exit::{Exit, Failure};
+use log_lines::with_causes;
 use oauth::Issuers;
 use observability::OtlpOptions;
 use packs::Location;
@@ -98,7 +99,7 @@ impl Probes {
             client
                 .connect()
                 .await
-                .map_err(|error| chain(&error))?
+                .map_err(|error| with_causes(&error))?
                 .quit()
                 .await;
             Ok(())

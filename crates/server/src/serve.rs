@@ -10,10 +10,11 @@ use bulkhead::Bulkhead;
 use consensus::Formats;
 use data_dir::DataDirMarker;
 use futures::future::LocalBoxFuture;
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
 use host::service_manager::{State, notify};
 use host::signals::{Request, Signals};
 use host::{core_dumps, file_diagnostics, output, socket_discovery};
+use log_lines::with_causes;
 use observability::{Metrics, Observability};
 use settings::Settings;
 use tls::NodeName;
@@ -169,7 +170,7 @@ async fn serve_with(inputs: &ServeOptions<'_>, settings: Settings) -> Result<(),
 /// Describes a telemetry failure; for a log file, with its setting and a hint.
 fn telemetry_failure(settings: &Settings, error: &observability::Error) -> Failure {
     let observability::Error::LogFile { path, source } = error else {
-        return Failure::new(Exit::Config, format!("telemetry: {}", chain(error)));
+        return Failure::new(Exit::Config, format!("telemetry: {}", with_causes(error)));
     };
     let setting = match Some(path) {
         path if path == settings.log.file.as_ref() => "log.file",
@@ -348,7 +349,7 @@ async fn reload(inputs: &ServeOptions<'_>, server: &Server, telemetry: &Observab
     let exceptions = options::telemetry::filter(&settings);
     match telemetry.level().set(level, Some(&exceptions)) {
         Ok(()) => tracing::info!(%level, "log level set"),
-        Err(error) => tracing::warn!(error = chain(&error), "failed to set the log level"),
+        Err(error) => tracing::warn!(error = with_causes(&error), "failed to set the log level"),
     }
 }
 

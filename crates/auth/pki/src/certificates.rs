@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_dir::DataDir;
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
+use log_lines::with_causes;
 use parking_lot::Mutex;
 use rpc::{CertificateView, SettingDigest};
 use rustix::fs::Access;
@@ -329,7 +330,11 @@ fn unusable(files: &CertificateFiles, named_by: CertificateSetting<'_>, error: &
     });
     let mut lines = diagnostics::of_certificate(files, named_by, &defects, "this user");
     if lines.is_empty() {
-        lines.push(format!("certificate {}: {}", files.chain.display(), chain(error)));
+        lines.push(format!(
+            "certificate {}: {}",
+            files.chain.display(),
+            with_causes(error)
+        ));
     }
     let failure = Failure::of_lines(Exit::Config, lines);
     match named_by {

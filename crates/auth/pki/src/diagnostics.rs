@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 use std::time::SystemTime;
 
-use host::exit::chain;
 use host::file_diagnostics::{line, unreadable};
 use jiff::tz::TimeZone;
+use log_lines::with_causes;
 use tls::{CertificateFile, CertificateFiles, CertificateProblem, Lifetime};
 
 /// The setting that locates a certificate and its key.
@@ -77,7 +77,7 @@ fn describe(file: CertificateFile, defect: &CertificateProblem, path: &Path, use
                 .to_owned(),
         ),
         CertificateProblem::Malformed(error) => (
-            format!("malformed or of an unsupported type: {}", chain(error)),
+            format!("malformed or of an unsupported type: {}", with_causes(error)),
             format!("obtain a new {what}"),
         ),
         CertificateProblem::NotYetValid(from) => (

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
 use http_client::HttpClient;
+use log_lines::with_causes;
 use mailstore::address::Address;
 use mailstore::ports::ClientCertificate;
 use oauth::{Issuer, Issuers};
@@ -84,7 +85,7 @@ impl sasl::CertificateNames for ClientCertificateVerifier {
         let names = match self.authorities.verify(&proof) {
             Ok(names) => names,
             Err(error) => {
-                tracing::info!(reason = chain(&error), "rejected a client certificate");
+                tracing::info!(reason = with_causes(&error), "rejected a client certificate");
                 return Vec::new();
             }
         };

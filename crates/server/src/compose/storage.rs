@@ -9,8 +9,9 @@ use blobstore::{BlobStore, BlobStoreOptions, OpenReport};
 use consensus::Blocking;
 use data_dir::{at_rest, completeness, disk_path};
 use futures::future::BoxFuture;
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
 use kv::Engine;
+use log_lines::with_causes;
 use mailstore::ports::{GroupStatus, LeaderStatus};
 use replicas::{
     GrpcLinks, Peers, Placement, ReplicaPlacement, Replicas, ReplicasContext, Replication, StartError,
@@ -212,7 +213,7 @@ impl Storage {
             // Without it the next start takes longer.
             if let Err(error) = blobs.checkpoint() {
                 tracing::warn!(
-                    error = chain(&error),
+                    error = with_causes(&error),
                     "failed to checkpoint the blob store; the next start will take longer"
                 );
             }
@@ -224,7 +225,7 @@ impl Storage {
             // inline blobs.
             Ok(Err(error)) => {
                 return tracing::warn!(
-                    error = chain(&error),
+                    error = with_causes(&error),
                     "failed to sync the blob store; leaving the tables unclean"
                 );
             }
@@ -237,7 +238,7 @@ impl Storage {
         match closing {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(
-                error = chain(&error),
+                error = with_causes(&error),
                 "failed to close the tables; the next start may take longer"
             ),
             Err(error) => {
@@ -377,9 +378,9 @@ fn open_log(context: &ProcessContext, reserve: Reserve) -> Result<Log, Failure> 
     wal_options.reserve_bytes = reserve.log;
     let wal =
         Wal::open(context.data.disk(), disk_path("log"), wal_options).map_err(|error| match &error {
-            wal::Error::Damaged(_) => Failure::new(Exit::Software, chain(&error))
+            wal::Error::Damaged(_) => Failure::new(Exit::Software, with_causes(&error))
                 .advise("nothing was changed; `facteur repair` shows what would be lost before it repairs"),
-            _ => Failure::new(Exit::Io, format!("log: {}", chain(&error))),
+            _ => Failure::new(Exit::Io, format!("log: {}", with_causes(&error))),
         })?;
     Log::spawn(wal).or_exit(Exit::TemporaryFailure, "failed to spawn the log thread")
 }

@@ -1,6 +1,7 @@
 //! Tests the external user sources by looking up a user who cannot exist.
 
-use host::exit::{Exit, Failure, chain};
+use host::exit::{Exit, Failure};
+use log_lines::with_causes;
 use mailstore::address::Address;
 use sasl::{AuthError, IdentityQuery, KnownUser, Verifiers};
 use settings::{Settings, UserSource};
@@ -123,7 +124,7 @@ pub fn failures(responses: &Responses) -> Option<Failure> {
         Some(match error {
             // The detail starts with the source's name.
             AuthError::SourceUnavailable { detail } => detail.clone(),
-            error => format!("{source}: {}", chain(error)),
+            error => format!("{source}: {}", with_causes(error)),
         })
     });
     let failed: Vec<String> = failed.collect();

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use host::exit::chain;
 use http::{HeaderValue, Method, Request};
 use http_client::{Endpoint, HttpClient, HttpError};
+use log_lines::with_causes;
 use log_lines::{LogRate, LogThrottle};
 use tls::MailClient;
 
@@ -111,7 +111,7 @@ impl Rspamd {
             Ok(Ok(response)) if response.status().is_success() => Ok(response.into_body()),
             // The response body may identify the message, so it is not logged.
             Ok(Ok(response)) => Err(format!("HTTP status {}", response.status().as_u16())),
-            Ok(Err(error)) => Err(chain(&error)),
+            Ok(Err(error)) => Err(with_causes(&error)),
             Err(_) => Err("request timed out".to_owned()),
         }
     }

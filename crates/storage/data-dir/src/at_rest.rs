@@ -12,8 +12,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use disk::Disk;
 use encryption::{DataKeyNumber, DataKeys, EncryptedDisk, Error, MasterKeys};
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
 use host::file_diagnostics;
+use log_lines::with_causes;
 use settings::{Role, Settings};
 
 /// File in the data directory that holds the wrapped data keys.
@@ -102,7 +103,7 @@ impl Encryption {
             Ok(0) => {}
             Ok(count) => tracing::info!(count, "dropped unused data keys"),
             Err(error) => tracing::warn!(
-                error = chain(&error),
+                error = with_causes(&error),
                 "failed to drop unused data keys; retrying at the next start"
             ),
         }
@@ -192,8 +193,12 @@ fn masters(settings: &Settings) -> Result<Option<MasterKeys>, Failure> {
         fail(&problem, "correct the path or create the file")
     })?;
     let masters = MasterKeys::parse(&text);
-    let masters =
-        masters.map_err(|error| fail(&chain(&error), "each line must hold one key or start with #"))?;
+    let masters = masters.map_err(|error| {
+        fail(
+            &with_causes(&error),
+            "each line must hold one key or start with #",
+        )
+    })?;
     Ok(Some(masters))
 }
 
@@ -234,11 +239,11 @@ fn key_failure(settings: &Settings, error: &Error) -> Failure {
             let hint = "add that key back to the file, on any line";
             Failure::new(
                 Exit::Config,
-                file_diagnostics::line(SETTING, file, &chain(error), hint),
+                file_diagnostics::line(SETTING, file, &with_causes(error), hint),
             )
         }
-        Error::Damaged => without_data_keys(chain(error)),
-        Error::Disk(_) => Failure::new(Exit::Io, chain(error)),
+        Error::Damaged => without_data_keys(with_causes(error)),
+        Error::Disk(_) => Failure::new(Exit::Io, with_causes(error)),
     }
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use blobstore::{BlobId, BlobStore, CompactionStep, Error as BlobError, GroupId, ScrubStep};
 use futures::future::BoxFuture;
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
+use log_lines::with_causes;
 use mailstore::time::Timestamp;
 use observability::Metrics;
 use opentelemetry::metrics::Counter;
@@ -40,7 +41,7 @@ pub fn compact_blobs(blobs: BlobStore, stop: CancellationToken) -> BoxFuture<'st
             let indexed = tokio::task::spawn_blocking(move || indexed.index_step()).await;
             if let Err(error) = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")? {
                 tracing::warn!(
-                    error = chain(&error),
+                    error = with_causes(&error),
                     "failed to index a blob segment; will retry"
                 );
             }
@@ -57,7 +58,7 @@ async fn compaction_step(blobs: &BlobStore) -> Result<bool, Failure> {
         Ok(CompactionStep::Copied(_) | CompactionStep::Removed(_)) => Ok(true),
         Err(error @ BlobError::Poisoned { .. }) => Err(error).or_exit(Exit::Io, "blobs"),
         Err(error) => {
-            tracing::warn!(error = chain(&error), "failed to compact blobs; will retry");
+            tracing::warn!(error = with_causes(&error), "failed to compact blobs; will retry");
             Ok(false)
         }
     }
@@ -166,7 +167,7 @@ pub async fn scrub_blobs(
         let step = tokio::task::spawn_blocking(move || (scrub.step(SCRUB_STEP_BYTES), scrub)).await;
         let (step, read_so_far) = step.or_exit(Exit::TemporaryFailure, "blob scrub")?;
         let step = step.unwrap_or_else(|error| {
-            tracing::warn!(error = chain(&error), "failed to scrub blobs; will retry");
+            tracing::warn!(error = with_causes(&error), "failed to scrub blobs; will retry");
             ScrubStep {
                 bytes: SCRUB_STEP_BYTES,
                 ..ScrubStep::default()

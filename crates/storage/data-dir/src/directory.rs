@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use disk::{Disk, DiskPath, OverlayDisk, RealDisk};
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
+use log_lines::with_causes;
 use settings::Settings;
 use tokio_util::sync::CancellationToken;
 
@@ -215,7 +216,7 @@ fn open_failure(path: &Path, error: &disk::Error) -> Failure {
         .advise("stop that process, or choose another directory with --data-dir"),
         _ => Failure::new(
             Exit::CannotCreate,
-            format!("data directory {}: {}", path.display(), chain(error)),
+            format!("data directory {}: {}", path.display(), with_causes(error)),
         )
         .advise("set `server.data_dir` (or --data-dir, or FACTEUR_DATA_DIR) to a writable directory"),
     }

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt::Display;
 use std::process::ExitCode;
 
-pub use log_lines::with_causes as chain;
+use log_lines::with_causes;
 
 use crate::output;
 
@@ -112,7 +112,7 @@ pub trait OrExit<T> {
 
 impl<T, E: Error> OrExit<T> for Result<T, E> {
     fn or_exit(self, exit: Exit, attempt: impl Display) -> Result<T, Failure> {
-        self.map_err(|error| Failure::new(exit, format!("{attempt}: {}", chain(&error))))
+        self.map_err(|error| Failure::new(exit, format!("{attempt}: {}", with_causes(&error))))
     }
 }
 
@@ -120,43 +120,9 @@ impl<T, E: Error> OrExit<T> for Result<T, E> {
 mod tests {
     use super::*;
 
-    #[derive(Debug)]
-    struct Layered(&'static str, Option<Box<Layered>>);
-
-    impl Display for Layered {
-        fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str(self.0)
-        }
-    }
-
-    impl Error for Layered {
-        fn source(&self) -> Option<&(dyn Error + 'static)> {
-            self.1.as_deref().map(|cause| cause as &dyn Error)
-        }
-    }
-
-    fn layered(words: &[&'static str]) -> Layered {
-        let mut words = words.iter().rev();
-        let last = Layered(words.next().expect("at least one"), None);
-        words.fold(last, |cause, words| Layered(words, Some(Box::new(cause))))
-    }
-
-    #[test]
-    fn each_cause_appears_once() {
-        assert_eq!(chain(&layered(&["cannot start"])), "cannot start");
-        assert_eq!(
-            chain(&layered(&["cannot start", "disk full"])),
-            "cannot start: disk full"
-        );
-        assert_eq!(
-            chain(&layered(&["cannot start: disk full", "disk full", "errno 28"])),
-            "cannot start: disk full: errno 28"
-        );
-    }
-
     #[test]
     fn failure_names_the_operation() {
-        let failed: Result<(), _> = Err(layered(&["no such file"]));
+        let failed: Result<(), _> = Err(std::io::Error::other("no such file"));
         let failure = failed.or_exit(Exit::Io, "blobs").expect_err("a failure");
         assert_eq!(
             (failure.exit(), failure.lines()),

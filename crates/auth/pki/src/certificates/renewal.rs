@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use host::exit::chain;
+use log_lines::with_causes;
 use tls::{LocalCa, Reload, TlsError};
 
 use super::{Certificates, InUse};
@@ -37,7 +37,7 @@ impl LoggedWarnings {
                 Some(done)
             }
             Err(error) => {
-                self.fail(used_for, chain(&error));
+                self.fail(used_for, with_causes(&error));
                 None
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use host::exit::chain;
+use log_lines::with_causes;
 use rpc::{Absence, AddressBook, Dialer, DirectoryClient, RpcError};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ pub(super) async fn find(node: String, dialer: Dialer) -> Option<Absence> {
     let asked = async {
         tokio::select! {
             Ok(description) = client.describe() => description.blank.then(|| absence(true, None)),
-            Err(error @ (RpcError::Tls(_) | RpcError::CertificateRejected(_))) = probe => Some(absence(false, Some(chain(&error)))),
+            Err(error @ (RpcError::Tls(_) | RpcError::CertificateRejected(_))) = probe => Some(absence(false, Some(with_causes(&error)))),
             else => None,
         }
     };

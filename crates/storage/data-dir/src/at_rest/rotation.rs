@@ -10,7 +10,8 @@ use blobstore::{BlobStore, CompactionStep, Error as BlobError};
 use disk::Disk;
 use encryption::DataKeyNumber;
 use futures::future::BoxFuture;
-use host::exit::{Exit, Failure, OrExit, chain};
+use host::exit::{Exit, Failure, OrExit};
+use log_lines::with_causes;
 use settings::Settings;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -88,13 +89,17 @@ impl KeyRotation {
                     Ok(true) => {
                         tracing::info!(master = %masters.first(), "rewrapped the data keys with a new master key");
                     }
-                    Err(error) => tracing::warn!(error = chain(&error), "failed to write the data keys"),
+                    Err(error) => {
+                        tracing::warn!(error = with_causes(&error), "failed to write the data keys")
+                    }
                 }
                 // Remove the marker first, so that each request yields one key.
                 if is_requested && fs::remove_file(self.data.join(REQUEST_FILE)).is_ok() {
                     match keys.add(&masters) {
                         Ok(key) => tracing::info!(key = key.0, "rotated the data key"),
-                        Err(error) => tracing::error!(error = chain(&error), "failed to rotate the data key"),
+                        Err(error) => {
+                            tracing::error!(error = with_causes(&error), "failed to rotate the data key")
+                        }
                     }
                 }
             }
@@ -207,7 +212,7 @@ fn compaction_failed(error: BlobError) -> Result<(), Failure> {
         return Err(error).or_exit(Exit::Io, "blobs");
     }
     tracing::warn!(
-        error = chain(&error),
+        error = with_causes(&error),
         "failed to compact blob segments; re-encrypting unreferenced blobs too"
     );
     Ok(())
