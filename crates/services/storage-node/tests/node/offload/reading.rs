@@ -3,6 +3,7 @@
 use simulation::Random;
 
 use super::*;
+use crate::filtering::{activate_as, deliver_to, filter};
 
 async fn site(count: u64) -> Site {
     let messages = (0..count).map(|number| noise(number, 10_000)).collect();
@@ -89,4 +90,42 @@ async fn a_transfer_of_unreadable_mail_fails_and_lets_the_next_one_pass() {
     assert!(refused.contains("tag NO [UNAVAILABLE]"), "{refused}");
     let copied = imap.run(&format!("UID COPY 6 {target}")).await;
     assert!(copied.contains("tag OK [COPYUID"), "{copied}");
+}
+
+/// Case 224.
+#[tokio::test(start_paused = true)]
+async fn filed_mail_does_not_wait_behind_a_copy_of_unreadable_mail() {
+    let mut world = World::new(&WorldOptions {
+        groups: 1,
+        has_topology: true,
+        ..WorldOptions::single(1)
+    });
+    world.filter_deliveries(&(filter(&[]) as _));
+    let mut site = Site::in_world(world, vec![noise(1, 10_000)], |_| {})
+        .await
+        .offloaded()
+        .await;
+    let mut other = Imap::connect(&site.world, OTHER).await;
+    other.run(&format!("SETACL INBOX {DEMO} lrip")).await;
+    let target = format!("\"Other Users/{OTHER}/INBOX\"");
+    activate_as(
+        &mut site.session,
+        "rules",
+        &format!("require \"fileinto\"; fileinto {target};"),
+    )
+    .await;
+    site.bucket.set_state(BucketState::Down);
+    let mut imap = site.imap().await;
+    let copy = format!("UID COPY 1 {target}");
+    let deliveries = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        for number in 1..=3 {
+            deliver_to(&site.world, DEMO, number, &mail(&format!("new{number}"), "text")).await;
+        }
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        other.run("STATUS INBOX (MESSAGES)").await
+    };
+    let (refused, status) = tokio::join!(imap.run(&copy), deliveries);
+    assert!(refused.contains("tag NO"), "{refused}");
+    assert!(status.contains("(MESSAGES 3)"), "{status}");
 }
