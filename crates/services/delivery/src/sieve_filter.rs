@@ -296,6 +296,7 @@ impl SieveFilter {
         scripts: &[NamedScript],
         failed: &mut Option<FailedScript>,
     ) -> Result<BTreeMap<String, Arc<Script>>, StoreError> {
+        let is_site_only = scripts.iter().all(|script| !script.is_own);
         let mut seen = BTreeSet::new();
         let mut included = BTreeMap::new();
         let mut open: Vec<Arc<Script>> = scripts.iter().map(|named| Arc::clone(&named.script)).collect();
@@ -309,7 +310,17 @@ impl SieveFilter {
                     return Ok(included);
                 }
                 let key = stored.clone();
-                let content = owner.query(move |rows| read::script(rows, &key).map_err(StoreError::from));
+                let content = owner.query(move |rows| {
+                    // The site's scripts must not run what a thief has left, while the owner has activated nothing.
+                    let is_withheld = is_site_only
+                        && read::safeguards(rows)?.secured.is_some()
+                        && read::active_script(rows)?.is_none();
+                    Ok(if is_withheld {
+                        None
+                    } else {
+                        read::script(rows, &key)?
+                    })
+                });
                 let Some(content) = content.await? else {
                     continue;
                 };

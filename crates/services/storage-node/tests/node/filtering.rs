@@ -13,7 +13,7 @@ use mailstore::command::{Command, Entry, MailboxCommand, Subject};
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::SpecialUse;
 use mailstore::outgoing::{OutgoingCommand, OutgoingMail, Route};
-use mailstore::ports::{Administration, DeliveryOutcome, Scripts};
+use mailstore::ports::{Administration, DeliveryOutcome, Scripts, SecretChange, SupportAdministration};
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
@@ -493,4 +493,28 @@ async fn leader_crash_leaves_one_copy_and_one_reply() {
         answered, [true; 2],
         "crashes both before and after the response were tested"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn site_includes_no_script_of_a_secured_account_until_one_is_active() {
+    let (world, mut thief) = world_of(&[(
+        "before/own.sieve",
+        "require \"include\"; include :personal :optional \"own\";",
+    )])
+    .await;
+    let account = thief.caller.owner;
+    put(&mut thief, "own", "redirect \"eve@example.net\";").await;
+    let password = SecretChange::password("a new password".to_owned());
+    world
+        .router()
+        .account_secure(&crate::support::by_address(DEMO), Some(password))
+        .await
+        .expect("secured");
+    deliver_to(&world, DEMO, 1, &mail("first", "text")).await;
+    assert!(take_outgoing(&world, account).await.is_empty());
+    let mut owner = world.session(DEMO, "a new password").await.expect("a login");
+    put(&mut owner, "own", "require \"fileinto\"; fileinto \"Drafts\";").await;
+    activate(&mut owner, "keep;").await;
+    deliver_to(&world, DEMO, 2, &mail("second", "text")).await;
+    assert_eq!(uids_in(&owner, "Drafts").await, [1]);
 }
