@@ -12,8 +12,7 @@ use crate::cluster::timed;
 use crate::comparison::variant::account;
 use crate::{Access, lmtp, log, mail, usage, wait};
 
-/// The offered load in the two phases, as multiples of the capacity.
-const HIGH_LOAD: f64 = 3.0;
+/// The offered load in the second phase, as a multiple of the capacity.
 const LOW_LOAD: f64 = 0.5;
 const ATTEMPTS: u8 = 3;
 /// The range of a client's pause before it retries, in seconds.
@@ -60,6 +59,9 @@ pub struct Options {
     /// Round-trip time between the proxy and the nodes, in milliseconds.
     #[arg(long, default_value_t = 0)]
     pub distance: u64,
+    /// The offered load, as a multiple of what a few clients reach. A busy node batches its work, and can serve twice that.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    pub load: u8,
 }
 
 /// The process that has the CPU quota.
@@ -160,10 +162,12 @@ fn measure_one(
             format!("{capacity:.1}/s"),
             "",
         );
-        if capacity * HIGH_LOAD * phase.min(TIMEOUT * u32::from(ATTEMPTS)).as_secs_f64() > CLIENTS_MAX {
+        if capacity * f64::from(options.load) * phase.min(TIMEOUT * u32::from(ATTEMPTS)).as_secs_f64()
+            > CLIENTS_MAX
+        {
             return Err("the overload needs too many clients; lower --millicores".to_owned());
         }
-        let mut times = checks::arrivals(capacity * HIGH_LOAD, start, fall);
+        let mut times = checks::arrivals(capacity * f64::from(options.load), start, fall);
         times.extend(checks::arrivals(capacity * LOW_LOAD, fall, end));
         let visits = log::timed("overload, then low load", || {
             checks::open_loop(&times, |number, arrival| {
