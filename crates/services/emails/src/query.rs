@@ -127,7 +127,7 @@ impl EmailService {
         }))
     }
 
-    /// Returns the first `wanted` Emails of a query's result, and the view that it holds for.
+    /// Returns at least the first `wanted` Emails of a query's result, and the view that it holds for.
     async fn list(
         &self,
         account: AccountId,
@@ -137,6 +137,9 @@ impl EmailService {
     ) -> Result<(HeldView, Listing), StoreError> {
         let (mut findings, until) = (Findings::of(query), Instant::now() + SEARCH_TIME_MAX);
         let mut view = self.current(account).await?;
+        if let Some(listing) = Findings::repeat(&view, query, wanted) {
+            return Ok((view, listing));
+        }
         findings.reuse(&mut view);
         // What the content says about an Email never changes, so the account's other calls need not wait for it.
         for round in 0.. {
@@ -178,11 +181,7 @@ impl EmailService {
         }
         let query = query.clone();
         let (view, listing) = self
-            .compute(view, move |view| {
-                let listing = evaluation::list(view, &query, &findings, wanted);
-                findings.keep(view);
-                listing
-            })
+            .compute(view, move |view| findings.into_listing(view, query, wanted))
             .await?;
         self.views.lock().resize(account, view.bytes());
         Ok((view, listing))

@@ -10,7 +10,7 @@ use foldhash::{HashMap, HashSet};
 use mailstore::emails::edit::Located;
 use mailstore::emails::index::{IndexHeader, IndexedMailbox, Stamp};
 use mailstore::emails::{
-    CountedMailbox, Counts, Email, EmailCopy, SEEN, Selection, Snapshot, keywords_of, system_flag,
+    CountedMailbox, Counts, Email, EmailCopy, SEEN, Selection, Snapshot, State, keywords_of, system_flag,
 };
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::Mailbox;
@@ -100,6 +100,11 @@ impl Entry {
 }
 
 impl View {
+    /// Returns a value that changes with every change of the messages or the index.
+    pub(crate) fn version(&self) -> Option<(ModSeq, State)> {
+        Some((self.modseq?, self.header.version))
+    }
+
     /// Returns whether it has the messages and the index of this moment.
     pub(crate) fn is_at(&self, modseq: ModSeq, header: &IndexHeader) -> bool {
         self.modseq == Some(modseq) && self.header == *header && !self.is_ahead

@@ -4,16 +4,19 @@ use std::cmp::{Ordering, Reverse};
 
 use foldhash::{HashMap, HashSet};
 use mail_message::SummaryRef;
+use mailstore::emails::State;
 use mailstore::emails::query::{Comparator, EmailQuery, Filter, KeywordScope, KeywordTest, SortProperty};
 use mailstore::message::{EmailId, ThreadId};
 use mailstore::search::SearchKey;
-use mailstore::{MailboxId, Uid};
+use mailstore::{MailboxId, ModSeq, Uid};
 
 use super::{is_in_content, searches};
 use crate::view::{Entry, View};
 
 /// The memory of one Email's sort keys.
 const KEY_BYTES: usize = 140;
+/// Number of Emails that are sorted beyond a page, for the next ones.
+const SORTED_AHEAD: usize = 1000;
 
 /// What the content of Emails says about a query.
 pub(crate) struct Findings {
@@ -24,6 +27,14 @@ pub(crate) struct Findings {
     /// The Emails that both cover.
     read: HashSet<EmailId>,
     sort: Vec<Comparator>,
+    last: Option<LastListing>,
+}
+
+/// A result, which holds while the view has this version.
+struct LastListing {
+    query: EmailQuery,
+    version: (ModSeq, State),
+    listing: Listing,
 }
 
 /// The sort keys from a summary, as far as they are used.
@@ -65,6 +76,7 @@ impl Findings {
                 .then(HashMap::default),
             read: HashSet::default(),
             sort: query.sort.clone(),
+            last: None,
         }
     }
 
@@ -78,15 +90,42 @@ impl Findings {
         }
     }
 
-    /// Leaves the keys with a view, unless most are of Emails that are gone.
-    pub(super) fn keep(self, view: &mut View) {
-        if self.searches.is_empty() && self.keys.is_some() && self.read.len() <= 2 * view.len() {
-            view.sort_keys = Some(self);
+    /// Returns the first `wanted` Emails of the result, if the last query was the same and nothing has changed since.
+    pub(super) fn repeat(view: &View, query: &EmailQuery, wanted: usize) -> Option<Listing> {
+        let last = view.sort_keys.as_ref()?.last.as_ref()?;
+        if Some(last.version) != view.version() || last.query != *query {
+            return None;
         }
+        let Listing { ids, total } = &last.listing;
+        Some(Listing {
+            ids: ids.get(..wanted.min(*total))?.to_vec(),
+            total: *total,
+        })
+    }
+
+    /// Returns at least the first `wanted` Emails of the result. Leaves it and the keys with the view, unless most keys are of Emails
+    /// that are gone.
+    pub(super) fn into_listing(mut self, view: &mut View, query: EmailQuery, wanted: usize) -> Listing {
+        let is_kept = self.searches.is_empty() && self.keys.is_some() && self.read.len() <= 2 * view.len();
+        if !is_kept {
+            return list(view, &query, &self, wanted);
+        }
+        let listing = list(view, &query, &self, wanted.saturating_add(SORTED_AHEAD));
+        self.last = view.version().map(|version| LastListing {
+            query,
+            version,
+            listing: listing.clone(),
+        });
+        view.sort_keys = Some(self);
+        listing
     }
 
     pub(crate) fn bytes(&self) -> usize {
         self.read.len() * KEY_BYTES
+            + self
+                .last
+                .as_ref()
+                .map_or(0, |last| size_of_val(&last.listing.ids[..]))
     }
 
     pub(super) fn needs_content(&self) -> bool {
@@ -213,6 +252,7 @@ struct Row<'a> {
 }
 
 /// The beginning of a query's result.
+#[derive(Clone)]
 pub(super) struct Listing {
     pub(super) ids: Vec<EmailId>,
     /// The length of the whole result.
@@ -220,7 +260,7 @@ pub(super) struct Listing {
 }
 
 /// Returns the first `wanted` Emails of the result. Only those are sorted.
-pub(super) fn list(view: &View, query: &EmailQuery, findings: &Findings, wanted: usize) -> Listing {
+fn list(view: &View, query: &EmailQuery, findings: &Findings, wanted: usize) -> Listing {
     let order = |one: &Row<'_>, other: &Row<'_>| {
         let comparators = query.sort.iter().zip(0..u64::BITS);
         let mut orders = comparators.map(|(comparator, bit)| compare(comparator, bit, one, other));
@@ -243,7 +283,7 @@ pub(super) fn list(view: &View, query: &EmailQuery, findings: &Findings, wanted:
         rows.truncate(wanted);
     }
     rows.sort_unstable_by(order);
-    let ids = rows.into_iter().map(|row| row.id).collect();
+    let ids = rows.iter().map(|row| row.id).collect();
     Listing { ids, total }
 }
 

@@ -195,3 +195,22 @@ async fn a_pasted_address_and_an_invalid_message_id_stop_no_reply() {
         assert_eq!(site.user.submit(&id, Value::Null).await, Value::Null, "{typed}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_further_page_follows_every_change() {
+    let mut site = Site::new(1).await;
+    let page = |position: u32| json!({ "filter": { "notKeyword": "done" }, "sort": [{ "property": "subject" }], "position": position, "limit": 1 });
+    let second = site.user.draft(json!({ "subject": "b" })).await;
+    let third = site.user.draft(json!({ "subject": "c" })).await;
+    assert_eq!(site.user.query(page(0)).await, [second.as_str()]);
+    assert_eq!(site.user.query(page(1)).await, [third.as_str()]);
+    let first = site.user.draft(json!({ "subject": "a" })).await;
+    assert_eq!(site.user.query(page(1)).await, [second]);
+    site.user
+        .ok(
+            "Email/set",
+            json!({ "update": { first: { "keywords/done": true } } }),
+        )
+        .await;
+    assert_eq!(site.user.query(page(1)).await, [third]);
+}
