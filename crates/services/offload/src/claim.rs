@@ -143,6 +143,10 @@ impl Offloader {
     /// Also if the bucket fails.
     pub async fn check_claim(&self) -> Result<(), OffloadError> {
         if self.backup.may_be_copy() {
+            // Just after a start, the backup is still finding that out.
+            self.pause().await;
+        }
+        if self.backup.may_be_copy() {
             return Err(OffloadError::Paused(
                 "a copy of this cluster may use the backup and the bucket".to_owned(),
             ));
