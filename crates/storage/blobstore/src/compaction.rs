@@ -133,7 +133,7 @@ impl BlobStore {
     fn candidates(&self, replaced_upto: Option<SegmentId>) -> Vec<SegmentId> {
         let (index, segments) = (self.shared.index.read(), self.shared.segments.lock());
         let percent = u64::from(self.shared.options.compact_below_percent);
-        let newest = segments.on_disk().pop_last();
+        let newest = segments.on_disk().next_back();
         let mut candidates: Vec<_> = segments
             .uses
             .iter()

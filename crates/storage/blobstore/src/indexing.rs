@@ -20,7 +20,7 @@ impl BlobStore {
             // The newest one is still being written.
             let sealed = segments
                 .uses
-                .range(..segments.on_disk().pop_last().unwrap_or_default())
+                .range(..segments.on_disk().next_back().unwrap_or_default())
                 .rev();
             let mut lacking = sealed.filter(|(_, used)| used.lacks_index);
             lacking.next().map(|(segment, _)| *segment)

@@ -73,7 +73,7 @@ impl Segments {
 
     /// Returns the path of a segment that something else has deleted. An open file would hide that until a restart.
     pub(crate) fn find_deleted(&self) -> Result<Option<DiskPath>> {
-        let mut expected = self.lock().on_disk();
+        let mut expected: BTreeSet<_> = self.lock().on_disk().collect();
         for segment in self
             .disk
             .list(&self.dir)?
@@ -130,8 +130,8 @@ impl SegmentTable {
         }
     }
 
-    /// Returns the segments that have a file.
-    pub(crate) fn on_disk(&self) -> BTreeSet<SegmentId> {
+    /// Returns the segments that have a file, oldest first.
+    pub(crate) fn on_disk(&self) -> impl DoubleEndedIterator<Item = SegmentId> {
         let in_memory = self
             .active
             .as_ref()
@@ -139,9 +139,8 @@ impl SegmentTable {
             .map(|(segment, _)| segment);
         self.uses
             .keys()
-            .filter(|segment| Some(*segment) != in_memory)
+            .filter(move |segment| Some(*segment) != in_memory)
             .copied()
-            .collect()
     }
 
     fn open_file(&mut self, segment: SegmentId) -> Option<Arc<dyn DiskFile>> {
