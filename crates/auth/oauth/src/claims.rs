@@ -9,6 +9,9 @@ use serde_json::{Map, Value};
 
 use crate::options::TokenRules;
 
+/// The claims that date a login, the more exact first.
+const LOGIN_TIMES: [&str; 2] = ["auth_time", "iat"];
+
 /// How the claims were authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClaimsOrigin {
@@ -78,6 +81,9 @@ impl Claims {
         {
             return Err(AccessTokenFault::Audience);
         }
+        for claim in LOGIN_TIMES {
+            self.time(claim)?;
+        }
         let subject = self.text("sub").ok_or(AccessTokenFault::Malformed)?;
         Ok(Identity {
             subject: subject.to_owned(),
@@ -88,9 +94,7 @@ impl Claims {
 
     /// Returns when the user logged in at the issuer, or else when the token was issued.
     pub(crate) fn authenticated(&self) -> Option<Timestamp> {
-        let seconds = ["auth_time", "iat"]
-            .iter()
-            .find_map(|claim| self.time(claim).ok()?)?;
+        let seconds = LOGIN_TIMES.iter().find_map(|claim| self.time(claim).ok()?)?;
         Some(Timestamp(0).after(Duration::try_from_secs_f64(seconds).ok()?))
     }
 
