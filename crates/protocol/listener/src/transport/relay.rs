@@ -88,7 +88,8 @@ impl Transport {
         let mut up = Direction::new(std::mem::take(&mut self.input));
         let mut down = Direction::new(BytesMut::from(owed.as_slice()));
         self.count_held();
-        let (client, traffic) = (&mut self.stream, &mut self.traffic);
+        let client = &mut self.stream;
+        let traffic = &mut self.traffic;
         let mut deadline = pin!(sleep(idle_max));
         let mut has_closed = false;
         poll_fn(|cx| -> Poll<io::Result<()>> {
