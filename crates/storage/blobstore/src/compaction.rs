@@ -78,7 +78,7 @@ impl BlobStore {
                 engine.check_poison()?;
                 engine.roll()?.then_some(engine.active.id)
             };
-            self.shared.finish_roll()?;
+            self.shared.prepare_segment()?;
             if let Some(active) = rolled {
                 return Ok(SegmentId(active.0.saturating_sub(1)));
             }

@@ -67,6 +67,8 @@ pub(crate) struct ActiveSegment {
     pub(crate) durable: u64,
     /// Whether something has been written that no sync has covered yet.
     pub(crate) unsynced: bool,
+    /// Whether the file was truncated, and takes no write until that is durable.
+    pub(crate) is_truncated: bool,
     /// The index of the records written so far.
     pub(crate) index: SegmentIndex,
 }
@@ -85,13 +87,13 @@ pub(crate) enum WriteMode {
 
 impl Engine {
     /// Applies the changes in order, with one write and no sync, and returns their outcomes. Returns `None`, and applies nothing, if
-    /// they must wait for the file of a new segment.
+    /// they must wait for a truncation, or for the file of a new segment.
     ///
     /// # Errors
     /// [`Error::NoSpace`] leaves the store unchanged; a failed write poisons it.
     pub(crate) fn apply(&mut self, changes: &[Change], mode: WriteMode) -> Result<Option<Vec<Outcome>>> {
         self.check_poison()?;
-        if !self.reserve_space(changes.iter().map(Change::space).sum(), mode)? {
+        if self.active.is_truncated || !self.reserve_space(changes.iter().map(Change::space).sum(), mode)? {
             return Ok(None);
         }
         let mut keys = changes.iter().filter_map(Change::key);
@@ -160,15 +162,10 @@ impl Engine {
     /// records in place, and recovery would accept them.
     fn truncate_partial_write(&mut self) -> Result<()> {
         let (file, position) = (Arc::clone(&self.active.file), self.active.position);
-        let cut = file.len().and_then(|len| {
-            if len > position {
-                file.set_len(position)?;
-            }
-            file.sync_data()
-        });
+        let cut = file.len().and_then(|len| file.set_len(len.min(position)));
         self.poison_on_error(cut)?;
         self.active.allocated = position;
-        (self.active.durable, self.active.unsynced) = (position, false);
+        self.active.is_truncated = true;
         Ok(())
     }
 
@@ -197,12 +194,12 @@ impl Engine {
         Ok(true)
     }
 
-    /// Starts a new segment in memory, unless the active one is empty. Returns `false` if that still waits for its own file.
+    /// Starts a new segment in memory, unless the active one is empty. Returns `false` if the file of that is not ready.
     pub(crate) fn roll(&mut self) -> Result<bool> {
         if self.active.position == SEGMENT_HEADER_BYTES {
             return Ok(true);
         }
-        if self.full.is_some() {
+        if self.full.is_some() || self.active.is_truncated {
             return Ok(false);
         }
         let flushed = self.active.file.flush();

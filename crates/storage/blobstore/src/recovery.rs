@@ -257,6 +257,7 @@ fn recover_tail(
         allocated: position,
         durable: position,
         unsynced: false,
+        is_truncated: false,
         index,
     })
 }

@@ -77,13 +77,13 @@ impl Shared {
             Err(error) => self.fail(waiting.into_iter().map(|(done, _)| done).collect(), &error),
         }
         // The next write that needs the file tries again, and reports the failure.
-        let _ = self.finish_roll();
+        let _ = self.prepare_segment();
         self.request_maintenance();
     }
 
     /// Makes everything written so far durable, and the file of the active segment.
     pub(crate) fn sync(&self) -> Result<()> {
-        self.finish_roll()?;
+        self.prepare_segment()?;
         self.sync_file()
     }
 
@@ -115,9 +115,24 @@ impl Shared {
         Ok(())
     }
 
-    /// Makes a full segment durable, and then creates the file of the next.
-    pub(crate) fn finish_roll(&self) -> Result<()> {
+    fn finish_truncation(&self) -> Result<()> {
+        let engine = self.engine.lock();
+        if !engine.active.is_truncated {
+            return Ok(());
+        }
+        let file = Arc::clone(&engine.active.file);
+        drop(engine);
+        let synced = file.sync_data();
+        let mut engine = self.engine.lock();
+        engine.poison_on_error(synced)?;
+        engine.active.is_truncated = false;
+        Ok(())
+    }
+
+    /// Does the syncs that the next write waits for: makes a truncation or a full segment durable, and creates the file of the next.
+    pub(crate) fn prepare_segment(&self) -> Result<()> {
         let mut lacked_space = self.rolling.lock();
+        self.finish_truncation()?;
         let Some(full) = self.engine.lock().full.as_ref().map(|full| full.id) else {
             return Ok(());
         };

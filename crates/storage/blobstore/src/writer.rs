@@ -46,10 +46,13 @@ impl Shared {
     /// Applies changes, after creating the file of a new segment if they need one.
     pub(crate) fn write(&self, changes: &[Change], mode: WriteMode) -> Result<Vec<Outcome>> {
         loop {
-            let applied = self.engine.lock().apply(changes, mode)?;
+            let applied = self.engine.lock().apply(changes, mode);
             match applied {
-                Some(outcomes) => return Ok(outcomes),
-                None => self.finish_roll()?,
+                Ok(Some(outcomes)) => return Ok(outcomes),
+                Ok(None) => self.prepare_segment()?,
+                // A crash must not bring back a part of the refused changes.
+                Err(Error::NoSpace) => return self.prepare_segment().and(Err(Error::NoSpace)),
+                Err(error) => return Err(error),
             }
         }
     }

@@ -22,6 +22,7 @@ impl ActiveSegment {
             allocated: SEGMENT_HEADER_BYTES,
             durable: SEGMENT_HEADER_BYTES,
             unsynced: false,
+            is_truncated: false,
             index: SegmentIndex::new(id),
         }
     }
