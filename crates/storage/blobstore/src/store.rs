@@ -213,12 +213,24 @@ impl BlobStore {
     /// # Errors
     /// [`Error::QueueFull`], [`Error::NoSpace`], [`Error::TooLarge`] and disk errors.
     pub fn put_summary(&self, group: GroupId, blob: &BlobId, summary: &Summary) -> Result<()> {
+        self.shared
+            .try_submit_all(vec![self.summary_job(group, blob, summary)?])
+    }
+
+    /// Like [`put_summary`](Self::put_summary), but waits for room in the queue.
+    ///
+    /// # Errors
+    /// [`Error::NoSpace`], [`Error::TooLarge`] and disk errors.
+    pub fn put_summary_blocking(&self, group: GroupId, blob: &BlobId, summary: &Summary) -> Result<()> {
+        self.shared.submit(self.summary_job(group, blob, summary)?)
+    }
+
+    fn summary_job(&self, group: GroupId, blob: &BlobId, summary: &Summary) -> Result<Job> {
         self.shared.require_space(summary.bytes.len())?;
-        let attach = Job {
+        Ok(Job {
             change: self.shared.summary_change((group, *blob), summary)?,
             done: Box::new(|_| {}),
-        };
-        self.shared.try_submit_all(vec![attach])
+        })
     }
 
     /// Returns a blob's summary; `None` if it is missing or corrupt and must be recomputed.
@@ -383,7 +395,6 @@ impl Shared {
             self.queue.check_open()?;
             self.write_jobs(jobs);
             self.sync_if_requested();
-
             self.request_maintenance();
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! Summarises a long message when it arrives, so that no listing waits for its body.
+//! Summarises a long or encrypted message when it arrives, so that no listing waits for its body.
 //!
 //! Reading it back costs three times as much as parsing it, so its pieces stay in memory while the node has room for them.
 
@@ -11,7 +11,7 @@ use encryption::BodyHeader;
 use mailstore::{BlobId, GroupId, StoreError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::read::{Purpose, stored_form};
+use super::read::stored_form;
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_error, store_group};
 
 /// Memory for the pieces of all uploads of a node.
@@ -61,24 +61,35 @@ impl KeptPieces {
 impl StoredContent {
     /// Stores the summary of a new blob. Blocks.
     pub(super) fn summarise_new(&self, group: GroupId, blob: BlobId, kept: Option<KeptPieces>) {
-        let stored = match kept.filter(KeptPieces::is_plain) {
-            Some(kept) => self.summarise_kept(group, blob, &kept),
-            None => self.load_summary(group, blob, Purpose::Any).map(drop),
-        };
-        if let Err(error) = stored {
+        if let Err(error) = self.try_summarise(group, blob, kept) {
             tracing::debug!(%blob, %error, "failed to summarise a new message; its first listing does that");
         }
     }
 
-    fn summarise_kept(&self, group: GroupId, blob: BlobId, kept: &KeptPieces) -> Result<(), StoreError> {
-        let summary = mail_message::Summary::of_stored(kept.len, CHUNK_BYTES, &|range| kept.read(range));
+    fn try_summarise(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        kept: Option<KeptPieces>,
+    ) -> Result<(), StoreError> {
+        let (store, holder, key) = (&self.inner.store, store_group(group), store_blob(blob));
+        if matches!(store.summary(holder, &key), Ok(Some(known)) if known.version == SUMMARY_VERSION) {
+            return Ok(());
+        }
+        let bytes = match kept.filter(KeptPieces::is_plain) {
+            Some(kept) => stored_form(mail_message::Summary::of_stored(
+                kept.len,
+                CHUNK_BYTES,
+                &|range| kept.read(range),
+            ))?,
+            None => self.compute_summary(group, blob)?,
+        };
         let summary = Summary {
             version: SUMMARY_VERSION,
-            bytes: stored_form(summary)?,
+            bytes,
         };
-        self.inner
-            .store
-            .put_summary(store_group(group), &store_blob(blob), &summary)
+        store
+            .put_summary_blocking(holder, &key, &summary)
             .map_err(|error| store_error(&error))
     }
 }

@@ -1,12 +1,14 @@
 //! Copies small blobs between replicas in batches, each with one request and one fsync.
 
-use blobstore::BlobWithSummary;
+use blobstore::{BlobWithSummary, Summary};
 use bytes::Bytes;
+use encryption::BodyHeader;
 use mailstore::{BlobId, GroupId, StoreError};
 
+use super::read::{SUMMARY_PENDING, summarise};
 use super::repair::FETCH_TIMEOUT;
-use super::upload::{MEMORY_BYTES_MAX, summary};
-use super::{StoredContent, store_group};
+use super::upload::MEMORY_BYTES_MAX;
+use super::{SUMMARY_VERSION, StoredContent, store_group};
 
 /// Maximum content of a batch. A gRPC message is limited to 4 MiB.
 const BATCH_BYTES_MAX: u64 = 3 * 1024 * 1024;
@@ -67,4 +69,18 @@ impl StoredContent {
         };
         self.inner.writers.run(store).await?
     }
+}
+
+fn summary(data: &Bytes) -> Result<Summary, StoreError> {
+    // The key may be in an entry that is not applied yet.
+    if BodyHeader::parse(data).is_some() {
+        return Ok(Summary {
+            version: SUMMARY_PENDING,
+            bytes: Bytes::new(),
+        });
+    }
+    Ok(Summary {
+        version: SUMMARY_VERSION,
+        bytes: summarise(data)?,
+    })
 }

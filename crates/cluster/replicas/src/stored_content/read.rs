@@ -153,7 +153,7 @@ impl StoredContent {
     }
 
     /// Computes a blob's summary, holding at most one chunk in memory.
-    fn compute_summary(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
+    pub(super) fn compute_summary(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
         let length = usize::try_from(self.message_size(group, blob)?).unwrap_or(usize::MAX);
         if length <= READ_CHUNK_BYTES {
             // One read, where the parser would otherwise ask for the same chunk several times.

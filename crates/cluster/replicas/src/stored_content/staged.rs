@@ -26,7 +26,10 @@ impl StagedUpload {
         owner: (AccountId, BodyKey),
     ) -> Self {
         Self {
-            local: Some(LocalUpload::begin(&content, group, size)),
+            local: Some(LocalUpload {
+                kept: None,
+                ..LocalUpload::begin(&content, group, size)
+            }),
             content,
             group,
             owner,

@@ -18,7 +18,7 @@ use tracing::Instrument;
 use super::arrival::KeptPieces;
 use super::fanout::Fanout;
 use super::peers::{AckRequirements, Followers};
-use super::read::{SUMMARY_PENDING, summarise};
+use super::read::summarise;
 use super::{SUMMARY_VERSION, StoredContent, store_blob, store_group};
 
 /// Content up to this size is buffered in memory and written in one go, with its summary.
@@ -70,7 +70,8 @@ impl LocalUpload {
         group: GroupId,
     ) -> Result<BlobId, StoreError> {
         let is_short = self.upload.len() <= MEMORY_BYTES_MAX;
-        let Some(data) = is_short.then(|| self.upload.end()).flatten() else {
+        let whole = is_short.then(|| self.upload.end()).flatten();
+        let Some(data) = whole.filter(|data| BodyHeader::parse(data).is_none()) else {
             let writer = content.clone();
             let now = content.now();
             let finish = move || {
@@ -80,7 +81,10 @@ impl LocalUpload {
             };
             return content.inner.writers.run(finish).await?;
         };
-        let summary = summary(&data)?;
+        let summary = Summary {
+            version: SUMMARY_VERSION,
+            bytes: summarise(&data)?,
+        };
         drop(data);
         let (stored, outcome) = oneshot::channel();
         let done = Box::new(move |result| {
@@ -97,7 +101,8 @@ impl LocalUpload {
                     self.finish_without_summary(content).await?,
                     content.inner.store.clone(),
                 );
-                let attach = move || store.put_summary(store_group(group), &store_blob(blob), &summary);
+                let attach =
+                    move || store.put_summary_blocking(store_group(group), &store_blob(blob), &summary);
                 // A summary that is not stored is computed when it is read.
                 let _ = content.inner.writers.run(attach).await;
                 Ok(blob)
@@ -152,20 +157,6 @@ impl StoredContent {
         let blob = stored.map_err(|error| self.change_error(&error))?;
         Ok(BlobId(blob.0))
     }
-}
-
-pub(super) fn summary(data: &Bytes) -> Result<Summary, StoreError> {
-    // The key may be in an entry that is not applied yet.
-    if BodyHeader::parse(data).is_some() {
-        return Ok(Summary {
-            version: SUMMARY_PENDING,
-            bytes: Bytes::new(),
-        });
-    }
-    Ok(Summary {
-        version: SUMMARY_VERSION,
-        bytes: summarise(data)?,
-    })
 }
 
 /// An upload to the leader's segments and to the followers.

@@ -27,3 +27,28 @@ fn put_summary_does_not_block() {
     assert!(store.touch(group, &blob, UnixSeconds(2)).expect("touched"));
     assert_eq!(store.summary(group, &blob).expect("read"), Some(summary));
 }
+
+#[test]
+fn summaries_that_wait_for_the_queue_are_all_stored() {
+    let options = BlobStoreOptions {
+        queue_changes_max: 1,
+        ..BlobStoreOptions::default()
+    };
+    let directory = DiskPath::new("blobs").expect("a path");
+    let (engine, _) =
+        Engine::open(Arc::new(SimDisk::new(7).mount()), directory, options).expect("a new store");
+    let (store, group) = (BlobStore::spawn(engine).expect("a thread"), GroupId(1));
+    let summary = Summary {
+        version: SummaryVersion(3),
+        bytes: Bytes::from_static(b"derived"),
+    };
+    let blobs =
+        Vec::from_iter((0..100).map(|byte| store.put(group, &[byte], UnixSeconds(1)).expect("stored")));
+    for blob in &blobs {
+        store.put_summary_blocking(group, blob, &summary).expect("queued");
+    }
+    assert!(store.touch(group, &blobs[0], UnixSeconds(2)).expect("touched"));
+    for blob in &blobs {
+        assert_eq!(store.summary(group, blob).expect("read").as_ref(), Some(&summary));
+    }
+}
