@@ -1,7 +1,9 @@
 //! Cluster health and readiness with real processes: zones, a replaced node, a dead node.
 
 use cluster_tests::cluster::{Cluster, Plan};
+use cluster_tests::jmap::Jmap;
 use cluster_tests::network::Party;
+use cluster_tests::ports::free_address;
 use cluster_tests::watch::get;
 use cluster_tests::{Server, wait};
 use serde_json::Value;
@@ -91,4 +93,20 @@ fn dead_node_is_named_and_its_replacement_is_ready_only_when_it_votes_everywhere
         let is_led = |group: &Value| group["leader"] == "node-1" || group["leader"] == "node-3";
         groups.as_array()?.iter().all(is_led).then_some(())
     });
+}
+
+#[test]
+fn proxy_without_storage_does_not_ask_for_an_upgrade_to_be_finalized() {
+    let (mut cluster, address) = (Cluster::start(1), free_address());
+    cluster.nodes[0].kill();
+    cluster.proxies[0].kill();
+    cluster.proxies[0].reconfigure(|options| options.set("jmap", "http", &format!("[\"{address}\"]")));
+    cluster.proxies[0].restart();
+    let refusal = Jmap::connect(address, &cluster.access().user)
+        .err()
+        .expect("no session");
+    assert!(
+        refusal.to_string().contains("no storage node reached yet"),
+        "{refusal}"
+    );
 }

@@ -116,10 +116,14 @@ impl FromRequestParts<Arc<Service>> for User {
                 "send a password with Basic, or an access token with Bearer",
             )
         })?;
-        if (service.parts.support)() == StorageSupport::None {
-            return Err(Problem::unavailable(
-                "JMAP needs `facteur cluster finalize-upgrade`",
-            ));
+        match (service.parts.support)() {
+            StorageSupport::Unknown => return Err(Problem::unavailable("no storage node reached yet")),
+            StorageSupport::None => {
+                return Err(Problem::unavailable(
+                    "JMAP needs `facteur cluster finalize-upgrade`",
+                ));
+            }
+            StorageSupport::Stepwise | StorageSupport::Atomic => {}
         }
         let authorization = parts
             .headers

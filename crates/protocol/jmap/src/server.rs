@@ -75,6 +75,8 @@ pub struct JmapParts {
 /// What all storage nodes can do for JMAP. It never decreases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StorageSupport {
+    /// This process has not reached any yet.
+    Unknown,
     /// Nothing, below feature level 12.
     None,
     /// IMAP's commands, guarded by the whole account.

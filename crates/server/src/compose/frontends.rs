@@ -341,7 +341,8 @@ impl LoginServices<'_> {
                 move || match topology.borrow().as_ref().map(|known| known.feature_level) {
                     Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
                     Some(level) if level >= FeatureLevel::IDENTITIES => jmap::StorageSupport::Stepwise,
-                    _ => jmap::StorageSupport::None,
+                    Some(_) => jmap::StorageSupport::None,
+                    None => jmap::StorageSupport::Unknown,
                 },
             ),
         };

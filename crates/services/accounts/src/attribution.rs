@@ -33,13 +33,14 @@ impl AccountRouter {
 
     /// Fails until every node has the port `NodeSupport`.
     pub(crate) fn check_support(&self) -> Result<(), StoreError> {
-        let is_supported = self.topology().is_none_or(|topology| {
-            topology
-                .known()
-                .get()
-                .is_some_and(|known| known.feature_level >= FeatureLevel::REMEDIES)
-        });
-        is_supported.then_some(()).ok_or(NOT_FINALIZED)
+        let Some(topology) = self.topology() else {
+            return Ok(());
+        };
+        match topology.known().get() {
+            Some(known) if known.feature_level >= FeatureLevel::REMEDIES => Ok(()),
+            Some(_) => Err(NOT_FINALIZED),
+            None => Err(StoreError::unavailable("no storage node reached yet")),
+        }
     }
 
     /// Like [`Router::propose`], with the cause if there is one.
