@@ -7,6 +7,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use cluster_tests::mta_listeners::MtaListeners;
+use cluster_tests::ports::free_address;
 use cluster_tests::watch::metric;
 use cluster_tests::{Imap, Program, Scratch, Server, ServerOptions, damage, lmtp, mail, wait};
 use serde_json::Value;
@@ -484,4 +485,38 @@ fn mail_is_deferred_until_a_restore_has_all_accounts() {
     std::fs::rename(scratch.join("aside"), group).expect("moved");
     run(&server, &restore);
     assert_eq!([ALICE, NEW].map(|to| deliver(&server, to, "later")), [250, 550]);
+}
+
+#[test]
+fn a_thief_does_not_return_to_an_account_that_was_secured_meanwhile() {
+    let scratch = Scratch::new();
+    // Nothing listens there, so mail stays queued.
+    let options = ServerOptions::default()
+        .set("submission", "smarthost", &format!("\"{}\"", free_address()))
+        .set("submission", "tls", "\"none\"");
+    let mut server = Server::start_with(saving_to(options, &scratch));
+    back_up(&server);
+    let snapshot = take_snapshot(&mut server);
+    with_input(&server, &format!("sieve put {ALICE} stolen -"), "discard;");
+    for command in [
+        "sieve activate alice% stolen",
+        "forward set alice% eve@example.net",
+        "acl set alice% INBOX bob% lr",
+        "account app-password add alice% phone",
+    ] {
+        run(&server, &command.replace('%', "@example.org"));
+    }
+    assert_eq!(deliver(&server, ALICE, "diverted"), 250);
+    back_up(&server);
+    revert(&mut server, &snapshot);
+    with_input(
+        &server,
+        &format!("account secure {ALICE} --password-stdin"),
+        &server.access().password,
+    );
+    let inventory = || run(&server, &format!("account inventory {ALICE} -o json"));
+    let expected = inventory();
+    assert!(catch_up(&server, 65).contains("the account was secured later"));
+    assert_eq!(inventory(), expected);
+    assert_eq!(subjects(&server, ALICE, "INBOX"), ["diverted"]);
 }

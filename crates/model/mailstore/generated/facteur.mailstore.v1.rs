@@ -578,7 +578,7 @@ pub struct IndexedMailbox {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SupportCommand {
-    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "support_command::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<support_command::Kind>,
 }
 /// Nested message and enum types in `SupportCommand`.
@@ -599,6 +599,9 @@ pub mod support_command {
         ReleaseQueue(super::Unit),
         #[prost(message, tag = "7")]
         PruneHistory(super::Unit),
+        /// When the account was secured.
+        #[prost(uint64, tag = "8")]
+        RestoreSecured(u64),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2591,6 +2594,9 @@ pub struct ListedScript {
     /// Its ID in JMAP, if that does not follow from its name.
     #[prost(fixed64, optional, tag = "4")]
     pub id: ::core::option::Option<u64>,
+    /// Whether no other script may include it.
+    #[prost(bool, tag = "5")]
+    pub is_withheld: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScriptFailure {
@@ -4166,7 +4172,7 @@ pub struct NewFlags {
 /// Imports mail from another server or from a backup.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportCommand {
-    #[prost(oneof = "import_command::Kind", tags = "1, 2, 3, 4, 40")]
+    #[prost(oneof = "import_command::Kind", tags = "1, 2, 3, 4, 40, 41")]
     pub kind: ::core::option::Option<import_command::Kind>,
 }
 /// Nested message and enum types in `ImportCommand`.
@@ -4184,6 +4190,9 @@ pub mod import_command {
         /// From feature level 7 on.
         #[prost(message, tag = "40")]
         Tracked(super::TrackedImport),
+        /// From feature level 13 on.
+        #[prost(message, tag = "41")]
+        WithheldScript(super::ImportedScript),
     }
 }
 /// A step of an import that records where each message came from.

@@ -151,6 +151,8 @@ pub enum ImportCommand {
     },
     /// Adds a Sieve script. An existing script with the same name and different content is renamed.
     Script(Script),
+    /// The same for a script that is [withheld](crate::script::ScriptList::withheld).
+    WithheldScript(Script),
     /// A step of an import that records where each message came from.
     Tracked(TrackedImport),
 }
@@ -169,7 +171,7 @@ impl ImportCommand {
                 | ImportStep::Finish { .. }
                 | ImportStep::Retire { .. } => &[],
             },
-            Self::Mailbox(_) | Self::Changes { .. } | Self::Script(_) => &[],
+            Self::Mailbox(_) | Self::Changes { .. } | Self::Script(_) | Self::WithheldScript(_) => &[],
         };
         messages.iter().map(|message| message.message.blob)
     }

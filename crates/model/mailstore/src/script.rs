@@ -4,7 +4,7 @@
 //! Content is stored verbatim. The caller that uploads a script validates it, and the caller that runs it validates it
 //! again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bytes::Bytes;
@@ -65,6 +65,8 @@ pub struct ScriptList {
     pub failures: BTreeMap<ScriptName, ScriptFailure>,
     /// The [IDs](Self::id) that do not follow from a script's name, because of a rename from feature level 13 on.
     pub ids: BTreeMap<ScriptName, u64>,
+    /// The scripts that somebody else may have written. None of them is included until it is stored again or activated.
+    pub withheld: BTreeSet<ScriptName>,
 }
 
 impl ScriptList {

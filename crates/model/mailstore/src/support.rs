@@ -68,6 +68,8 @@ pub enum SupportCommand {
     ReleaseQueue,
     /// Drops the part of the history whose retention is over.
     PruneHistory,
+    /// Sets [`Safeguards::secured`] of a restored account, unless that is later.
+    RestoreSecured(Timestamp),
 }
 
 /// What limits the use of an account by someone who has, or had, its password.

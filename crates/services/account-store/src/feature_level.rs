@@ -241,6 +241,7 @@ fn needed_for_imports(command: &ImportCommand) -> FeatureLevel {
         | ImportCommand::Messages { .. }
         | ImportCommand::Changes { .. }
         | ImportCommand::Script(_) => FeatureLevel::SCRIPTS,
+        ImportCommand::WithheldScript(_) => FeatureLevel::REMEDIES,
     }
 }
 

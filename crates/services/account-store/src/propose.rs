@@ -368,7 +368,10 @@ fn grows(command: &Command) -> bool {
             ImapSieveCommand::Settle { .. } => false,
         },
         Command::Import(command) => match command {
-            ImportCommand::Mailbox(_) | ImportCommand::Messages { .. } | ImportCommand::Script(_) => true,
+            ImportCommand::Mailbox(_)
+            | ImportCommand::Messages { .. }
+            | ImportCommand::Script(_)
+            | ImportCommand::WithheldScript(_) => true,
             ImportCommand::Changes { .. } => false,
             ImportCommand::Tracked(import) => {
                 matches!(import.step, ImportStep::Open(_) | ImportStep::Messages { .. })

@@ -10,6 +10,7 @@ use mailstore::import::tracked::{ImportOrigin, ImportStatus, ImportStep, Tracked
 use mailstore::import::{ImportCommand, ImportReply, ImportedMailbox, ImportedMessage};
 use mailstore::limits::IMPORT_MESSAGES_MAX;
 use mailstore::message::{EmailId, NewMessage};
+use mailstore::ports::ScriptAdministration;
 use mailstore::ports::content::INLINE_TOTAL_BYTES_MAX;
 use mailstore::ports::{
     AccountExtras, AccountSelector, AclChange, Import, ImportedAnnotation, ImportedGrant, MessageWithContent,
@@ -78,6 +79,13 @@ impl Import for AccountRouter {
         account: &AccountSelector,
         extras: AccountExtras,
     ) -> Result<(), StoreError> {
+        if let Some(name) = &extras.active_script
+            && self.script_list(account).await?.withheld.contains(name)
+        {
+            return Err(StoreError::limit(
+                "somebody else may have written this script; check it, and run `facteur sieve activate`",
+            ));
+        }
         let account = self.select(account).await?;
         let AccountExtras {
             subscriptions,

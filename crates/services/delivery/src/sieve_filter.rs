@@ -70,6 +70,9 @@ const RERUNS_MAX: usize = 4;
 
 /// The failure of a script that did not run because of the CPU budget.
 const OUT_OF_TIME: &str = "The script was skipped: it has used too much CPU time in the last hour.";
+/// The failure of a script that is [withheld](mailstore::script::ScriptList::withheld).
+const WITHHELD: &str =
+    "The script was skipped: somebody else may have written it. Check it, and save it again.";
 
 /// Options and limits of Sieve scripts.
 #[derive(Clone, Debug)]
@@ -296,7 +299,6 @@ impl SieveFilter {
         scripts: &[NamedScript],
         failed: &mut Option<FailedScript>,
     ) -> Result<BTreeMap<String, Arc<Script>>, StoreError> {
-        let is_site_only = scripts.iter().all(|script| !script.is_own);
         let mut seen = BTreeSet::new();
         let mut included = BTreeMap::new();
         let mut open: Vec<Arc<Script>> = scripts.iter().map(|named| Arc::clone(&named.script)).collect();
@@ -310,20 +312,20 @@ impl SieveFilter {
                     return Ok(included);
                 }
                 let key = stored.clone();
-                let content = owner.query(move |rows| {
-                    // The site's scripts must not run what a thief has left, while the owner has activated nothing.
-                    let is_withheld = is_site_only
-                        && read::safeguards(rows)?.secured.is_some()
-                        && read::active_script(rows)?.is_none();
-                    Ok(if is_withheld {
-                        None
-                    } else {
-                        read::script(rows, &key)?
-                    })
+                let found = owner.query(move |rows| {
+                    Ok((
+                        read::script(rows, &key)?,
+                        read::scripts(rows)?.withheld.contains(&key),
+                    ))
                 });
-                let Some(content) = content.await? else {
+                let (Some(mut content), is_withheld) = found.await? else {
                     continue;
                 };
+                if is_withheld {
+                    record_for_owner(owner, failed, (stored.clone(), 1, WITHHELD));
+                    // A missing script would fail the one that includes it.
+                    content.clear();
+                }
                 let stored = StoredScript {
                     name: stored,
                     content,

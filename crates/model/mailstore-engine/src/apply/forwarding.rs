@@ -111,6 +111,7 @@ pub(super) fn check_not_for_logins(work: &Workspace<'_>, command: &AccountComman
         | AccountCommand::Support(
             SupportCommand::Secure { .. }
             | SupportCommand::SetSendingLimit(_)
+            | SupportCommand::RestoreSecured(_)
             | SupportCommand::SwitchProtocols { .. },
         )
         | AccountCommand::Border(BorderCommand::SetPassword { .. } | BorderCommand::SwitchProtocols { .. }) => {

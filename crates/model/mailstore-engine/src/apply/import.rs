@@ -36,6 +36,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ImportCommand) -> Result<R
         ImportCommand::Messages { mailbox, messages } => import_messages(work, *mailbox, messages),
         ImportCommand::Changes { mailbox, flags, gone } => apply_changes(work, *mailbox, flags, gone),
         ImportCommand::Script(new) => script::import(work, new),
+        ImportCommand::WithheldScript(new) => script::import_withheld(work, new),
         ImportCommand::Tracked(import) => tracked::run(work, import),
     }
 }

@@ -46,6 +46,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ScriptCommand) -> Result<R
                 list.ids.insert(to.clone(), list.id(from));
             }
             list.sizes.insert(to.clone(), size);
+            if list.withheld.remove(from) {
+                list.withheld.insert(to.clone());
+            }
             let failure = list.failures.remove(from);
             list.failures.extend(failure.map(|failure| (to.clone(), failure)));
             if list.active.as_ref() == Some(from) {
@@ -57,6 +60,11 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ScriptCommand) -> Result<R
                 return Err(Rejection::NoSuchScript.into());
             }
             list.active.clone_from(name);
+            if let Some(name) = name
+                && list.withheld.remove(name)
+            {
+                list.failures.remove(name);
+            }
         }
     }
     put_list(work, &list);
@@ -80,6 +88,7 @@ fn put(
         list.ids.insert(name.clone(), list.id(name).wrapping_add(1));
     }
     list.sizes.insert(name.clone(), size);
+    list.withheld.remove(name);
     work.put(key::script(name), raw_value::encode(content));
     Ok(())
 }
@@ -87,20 +96,49 @@ fn put(
 /// Imports a script. An existing script with the same name and different content is kept under a free name.
 pub(super) fn import(work: &mut Workspace<'_>, new: &Script) -> Result<Reply, Abort> {
     let mut list = read::scripts(work.stored())?;
+    if add_imported(work, &mut list, new)? {
+        put_list(work, &list);
+    }
+    Ok(Reply::Done)
+}
+
+/// Like [`import`], but the script ends up inactive and [withheld](ScriptList::withheld).
+pub(super) fn import_withheld(work: &mut Workspace<'_>, new: &Script) -> Result<Reply, Abort> {
+    let mut list = read::scripts(work.stored())?;
+    add_imported(work, &mut list, new)?;
+    list.active = list.active.filter(|name| *name != new.name);
+    list.withheld.insert(new.name.clone());
+    put_list(work, &list);
+    Ok(Reply::Done)
+}
+
+/// Returns `false` if the account has the script already.
+fn add_imported(work: &mut Workspace<'_>, list: &mut ScriptList, new: &Script) -> Result<bool, Abort> {
     if let Some(known) = read::script(work.stored(), &new.name)? {
         if known == new.content {
-            return Ok(Reply::Done);
+            return Ok(false);
         }
         let is_free = |name: &ScriptName| !list.sizes.contains_key(name);
         let mut others =
             (1..=SCRIPTS_MAX).map(|number| ScriptName::parse(&format!("{} ({number})", new.name)));
         let other = others.find_map(|name| name.filter(is_free));
         let other = other.ok_or(Rejection::ScriptExists)?;
-        put(work, &mut list, &other, &known)?;
+        put(work, list, &other, &known)?;
+        if list.withheld.contains(&new.name) {
+            list.withheld.insert(other);
+        }
     }
-    put(work, &mut list, &new.name, &new.content)?;
+    put(work, list, &new.name, &new.content)?;
+    Ok(true)
+}
+
+/// Leaves all scripts inactive and [withheld](ScriptList::withheld).
+pub(super) fn withhold_all(work: &mut Workspace<'_>) -> Result<(), TableError> {
+    let mut list = read::scripts(work.stored())?;
+    list.active = None;
+    list.withheld = list.sizes.keys().cloned().collect();
     put_list(work, &list);
-    Ok(Reply::Done)
+    Ok(())
 }
 
 /// Records why a script failed, unless it has been removed since.

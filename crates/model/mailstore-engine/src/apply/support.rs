@@ -15,7 +15,7 @@ use mailstore::login::{ProtocolSwitch, Protocols};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::REQUEUED_RETENTION;
 use mailstore::reply::Reply;
-use mailstore::script::{ScriptCommand, TrackingRecord};
+use mailstore::script::TrackingRecord;
 use mailstore::support::SupportCommand;
 use mailstore::webhook::EventKind;
 
@@ -38,6 +38,10 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<
             work.profile.suspended = false;
             work.profile.domain_policy.is_suspended = false;
             work.notify(WorkEvent::OutgoingAdded);
+        }
+        SupportCommand::RestoreSecured(time) => {
+            let safeguards = &mut work.profile.safeguards;
+            safeguards.secured = safeguards.secured.max(Some(*time));
         }
         // The history sees every command.
         SupportCommand::PruneHistory => {}
@@ -71,7 +75,7 @@ fn secure(
     app_passwords.passwords.clear();
     work.put(key::APP_PASSWORDS.to_vec(), app_passwords.encode());
     work.delete(key::FORWARDING.to_vec());
-    script::run(work, &ScriptCommand::Activate(None))?;
+    script::withhold_all(work)?;
     annotation::remove_passing(work)?;
     work.delete_range(key::all_imapsieve_events());
     work.counters.imapsieve_events = 0;

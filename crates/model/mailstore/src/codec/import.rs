@@ -24,10 +24,8 @@ impl From<&ImportCommand> for proto::ImportCommand {
                 flags: all(flags),
                 gone: Some(gone.into()),
             }),
-            ImportCommand::Script(script) => Kind::Script(proto::ImportedScript {
-                name: script.name.as_str().to_owned(),
-                content: script.content.clone(),
-            }),
+            ImportCommand::Script(script) => Kind::Script(script.into()),
+            ImportCommand::WithheldScript(script) => Kind::WithheldScript(script.into()),
             ImportCommand::Tracked(import) => Kind::Tracked(import.into()),
         };
         Self { kind: Some(kind) }
@@ -50,10 +48,8 @@ impl TryFrom<proto::ImportCommand> for ImportCommand {
                 flags: each(changes.flags)?,
                 gone: required(changes.gone, "gone")?,
             },
-            Kind::Script(script) => Self::Script(Script {
-                name: script_name(&script.name)?,
-                content: script.content,
-            }),
+            Kind::Script(script) => Self::Script(script.try_into()?),
+            Kind::WithheldScript(script) => Self::WithheldScript(script.try_into()?),
             Kind::Tracked(import) => Self::Tracked(import.try_into()?),
         })
     }
@@ -106,6 +102,26 @@ impl TryFrom<proto::Uidl> for Uidl {
         Ok(match uidl.place {
             Some(place) => named.at(place),
             None => named,
+        })
+    }
+}
+
+impl From<&Script> for proto::ImportedScript {
+    fn from(script: &Script) -> Self {
+        Self {
+            name: script.name.as_str().to_owned(),
+            content: script.content.clone(),
+        }
+    }
+}
+
+impl TryFrom<proto::ImportedScript> for Script {
+    type Error = DecodeError;
+
+    fn try_from(script: proto::ImportedScript) -> Result<Self, DecodeError> {
+        Ok(Self {
+            name: script_name(&script.name)?,
+            content: script.content,
         })
     }
 }

@@ -95,6 +95,7 @@ impl From<&ScriptList> for proto::ScriptList {
             size: *size,
             failure: list.failures.get(name).map(Into::into),
             id: list.ids.get(name).copied(),
+            is_withheld: list.withheld.contains(name),
         });
         Self {
             scripts: scripts.collect(),
@@ -115,6 +116,10 @@ impl TryFrom<proto::ScriptList> for ScriptList {
             .iter()
             .filter_map(|script| Some((ScriptName::parse(&script.name)?, script.id?)))
             .collect();
+        let withheld = list.scripts.iter().filter(|script| script.is_withheld);
+        let withheld = withheld
+            .map(|script| script_name(&script.name))
+            .collect::<Result<_, _>>()?;
         let failed = list.scripts.into_iter().filter_map(|script| {
             let failure = ScriptFailure::from(script.failure?);
             Some(script_name(&script.name).map(|name| (name, failure)))
@@ -122,6 +127,7 @@ impl TryFrom<proto::ScriptList> for ScriptList {
         Ok(Self {
             sizes,
             ids,
+            withheld,
             active: list.active.as_deref().map(script_name).transpose()?,
             failures: failed.collect::<Result<_, DecodeError>>()?,
         })

@@ -9,6 +9,7 @@ use crate::error::DecodeError;
 use crate::ids::MailboxId;
 use crate::login::ProtocolSwitch;
 use crate::support::{RemoveMail, SupportCommand};
+use crate::time::Timestamp;
 use crate::undelete::SelfServicePolicy;
 
 impl From<&SupportCommand> for proto::SupportCommand {
@@ -34,6 +35,7 @@ impl From<&SupportCommand> for proto::SupportCommand {
             }),
             SupportCommand::ReleaseQueue => Kind::ReleaseQueue(proto::Unit {}),
             SupportCommand::PruneHistory => Kind::PruneHistory(proto::Unit {}),
+            SupportCommand::RestoreSecured(time) => Kind::RestoreSecured(time.0),
         };
         Self { kind: Some(kind) }
     }
@@ -61,6 +63,7 @@ impl TryFrom<proto::SupportCommand> for SupportCommand {
                 },
                 Kind::ReleaseQueue(_) => Self::ReleaseQueue,
                 Kind::PruneHistory(_) => Self::PruneHistory,
+                Kind::RestoreSecured(time) => Self::RestoreSecured(Timestamp(time)),
             },
         )
     }

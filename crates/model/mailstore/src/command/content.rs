@@ -152,6 +152,7 @@ impl Command {
                 ImportCommand::Mailbox(_)
                 | ImportCommand::Changes { .. }
                 | ImportCommand::Script(_)
+                | ImportCommand::WithheldScript(_)
                 | ImportCommand::Tracked(TrackedImport {
                     step:
                         ImportStep::Open(_)

@@ -258,7 +258,8 @@ async fn update(
         )
         .into());
     }
-    if wanted["blobId"] != current["blobId"] {
+    let is_saved_again = list.withheld.contains(&from) && patch.contains_key("blobId");
+    if is_saved_again || wanted["blobId"] != current["blobId"] {
         content = checked(call, &property::<String>(&wanted, "blobId")?).await?;
         call.changing(scripts.change(ScriptCommand::Put {
             name: from.clone(),

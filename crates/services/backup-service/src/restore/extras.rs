@@ -7,6 +7,7 @@ use mailstore::address::Address;
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::domain::DomainName;
+use mailstore::import::ImportCommand;
 use mailstore::login::AppPasswordError;
 use mailstore::plural::counted;
 use mailstore::ports::{AccountExtras, Administration, Import, ImportedAnnotation, ImportedGrant};
@@ -15,10 +16,12 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
+use topology::FeatureLevel;
 
 use super::counterparts::Counterparts;
 use super::lease::LEASE_KEY;
-use super::parts::{LAST_LOGIN, Part, parts_of};
+use super::parts::{LAST_LOGIN, Part, SECURED, parts_of};
+use super::secured::{LEFT_OUT, is_secured_since, outlives_password};
 use super::target::Target;
 use super::{Restorer, Saved};
 use crate::show::own_mailboxes;
@@ -118,9 +121,14 @@ impl Restorer {
             .as_ref()
             .map(|base| by_name(base, &target.counterparts));
         let mut base = base.transpose()?;
+        let is_secured = is_secured_since(&saved.state.rows, &target.rows)?;
         for (what, part) in parts_of(&saved.state.rows, id, is_copy, &target.counterparts)? {
             let (current, restored) = (here.get(&what), base.as_mut().map(|base| base.remove(&what)));
             if current == Some(&part) {
+                continue;
+            }
+            if is_secured && outlives_password(&part) {
+                target.note(&format!("{what}: {LEFT_OUT}"));
                 continue;
             }
             let is_untouched = restored
@@ -129,7 +137,7 @@ impl Restorer {
             let is_missing_grant = current.is_none() && matches!(part, Part::Grant(_));
             // An alias that the first restore could not add looks the same as one that was removed here.
             if is_untouched
-                || what == LAST_LOGIN
+                || [LAST_LOGIN, SECURED].contains(&what.as_str())
                 || matches!(part, Part::Alias(_))
                 || (is_missing_grant && self.has_new_grantee(&part).await?)
             {
@@ -241,7 +249,7 @@ impl Restorer {
             Part::Initial(command) => return self.change(target, Command::Account(command)).await,
             Part::Commands(commands) => {
                 for command in commands {
-                    match self.change(target, command).await {
+                    match self.change(target, self.at_feature_level(command)).await {
                         Err(StoreError::Rejected(rejection)) if ALREADY_APPLIED.contains(&rejection) => {}
                         outcome => outcome?,
                     }
@@ -263,6 +271,17 @@ impl Restorer {
             }
         }
         router.import_extras(&target.selector(), extras).await
+    }
+
+    /// Before level 13, the scripts of a copy can only be inactive. A secured account cannot be restored then.
+    fn at_feature_level(&self, command: Command) -> Command {
+        let can_withhold = self.service.backups.store.feature_level() >= FeatureLevel::REMEDIES;
+        match command {
+            Command::Import(ImportCommand::WithheldScript(script)) if !can_withhold => {
+                Command::Import(ImportCommand::Script(script))
+            }
+            command => command,
+        }
     }
 
     /// Finds the addresses that the saved account's grantees have here.

@@ -17,7 +17,7 @@ use mailstore::mailbox::SpecialUse;
 use mailstore::ports::{AccountExtras, ImportedAnnotation, ImportedGrant};
 use mailstore::query::AccountInfo;
 use mailstore::query::MailboxRef;
-use mailstore::script::{Script, ScriptCommand};
+use mailstore::script::{Script, ScriptCommand, ScriptName};
 use mailstore::support::{SupportCommand, passes_mail_on};
 use mailstore::time::Timestamp;
 use mailstore::virtual_mailbox::SearchChange;
@@ -31,6 +31,8 @@ use super::counterparts::Counterparts;
 const FREEZE_DURATION: Duration = Duration::from_mins(10);
 /// The part that every login changes. The later time wins, so it never conflicts.
 pub(super) const LAST_LOGIN: &str = "last login";
+/// The later time wins here too.
+pub(super) const SECURED: &str = "time of securing";
 pub(super) const PASSWORD: &str = "password";
 pub(super) const TEMPORARY_PASSWORD: &str = "temporary password";
 pub(super) const LOGIN_RULES: &str = "login rules";
@@ -98,7 +100,12 @@ pub(super) fn parts_of(
             .annotations
             .retain(|annotation| !passes_mail_on(&annotation.entry));
     }
-    add_extras(extras, &mut parts);
+    if let Some(time) = read::safeguards(rows)?.secured {
+        let restore = AccountCommand::Support(SupportCommand::RestoreSecured(time));
+        parts.push(change(SECURED.to_owned(), Command::Account(restore)));
+    }
+    let withheld = read::scripts(rows)?.withheld;
+    add_extras(extras, |name| is_copy || withheld.contains(name), &mut parts);
     if is_copy {
         parts.retain(|(_, part)| !matches!(part, Part::Grant(_)));
     } else {
@@ -230,13 +237,14 @@ fn change(what: String, command: Command) -> (String, Part) {
     (what, Part::Commands(vec![command]))
 }
 
-fn add_extras(extras: AccountExtras, parts: &mut Parts) {
+fn add_extras(extras: AccountExtras, is_withheld: impl Fn(&ScriptName) -> bool, parts: &mut Parts) {
     for (name, content) in extras.scripts {
         let what = format!("script {name}");
-        parts.push(change(
-            what,
-            Command::Import(ImportCommand::Script(Script { name, content })),
-        ));
+        let import = match is_withheld(&name) {
+            true => ImportCommand::WithheldScript,
+            false => ImportCommand::Script,
+        };
+        parts.push(change(what, Command::Import(import(Script { name, content }))));
     }
     if extras.active_script.is_some() {
         parts.push(change(

@@ -1,16 +1,18 @@
 //! Restores the messages that an account had accepted and still had to pass on. Its queue may have their only copy.
 
-use mailstore::command::{Command, MessageCommand, NewDelivery};
+use mailstore::command::{Command, DeliveredCopy, MessageCommand, NewDelivery};
+use mailstore::name::MailboxName;
 use mailstore::numbering::discarded_outgoing_key;
 use mailstore::outgoing::{Outgoing, OutgoingMail, REQUEUED_RETENTION, requeued_key};
 use mailstore::plural::counted;
-use mailstore::ports::DeliveryContent;
-use mailstore::script::TrackingRecord;
+use mailstore::ports::{DeliveryContent, StoredBlob};
+use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 use replicas::decrypt_body;
 
+use super::secured::is_secured_since;
 use super::target::Target;
 use super::{Restorer, Saved};
 use crate::error::store_error;
@@ -31,6 +33,7 @@ impl Restorer {
             .map(|rows| read::outgoing_after(rows, None, usize::MAX))
             .transpose()?;
         let last_known = known.and_then(|known| Some(known.last()?.number));
+        let is_secured = is_secured_since(&saved.state.rows, &target.rows)?;
         let mut after = None;
         let mut restored = 0;
         let mut omitted = 0;
@@ -48,6 +51,7 @@ impl Restorer {
                 let passes_on = mail.expansion.is_some() || (mail.notify_owner && mail.fallback.is_some());
                 // What was queued at an earlier time has been sent since, or is in the newest state.
                 match passes_on && self.at.is_none() {
+                    true if is_secured => self.keep_entry(target, saved, outgoing).await?,
                     true => restored += u32::from(self.add_entry(target, saved, outgoing).await?),
                     false => omitted += 1,
                 }
@@ -76,25 +80,10 @@ impl Restorer {
     ) -> Result<bool, StoreError> {
         let (number, mut content) = (outgoing.number.0, outgoing.mail.content.clone());
         if let DeliveryContent::Stored(stored) = content {
-            let keys = read::body_keys(&saved.state.rows)?;
-            let body = saved
-                .group
-                .bodies(&[stored.blob])
-                .await
-                .map_err(store_error)?
-                .pop()
-                .flatten();
-            let Some(body) = body.and_then(|body| decrypt_body(body, &keys)) else {
-                target.fail(format!(
-                    "queued message {number}: damaged or missing in the backup"
-                ));
-                target.is_partial = true;
+            let Some(stored) = self.restore_queued_body(target, saved, number, stored).await? else {
                 return Ok(false);
             };
-            if !self.request.is_dry_run {
-                content =
-                    DeliveryContent::Stored(self.service.router.restore_content(target.id, body).await?);
-            }
+            content = DeliveryContent::Stored(stored);
         }
         let delivery = NewDelivery {
             // If it fails, the account is searched for the message, and keeps it unless it is there.
@@ -103,13 +92,92 @@ impl Restorer {
                 fallback: None,
                 ..outgoing.mail
             }],
+            ..self.once(requeued_key(saved.id, outgoing.number, outgoing.created))
+        };
+        self.deliver_entry(target, number, delivery).await
+    }
+
+    /// Does with an entry what securing its account would have done: it is not sent, and an only copy goes to INBOX.
+    async fn keep_entry(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        outgoing: Outgoing,
+    ) -> Result<(), StoreError> {
+        let number = outgoing.number.0;
+        target.fail(format!(
+            "queued message {number}: not sent, because the account was secured later"
+        ));
+        let Some(mut copy) = outgoing.mail.fallback.and_then(|fallback| fallback.copy) else {
+            return Ok(());
+        };
+        let stored = StoredBlob {
+            blob: copy.message.blob,
+            size: copy.message.size,
+        };
+        let Some(stored) = self.restore_queued_body(target, saved, number, stored).await? else {
+            return Ok(());
+        };
+        copy.message.blob = stored.blob;
+        let delivery = NewDelivery {
+            copies: vec![DeliveredCopy {
+                mailbox: MailboxName::inbox(),
+                message: copy.message,
+                create: true,
+            }],
+            beyond_quota: true,
+            ..self.once(copy.key)
+        };
+        self.deliver_entry(target, number, delivery).await.map(drop)
+    }
+
+    /// Stores a saved body in the target account. If that fails, the report has the reason.
+    async fn restore_queued_body(
+        &self,
+        target: &mut Target,
+        saved: Saved<'_>,
+        number: u64,
+        stored: StoredBlob,
+    ) -> Result<Option<StoredBlob>, StoreError> {
+        let keys = read::body_keys(&saved.state.rows)?;
+        let mut bodies = saved.group.bodies(&[stored.blob]).await.map_err(store_error)?;
+        let Some(body) = bodies.pop().flatten().and_then(|body| decrypt_body(body, &keys)) else {
+            target.fail(format!(
+                "queued message {number}: damaged or missing in the backup"
+            ));
+            target.is_partial = true;
+            return Ok(None);
+        };
+        match self.request.is_dry_run {
+            true => Ok(Some(stored)),
+            false => self
+                .service
+                .router
+                .restore_content(target.id, body)
+                .await
+                .map(Some),
+        }
+    }
+
+    /// Returns an empty delivery that takes effect once for this key.
+    fn once(&self, key: TrackingKey) -> NewDelivery {
+        let until = self.began.after(REQUEUED_RETENTION);
+        NewDelivery {
             tracking_records: vec![TrackingRecord {
-                key: requeued_key(saved.id, outgoing.number, outgoing.created),
-                until: self.began.after(REQUEUED_RETENTION),
+                key,
+                until,
                 was_known: false,
             }],
             ..NewDelivery::default()
-        };
+        }
+    }
+
+    async fn deliver_entry(
+        &self,
+        target: &mut Target,
+        number: u64,
+        delivery: NewDelivery,
+    ) -> Result<bool, StoreError> {
         match self
             .change(target, Command::Message(MessageCommand::Deliver(delivery)))
             .await

@@ -1,21 +1,50 @@
-//! Keeps a thief out of an account that is created from a state in which they still had access.
+//! Keeps a thief out of an account that is created or updated from a state in which they still had access.
 
 use account_store::tables;
 use backup::AccountState;
 use mailstore::StoreError;
 use mailstore::account::Credentials;
-use mailstore::command::AccountCommand;
-use mailstore::support::SupportCommand;
+use mailstore::command::{AccountCommand, Command};
+use mailstore::import::ImportCommand;
+use mailstore::login::LoginChange;
+use mailstore::rights::Rights;
+use mailstore::support::{SupportCommand, passes_mail_on};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 
-use super::parts::apply_locally;
+use super::parts::{Part, apply_locally};
 
 pub(super) const SECURED_NOTE: &str =
     "the account was secured later, so it gets no password and nothing of its inventory; set a password";
 
 pub(super) const UNCHECKED_NOTE: &str =
     "its newest state is not in the backup; if the account was secured later, secure it again";
+
+pub(super) const LEFT_OUT: &str = "left out, because the account was secured later";
+
+/// Returns whether an account has been secured since a saved state of it.
+pub(super) fn is_secured_since(saved: &MemoryRows, present: &MemoryRows) -> Result<bool, StoreError> {
+    Ok(read::safeguards(present)?.secured > read::safeguards(saved)?.secured)
+}
+
+/// Returns whether securing an account disables such a part.
+pub(super) fn outlives_password(part: &Part) -> bool {
+    match part {
+        Part::Commands(commands) => matches!(
+            commands.first(),
+            Some(
+                Command::Account(
+                    AccountCommand::ChangeLogin(LoginChange::AddAppPassword(_))
+                        | AccountCommand::Forwarding(_)
+                ) | Command::Import(ImportCommand::Script(_))
+                    | Command::Script(_)
+            )
+        ),
+        Part::Annotation(annotation) => passes_mail_on(&annotation.entry),
+        Part::Grant(grant) => grant.rights != Rights::NONE,
+        Part::Initial(_) | Part::Alias(_) => false,
+    }
+}
 
 /// Secures a saved state, without a password, if any `later` rows of its account show that it has been secured since.
 /// Returns whether it has.
@@ -28,9 +57,10 @@ pub(super) fn repeat_securing<'a>(
     for rows in later {
         secured = secured.max(read::safeguards(rows)?.secured);
     }
-    if secured <= read::safeguards(&state.rows)?.secured {
+    let known = read::safeguards(&state.rows)?.secured;
+    let Some(secured) = secured.filter(|time| Some(*time) > known) else {
         return Ok(false);
-    }
+    };
     let saved = tables::account(&state.rows)?;
     // Queued mail would get UIDs under which clients know other messages.
     if is_copy || !read::has_outgoing(&state.rows)? {
@@ -38,11 +68,16 @@ pub(super) fn repeat_securing<'a>(
             credentials: Some(Credentials::default()),
             is_temporary: false,
         };
-        apply_locally(
-            &mut state.rows,
-            (u64::MAX, state.as_of),
-            AccountCommand::Support(secure),
-        )?;
+        for (command, index) in [
+            (secure, u64::MAX - 1),
+            (SupportCommand::RestoreSecured(secured), u64::MAX),
+        ] {
+            apply_locally(
+                &mut state.rows,
+                (index, state.as_of),
+                AccountCommand::Support(command),
+            )?;
+        }
     }
     if tables::account(&state.rows)?.credentials_version == saved.credentials_version {
         return Err(StoreError::limit(

@@ -252,3 +252,22 @@ async fn encrypted_body_is_rejected_as_message() {
         assert!(matches!(refused, Err(StoreError::Limit(_))), "{refused:?}");
     }
 }
+
+/// A summary that had to be computed would be written to the disk.
+#[tokio::test(start_paused = true)]
+async fn encrypted_messages_are_summarised_when_they_arrive() {
+    let (world, [demo, _]) = world(1, 1).await;
+    let mut session = session(&world, DEMO).await;
+    for content in messages() {
+        append_uploaded(&mut session, &content).await.expect("appended");
+    }
+    let (content, group) = (
+        &world.first_running().content,
+        world.layout().slots().group_of(demo.slot()),
+    );
+    let stored = content.usage().stored_bytes;
+    for blob in check(&session, &messages()).await {
+        content.summary(group, blob).expect("a summary");
+    }
+    assert_eq!(content.usage().stored_bytes, stored);
+}

@@ -13,6 +13,7 @@ use mailstore::command::{Command, Entry, MailboxCommand, Subject};
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::mailbox::SpecialUse;
 use mailstore::outgoing::{OutgoingCommand, OutgoingMail, Route};
+use mailstore::ports::{AccountExtras, Import};
 use mailstore::ports::{Administration, DeliveryOutcome, Scripts, SecretChange, SupportAdministration};
 use mailstore::script::{ScriptCommand, ScriptName};
 use mailstore_engine::read;
@@ -496,7 +497,7 @@ async fn leader_crash_leaves_one_copy_and_one_reply() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn site_includes_no_script_of_a_secured_account_until_one_is_active() {
+async fn script_of_a_secured_account_is_not_included_until_it_is_stored_again() {
     let (world, mut thief) = world_of(&[(
         "before/own.sieve",
         "require \"include\"; include :personal :optional \"own\";",
@@ -513,6 +514,21 @@ async fn site_includes_no_script_of_a_secured_account_until_one_is_active() {
     deliver_to(&world, DEMO, 1, &mail("first", "text")).await;
     assert!(take_outgoing(&world, account).await.is_empty());
     let mut owner = world.session(DEMO, "a new password").await.expect("a login");
+    let extras = AccountExtras {
+        active_script: ScriptName::parse("own"),
+        ..AccountExtras::default()
+    };
+    let imported = world
+        .router()
+        .import_extras(&crate::support::by_address(DEMO), extras)
+        .await;
+    assert!(imported.is_err_and(|error| error.to_string().contains("somebody else")));
+    for (number, script) in [(3, "keep;"), (4, "require \"include\"; include \"own\";")] {
+        activate(&mut owner, script).await;
+        deliver_to(&world, DEMO, number, &mail("meanwhile", "text")).await;
+        assert!(take_outgoing(&world, account).await.is_empty());
+    }
+    assert_eq!(uids_in(&owner, "INBOX").await, [1, 2, 3]);
     put(&mut owner, "own", "require \"fileinto\"; fileinto \"Drafts\";").await;
     activate(&mut owner, "keep;").await;
     deliver_to(&world, DEMO, 2, &mail("second", "text")).await;

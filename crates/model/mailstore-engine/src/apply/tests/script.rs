@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
+use mailstore::import::ImportCommand;
 use mailstore::script::{FailedScript, Script, ScriptCommand, ScriptFailure, ScriptList, ScriptName};
 
 fn script(text: &str) -> ScriptName {
@@ -128,4 +129,34 @@ fn last_failure_is_kept_until_script_is_replaced() {
     assert_eq!(failures(&fixture), [(script("c"), failure(2))]);
     fixture.put_script("c", b"stop;", true).expect("within limits");
     assert!(failures(&fixture).is_empty());
+}
+
+#[test]
+fn withheld_script_stays_so_under_any_name_until_it_is_stored_or_activated() {
+    let mut fixture = Fixture::new();
+    let new = |name, content: &'static str| Script {
+        name: script(name),
+        content: content.into(),
+    };
+    for name in ["stored", "activated", "deleted", "renamed", "replaced"] {
+        fixture
+            .run(Command::Import(ImportCommand::WithheldScript(new(name, "keep;"))))
+            .expect("imported");
+    }
+    fixture.put_script("stored", b"keep;", true).expect("stored");
+    fixture.activate(Some("activated")).expect("activated");
+    fixture.delete_script("deleted").expect("deleted");
+    fixture
+        .change_scripts(ScriptCommand::Rename {
+            from: script("renamed"),
+            to: script("new"),
+        })
+        .expect("renamed");
+    fixture
+        .run(Command::Import(ImportCommand::Script(new("replaced", "stop;"))))
+        .expect("imported");
+    assert_eq!(
+        fixture.scripts().withheld,
+        ["new", "replaced (1)"].map(script).into()
+    );
 }

@@ -59,6 +59,8 @@ pub fn import_command() -> impl Strategy<Value = ImportCommand> {
             gone
         }),
         (script_name(), bytes()).prop_map(|(name, content)| ImportCommand::Script(Script { name, content })),
+        (script_name(), bytes())
+            .prop_map(|(name, content)| ImportCommand::WithheldScript(Script { name, content })),
     ];
     let origin = (any::<[u8; 16]>(), name(), uid_validity()).prop_map(|(source, mailbox, uid_validity)| {
         ImportOrigin {
@@ -78,7 +80,7 @@ pub fn import_command() -> impl Strategy<Value = ImportCommand> {
             ImportCommand::Mailbox(mailbox) => ImportStep::Open(mailbox),
             ImportCommand::Messages { mailbox, messages } => ImportStep::Messages { mailbox, messages },
             ImportCommand::Changes { mailbox, flags, gone } => ImportStep::Changes { mailbox, flags, gone },
-            ImportCommand::Script(_) | ImportCommand::Tracked(_) => other,
+            ImportCommand::Script(_) | ImportCommand::WithheldScript(_) | ImportCommand::Tracked(_) => other,
         };
         ImportCommand::Tracked(TrackedImport {
             origin,

@@ -24,13 +24,18 @@ pub fn script_name() -> impl Strategy<Value = ScriptName> {
 }
 
 pub fn script_list() -> impl Strategy<Value = ScriptList> {
-    let scripts = btree_map(script_name(), (any::<u32>(), option::of(script_failure())), 0..4);
+    let scripts = btree_map(
+        script_name(),
+        (any::<u32>(), option::of(script_failure()), any::<bool>()),
+        0..4,
+    );
     (scripts, option::of(script_name())).prop_map(|(scripts, active)| {
         let mut list = ScriptList {
             active,
             ..ScriptList::default()
         };
-        for (name, (size, failure)) in scripts {
+        for (name, (size, failure, is_withheld)) in scripts {
+            list.withheld.extend(is_withheld.then(|| name.clone()));
             list.failures
                 .extend(failure.map(|failure| (name.clone(), failure)));
             list.sizes.insert(name, size);

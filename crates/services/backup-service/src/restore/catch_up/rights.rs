@@ -13,6 +13,7 @@ use mailstore_engine::rows::MemoryRows;
 
 use super::account::Sides;
 use super::{CatchUp, Stage};
+use crate::restore::secured::is_secured_since;
 use crate::restore::target::Target;
 use crate::show::own_mailboxes;
 
@@ -34,6 +35,7 @@ impl CatchUp<'_> {
             .map(|rows| saved_grants(rows, target))
             .transpose()?;
         let present = by_key(read::all_grants(&target.rows)?);
+        let is_trusted = !is_secured_since(&sides.saved.state.rows, &target.rows)?;
         // Whether each saved mailbox is the present one, or only has its name.
         let mut is_same = BTreeMap::new();
         for (saved, _) in own_mailboxes(&sides.saved.state.rows)? {
@@ -65,8 +67,8 @@ impl CatchUp<'_> {
                 to.address().as_ref().map_or("anyone", Address::as_str)
             );
             let wanted = match at_fork.as_ref().map(rights_in) {
-                _ if created.contains(mailbox) => new,
-                Some(at_fork) if !is_namesake && at_fork == old => new,
+                _ if is_trusted && created.contains(mailbox) => new,
+                Some(at_fork) if is_trusted && !is_namesake && at_fork == old => new,
                 Some(at_fork) if !is_namesake && at_fork == new => continue,
                 _ if !is_same.contains_key(mailbox) => continue,
                 // The mailbox is about to hold the mail of both histories.

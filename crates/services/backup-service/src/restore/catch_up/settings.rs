@@ -24,6 +24,7 @@ use crate::restore::counterparts::Counterparts;
 use crate::restore::parts::{
     CUSTOMER_PROTOCOLS, LAST_LOGIN, LOGIN_RULES, PASSWORD, Part, Parts, TEMPORARY_PASSWORD, parts_of,
 };
+use crate::restore::secured::{LEFT_OUT, is_secured_since, outlives_password};
 use crate::restore::target::Target;
 
 impl CatchUp<'_> {
@@ -65,6 +66,7 @@ impl CatchUp<'_> {
                 }
             }
         }
+        let is_secured = is_secured_since(&sides.saved.state.rows, &target.rows)?;
         for name in &names {
             let [new, old] = [&abandoned, &present].map(|settings| settings.get(name));
             let at_fork = at_fork
@@ -79,24 +81,38 @@ impl CatchUp<'_> {
                     &old.map(comparable),
                 )
             {
-                let outcome = self.replace(target, old, new).await;
-                if let Some(Part::Alias(alias)) = new
-                    && outcome.is_err()
-                    && let Some(holder) = self.restorer.service.account_with(alias).await?
-                    && holder.state != AccountState::Active
-                {
-                    // Nobody would read its mail there.
-                    target.fail(format!("{name}: a suspended or removed account has this address here; rename or purge it, and repeat the command"));
-                    continue;
+                match is_secured && new.is_some_and(outlives_password) {
+                    true => target.conflict(format!("{name}: {LEFT_OUT}")),
+                    false => self.replace_and_report(target, name, old, new).await?,
                 }
-                let what = if new.is_some() {
-                    name.clone()
-                } else {
-                    format!("end of {name}")
-                };
-                target.record(&what, outcome)?;
             }
         }
+        Ok(())
+    }
+
+    async fn replace_and_report(
+        &self,
+        target: &mut Target,
+        name: &str,
+        old: Option<&Part>,
+        new: Option<&Part>,
+    ) -> Result<(), StoreError> {
+        let outcome = self.replace(target, old, new).await;
+        if let Some(Part::Alias(alias)) = new
+            && outcome.is_err()
+            && let Some(holder) = self.restorer.service.account_with(alias).await?
+            && holder.state != AccountState::Active
+        {
+            // Nobody would read its mail there.
+            target.fail(format!("{name}: a suspended or removed account has this address here; rename or purge it, and repeat the command"));
+            return Ok(());
+        }
+        let what = if new.is_some() {
+            name.to_owned()
+        } else {
+            format!("end of {name}")
+        };
+        target.record(&what, outcome)?;
         Ok(())
     }
 
@@ -194,6 +210,7 @@ fn stage_of(old: Option<&Part>, new: Option<&Part>) -> Stage {
         Some(Command::Account(SetCredentials(_) | ChangeLogin(_) | SetSuspended(_) | Border(_))) => {
             Stage::Access
         }
+        Some(Command::Account(AccountCommand::Support(SupportCommand::RestoreSecured(_)))) => Stage::Access,
         // After a cutover, users must find their mail.
         Some(Command::Account(ChangeBackend(_))) => Stage::Mail,
         _ if matches!(old, Some(Part::Alias(_))) => Stage::Access,
@@ -217,9 +234,11 @@ fn removal(part: &Part, target: &Target) -> Result<Command, StoreError> {
     }
     Ok(match first_command(part) {
         Some(Command::Account(command)) => Command::Account(account_removal(command, &target.rows)?),
-        Some(Command::Import(ImportCommand::Script(script))) => Command::Script(ScriptCommand::Delete {
-            name: script.name.clone(),
-        }),
+        Some(Command::Import(ImportCommand::Script(script) | ImportCommand::WithheldScript(script))) => {
+            Command::Script(ScriptCommand::Delete {
+                name: script.name.clone(),
+            })
+        }
         Some(Command::Script(ScriptCommand::Activate(_))) => Command::Script(ScriptCommand::Activate(None)),
         Some(Command::Mailbox(MailboxCommand::Subscribe { name, .. })) => {
             Command::Mailbox(MailboxCommand::Subscribe {

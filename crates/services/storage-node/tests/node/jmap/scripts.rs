@@ -1,10 +1,11 @@
 //! Sieve scripts.
 
 use mailstore::login::AppPasswordName;
-use mailstore::ports::Administration;
+use mailstore::ports::{Administration, ScriptAdministration, SecretChange, SupportAdministration};
 use serde_json::json;
 
 use super::{Site, User, only, text};
+use crate::slots_fixture::until;
 use crate::support::{DEMO, by_address};
 
 const GET: &str = "SieveScript/get";
@@ -70,4 +71,30 @@ async fn a_password_without_managesieve_reaches_no_script() {
     assert_eq!(reader.call(GET, json!({})).await["type"], "forbidden");
     assert_eq!(reader.call(SET, create).await["type"], "forbidden");
     assert_eq!(reader.download(&blob).await.status, 403);
+}
+
+#[tokio::test(start_paused = true)]
+async fn saving_an_unchanged_script_releases_it_after_the_account_was_secured() {
+    let (mut site, demo) = (Site::new(1).await, by_address(DEMO));
+    let create = json!({ "create": { "s": { "blobId": site.user.upload("keep;").await } } });
+    let script = site.user.ok(SET, create).await["created"]["s"].take();
+    let router = site.world.router();
+    let password = || Some(SecretChange::password("a new password".to_owned()));
+    until("the router knows the cluster", async || {
+        router.account_secure(&demo, password()).await.ok()
+    })
+    .await;
+    let mut owner = User::named(&site.world, DEMO, "a new password");
+    for (patch, withheld) in [
+        (json!({ "name": "own" }), 1),
+        (json!({ "blobId": script["blobId"] }), 0),
+    ] {
+        owner
+            .ok(SET, json!({ "update": { text(&script["id"]): patch } }))
+            .await;
+        assert_eq!(
+            router.script_list(&demo).await.expect("listed").withheld.len(),
+            withheld
+        );
+    }
 }

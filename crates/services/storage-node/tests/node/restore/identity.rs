@@ -2,10 +2,12 @@
 
 use mailstore::command::{AccountCommand, AddressCommand, Command, Subject};
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
+use mailstore::ports::ScriptAdministration;
 use mailstore::ports::backup::{Backups, RestoreRequest};
 use mailstore::ports::{
     AccountAdd, AccountSelector, Administration, Mail, NodeAdmin, SecretChange, SupportAdministration,
 };
+use mailstore::script::{Script, ScriptName};
 use mailstore::undelete::{DeletedQuery, PointInTime};
 use mailstore::{AccountId, Rejection};
 use replicas::Environment;
@@ -381,5 +383,58 @@ async fn site_from_before_an_account_was_secured_stays_closed_to_the_thief() {
     assert_eq!(new.stored_by(request).await, 2);
     for (user, is_open) in [(DEMO, false), (OTHER, true)] {
         assert_eq!(new.world.session(user, PASSWORD).await.is_ok(), is_open);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_the_time_of_securing_and_withholds_the_scripts_of_others() {
+    for is_earlier in [false, true] {
+        let (old, demo) = (Site::new().await, by_address(DEMO));
+        let router = old.world.router();
+        for user in [DEMO, OTHER] {
+            old.add(user, &["INBOX"]).await;
+            let script = Script {
+                name: ScriptName::parse("own").expect("a name"),
+                content: "keep;".into(),
+            };
+            assert_eq!(router.script_put(&by_address(user), script).await, Ok(Vec::new()));
+        }
+        old.back_up().await;
+        let at = is_earlier.then(|| PointInTime::At(old.world.clock().now()));
+        old.add(BOSS, &[]).await;
+        router
+            .account_secure(&demo, Some(SecretChange::password("a new password".to_owned())))
+            .await
+            .expect("secured");
+        let secured = router
+            .account_inventory(&demo)
+            .await
+            .expect("read")
+            .secured
+            .expect("a time");
+        let new = old.replace().await;
+        assert_eq!(new.stored_by(RestoreRequest { at, ..all_accounts() }).await, 2);
+        assert_eq!(
+            new.stored_by(account_to(by_address(OTHER), Some("copy@example.org")))
+                .await,
+            1
+        );
+        let router = new.world.router();
+        assert_eq!(
+            router.account_inventory(&demo).await.expect("read").secured,
+            Some(secured)
+        );
+        for (user, withheld) in [(DEMO, 1), (OTHER, 0), ("copy@example.org", 1)] {
+            assert_eq!(
+                router
+                    .script_list(&by_address(user))
+                    .await
+                    .expect("listed")
+                    .withheld
+                    .len(),
+                withheld,
+                "{user}"
+            );
+        }
     }
 }
