@@ -7,10 +7,11 @@ use anyhow::Result;
 use crate::{run, suites, test_build};
 
 /// The tests that replace one binary with the other.
-const TESTS: [&str; 3] = [
+const TESTS: [&str; 4] = [
     "takeover::a_restore_takes_the_recovered_history_although_old_nodes_wrote_later",
     "upgrade::the_next_version_comes_and_goes_without_a_failed_command",
     "upgrade::each_version_refills_a_node_of_the_other",
+    "upgrade::two_sites::clients_keep_their_state_and_the_second_site_all_mail",
 ];
 
 /// Builds another revision in its own directory, which later calls reuse, and runs the tests with that binary as the old
@@ -43,7 +44,14 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
     // The runner fails if it finds no test, so each gets a run of its own.
     for name in TESTS {
         let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
-        test.args(["--test", "cluster", "--", "--exact", name]);
+        test.args([
+            "--test",
+            "cluster",
+            "--ignore-default-filter",
+            "--",
+            "--exact",
+            name,
+        ]);
         test.env("FACTEUR_BINARY", built.join("debug/facteur"));
         test.env("FACTEUR_NEXT_BINARY", &this).env("DEFAULT_ENGINE", "1");
         run::finish(test)?;

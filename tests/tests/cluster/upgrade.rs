@@ -1,6 +1,8 @@
 //! Rolling upgrade of every process of a cluster under load. No command fails, and a client loses its connection only
 //! when its own proxy is replaced.
 
+mod two_sites;
+
 use std::path::Path;
 
 use cluster_tests::cluster::{Cluster, Plan};
