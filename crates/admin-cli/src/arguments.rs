@@ -87,7 +87,7 @@ pub enum AdminCommand {
     Doctor(DoctorArguments),
     /// List and terminate sessions
     Session(CommandGroup<SessionCommand>),
-    /// Inspect, retry and remove queued outgoing mail from Sieve scripts
+    /// Inspect, retry and remove queued outgoing mail
     #[command(after_help = examples::QUEUE)]
     Queue(CommandGroup<QueueCommand>),
     /// Manages users' Sieve scripts. The binary merges these commands with its own `sieve` subcommands.
