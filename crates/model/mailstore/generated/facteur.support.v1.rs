@@ -343,6 +343,8 @@ pub enum InventoryKind {
     UrlauthKey = 8,
     Identity = 9,
     QueuedMail = 10,
+    /// It runs if a script of the account or of the site includes it.
+    OtherScript = 11,
 }
 impl InventoryKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -362,6 +364,7 @@ impl InventoryKind {
             Self::UrlauthKey => "INVENTORY_KIND_URLAUTH_KEY",
             Self::Identity => "INVENTORY_KIND_IDENTITY",
             Self::QueuedMail => "INVENTORY_KIND_QUEUED_MAIL",
+            Self::OtherScript => "INVENTORY_KIND_OTHER_SCRIPT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -378,6 +381,7 @@ impl InventoryKind {
             "INVENTORY_KIND_URLAUTH_KEY" => Some(Self::UrlauthKey),
             "INVENTORY_KIND_IDENTITY" => Some(Self::Identity),
             "INVENTORY_KIND_QUEUED_MAIL" => Some(Self::QueuedMail),
+            "INVENTORY_KIND_OTHER_SCRIPT" => Some(Self::OtherScript),
             _ => None,
         }
     }

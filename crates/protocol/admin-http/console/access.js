@@ -7,6 +7,7 @@ const INVENTORY_LABELS = {
   vacation: "Vacation reply",
   active_script: "Filter script",
   imapsieve_script: "Folder script",
+  other_script: "Other script",
   imapsieve_events: "Pending script runs",
   grant: "Shared folder",
   urlauth_key: "Message links",

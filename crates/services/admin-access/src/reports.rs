@@ -25,8 +25,8 @@ pub struct Inventory {
 /// One of those things.
 #[derive(Serialize, ToSchema)]
 pub struct InventoryItem {
-    /// `app_password`, `forward`, `vacation`, `active_script`, `imapsieve_script`, `imapsieve_events`, `grant`, `urlauth_key`, `identity`
-    /// or `queued_mail`.
+    /// `app_password`, `forward`, `vacation`, `active_script`, `imapsieve_script`, `imapsieve_events`, `grant`, `urlauth_key`, `identity`,
+    /// `queued_mail` or `other_script`.
     pub kind: String,
     /// The name of the app password, script or identity, or the subject of the vacation reply.
     pub name: Option<String>,

@@ -131,10 +131,12 @@ impl Inbound {
     }
 
     /// Returns to whom a script of an account can send mail, and whether there may be others.
+    /// The account's scripts that it includes count only with `follows_own`.
     pub async fn script_targets(
         &self,
         account: AccountId,
         name: &str,
+        follows_own: bool,
     ) -> Result<(Vec<String>, bool), StoreError> {
         match self.filter.sieve() {
             Some(sieve) => {
@@ -145,6 +147,7 @@ impl Inbound {
                             account,
                         },
                         name,
+                        follows_own,
                     )
                     .await
             }

@@ -15,6 +15,7 @@ use opentelemetry::metrics::{Counter, Meter};
 use tokio_util::sync::CancellationToken;
 
 use crate::owner_notices::{OwnerNotice, OwnerNotifier};
+use crate::sieve_filter::WITHHELD;
 use crate::work_queue::WorkQueue;
 
 /// Maximum number of failures waiting to be reported. One that does not fit is reported when the script fails again.
@@ -106,6 +107,13 @@ impl ScriptFailures {
 
 fn text(script: &ScriptName, failure: &ScriptFailure) -> String {
     let ScriptFailure { line, cause, .. } = failure;
+    if cause == WITHHELD {
+        return format!(
+            "The mail filter \"{script}\" is switched off, because somebody else may have written or changed it. Your other \
+             filters still run.\n\nDelete it if it is not yours. Otherwise, check where it sends your mail, and save it again to \
+             switch it on. This notice is sent at most once a day."
+        );
+    }
     format!(
         "The mail filter \"{script}\" failed at line {line}:\n\n{cause}\n\nThe unfiltered message is in \
          your INBOX. Further messages will go there too until the filter is fixed. This notice is sent at \

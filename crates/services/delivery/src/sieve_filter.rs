@@ -71,8 +71,7 @@ const RERUNS_MAX: usize = 4;
 /// The failure of a script that did not run because of the CPU budget.
 const OUT_OF_TIME: &str = "The script was skipped: it has used too much CPU time in the last hour.";
 /// The failure of a script that is [withheld](mailstore::script::ScriptList::withheld).
-const WITHHELD: &str =
-    "The script was skipped: somebody else may have written it. Check it, and save it again.";
+pub(crate) const WITHHELD: &str = "The script was skipped: somebody else may have written it.";
 
 /// Options and limits of Sieve scripts.
 #[derive(Clone, Debug)]

@@ -44,6 +44,7 @@ pub fn inventory(rows: &dyn ReadRows) -> Result<Inventory, ReadError> {
     };
     let mut items = of_account(rows)?;
     items.extend(of_mailboxes(rows)?);
+    items.extend(other_scripts(rows, &items)?);
     if counters.imapsieve_events > 0 {
         items.push(Item {
             count: counters.imapsieve_events.into(),
@@ -150,6 +151,23 @@ fn of_mailboxes(rows: &dyn ReadRows) -> Result<Vec<Item>, ReadError> {
         Ok(true)
     })?;
     Ok(items)
+}
+
+/// Returns the scripts that can be included, and are not listed yet.
+fn other_scripts(rows: &dyn ReadRows, listed: &[Item]) -> Result<Vec<Item>, ReadError> {
+    let listed = listed
+        .iter()
+        .filter(|item| matches!(item.kind(), Kind::ActiveScript | Kind::ImapsieveScript));
+    let listed = BTreeSet::from_iter(listed.map(|item| item.name.as_str()));
+    let all = scripts(rows)?;
+    let others = all
+        .sizes
+        .keys()
+        .filter(|name| !all.withheld.contains(name) && !listed.contains(name.as_str()));
+    Ok(Vec::from_iter(others.map(|name| Item {
+        name: name.to_string(),
+        ..Kind::OtherScript.into()
+    })))
 }
 
 /// Returns the annotations that select IMAPSIEVE scripts or hold identities.

@@ -14,11 +14,13 @@ use crate::incoming::Owner;
 const TARGETS_MAX: usize = 50;
 
 impl SieveFilter {
-    /// Returns the literal targets of a script and of all that it includes, and whether there may be others.
+    /// Returns the literal targets of a script and of what it includes, and whether there may be others.
+    /// Personal includes count only with `follows_own`.
     pub(crate) async fn targets(
         &self,
         owner: Owner<'_>,
         name: &str,
+        follows_own: bool,
     ) -> Result<(Vec<String>, bool), StoreError> {
         let mut open = vec![(Location::Personal, name.to_owned())];
         let (mut seen, mut targets) = (BTreeSet::new(), BTreeSet::new());
@@ -39,7 +41,12 @@ impl SieveFilter {
                 .as_ref()
                 .map_or_else(|| vec![None], |script| script.targets());
             targets.extend(found.into_iter().map(|target| target.as_deref().map(clipped)));
-            open.extend(script.iter().flat_map(|script| script.includes()).cloned());
+            let includes = script.iter().flat_map(|script| script.includes());
+            open.extend(
+                includes
+                    .filter(|(location, _)| follows_own || *location != Location::Personal)
+                    .cloned(),
+            );
         }
         let has_others = targets.remove(&None) || targets.len() > TARGETS_MAX;
         Ok((

@@ -17,10 +17,19 @@ impl Node {
         let mut known = BTreeMap::new();
         for mut item in std::mem::take(&mut inventory.items) {
             match item.kind() {
-                InventoryKind::ActiveScript | InventoryKind::ImapsieveScript => {
+                kind @ (InventoryKind::ActiveScript
+                | InventoryKind::ImapsieveScript
+                | InventoryKind::OtherScript) => {
+                    // Following the includes of every script would take quadratic time.
+                    let follows_own = kind != InventoryKind::OtherScript;
                     let targets = match known.remove(&item.name) {
                         Some(targets) => targets,
-                        None => self.delivery.inbound.script_targets(account, &item.name).await?,
+                        None => {
+                            self.delivery
+                                .inbound
+                                .script_targets(account, &item.name, follows_own)
+                                .await?
+                        }
                     };
                     known.insert(item.name.clone(), targets.clone());
                     (item.targets, item.has_unknown_targets) = targets;

@@ -16,6 +16,7 @@ use mailstore::outgoing::{OutgoingCommand, OutgoingMail, Route};
 use mailstore::ports::{AccountExtras, Import};
 use mailstore::ports::{Administration, DeliveryOutcome, Scripts, SecretChange, SupportAdministration};
 use mailstore::script::{ScriptCommand, ScriptName};
+use mailstore::support::InventoryKind;
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::Replication;
@@ -506,11 +507,21 @@ async fn script_of_a_secured_account_is_not_included_until_it_is_stored_again() 
     let account = thief.caller.owner;
     put(&mut thief, "own", "redirect \"eve@example.net\";").await;
     let password = SecretChange::password("a new password".to_owned());
-    world
+    let ended = world
         .router()
         .account_secure(&crate::support::by_address(DEMO), Some(password))
         .await
         .expect("secured");
+    let listed = Vec::from_iter(
+        ended
+            .items
+            .iter()
+            .map(|item| (item.kind(), item.targets.join(" "))),
+    );
+    assert_eq!(
+        listed,
+        [(InventoryKind::OtherScript, "eve@example.net".to_owned())]
+    );
     deliver_to(&world, DEMO, 1, &mail("first", "text")).await;
     assert!(take_outgoing(&world, account).await.is_empty());
     let mut owner = world.session(DEMO, "a new password").await.expect("a login");
