@@ -24,7 +24,9 @@ impl SentDate {
     ///
     /// SENTBEFORE, SENTON and SENTSINCE compare it, disregarding time and zone (RFC 3501 §6.4.4).
     pub fn local_day(self) -> i64 {
-        (self.unix_seconds + i64::from(self.offset_minutes) * 60).div_euclid(86_400)
+        self.unix_seconds
+            .saturating_add(i64::from(self.offset_minutes) * 60)
+            .div_euclid(86_400)
     }
 }
 
@@ -155,6 +157,20 @@ mod tests {
     fn check(body: &str, expected: Option<(i64, i16)>) {
         let found = parse_date(body.as_bytes()).map(|date| (date.unix_seconds, date.offset_minutes));
         assert_eq!(found, expected, "{body}");
+    }
+
+    #[test]
+    fn local_day_of_a_damaged_summary_does_not_overflow() {
+        for (unix_seconds, offset_minutes) in [(i64::MAX, 1), (i64::MIN, -1)] {
+            assert_eq!(
+                SentDate {
+                    unix_seconds,
+                    offset_minutes
+                }
+                .local_day(),
+                unix_seconds.div_euclid(86_400)
+            );
+        }
     }
 
     #[test]
