@@ -8,7 +8,7 @@ use crate::stages::{Outcome, summarise};
 use crate::{fuzz, suites, upgrade};
 
 /// The commit of the last release.
-const LAST_RELEASE: &str = "0d12d52b";
+const LAST_RELEASE: &str = "489e196d";
 const PARTS: [&str; 3] = ["seeds", "fuzz", "upgrade"];
 
 /// Runs the chosen parts, or all. A failure does not stop the later ones.
