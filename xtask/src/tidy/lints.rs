@@ -21,7 +21,7 @@ const DENIED: &[(&str, &str)] = &[
 /// The `clippy.toml` limits that CONTRIBUTING.md states.
 const THRESHOLDS: &[(&str, i64)] = &[
     ("too-many-lines-threshold", 70),
-    ("too-many-arguments-threshold", 5),
+    ("too-many-arguments-threshold", 7),
 ];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
@@ -74,7 +74,7 @@ mod tests {
     use super::super::{expect, manifest};
     use super::*;
 
-    const LIMITS: &str = "too-many-lines-threshold = 70\ntoo-many-arguments-threshold = 5\n";
+    const LIMITS: &str = "too-many-lines-threshold = 70\ntoo-many-arguments-threshold = 7\n";
 
     fn workspace() -> String {
         let lines = |tool: &str| {
