@@ -80,11 +80,12 @@ const USAGE: &str = "usage: cargo xtask <task>
                     benchmark Facteur against Debian's Dovecot and print one table: --quick, --runs N, --cluster,
                     --json FILE, row names; --list lists the rows; --baseline BINARY: against another build instead;
                     --write-path: CPU time of APPEND, LMTP and FETCH by process, beside both;
-                    --dist: build the server as for a package, instead of with profile `release`
+                    --dist: build the server with profile `dist`, as `cargo xtask release` does
   upgrade --from R  run a rolling upgrade from revision R (the last tag, for example) to this version and back,
                     under load
   package WHAT [options..]
-                    build a package from an optimised binary: deb, image
+                    build a package with profile `release`: deb, image; --binary FILE, --out DIR;
+                    --dist: with profile `dist`, which needs 18 GiB of memory
   release [options..]
                     build the tarball, package, image and chart of this commit, with checksums and licences:
                     --binary FILE, --out DIR, --allow-dirty

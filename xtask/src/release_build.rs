@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use crate::package::{self, Profile};
 use crate::run;
 
 /// Runs simulation seeds.
@@ -13,13 +14,13 @@ pub fn simulate(root: &Path, options: &[&str]) -> Result<()> {
     run::run(root, &program.to_string_lossy(), options)
 }
 
-/// Runs one of the tools in `tests/` against an optimised server; with `--dist`, against the one that is packaged.
+/// Runs one of the tools in `tests/` against an optimised server; with `--dist`, against the one that is released.
 pub fn tool(root: &Path, name: &str, options: &[&str]) -> Result<()> {
     let built = run::target(root).join("release");
     let (server, options) = match options {
         ["--dist", options @ ..] => {
             build(root, &[name, "load"])?;
-            (crate::package::build_server(root)?, options)
+            (package::build_server(root, Profile::Dist)?, options)
         }
         ["--release", options @ ..] | options => {
             build(root, &[name, "load", "facteur"])?;

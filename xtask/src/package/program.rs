@@ -6,6 +6,26 @@ use anyhow::{Context, Result, bail};
 
 use crate::run;
 
+/// The Cargo profile of an optimised server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Profile {
+    /// The profile that `cargo install` uses too.
+    #[default]
+    Release,
+    /// Whole-program optimisation, which needs far more memory to build.
+    Dist,
+}
+
+impl Profile {
+    /// Returns the profile's name, which is also that of its output directory.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Release => "release",
+            Self::Dist => "dist",
+        }
+    }
+}
+
 /// The binary and its provenance.
 #[derive(Debug)]
 pub struct Program {
@@ -20,11 +40,11 @@ pub struct Program {
 }
 
 impl Program {
-    /// Uses the given binary, or builds an optimised one.
-    pub fn find(root: &Path, given: Option<&Path>) -> Result<Self> {
+    /// Uses the given binary, or builds one with `profile`.
+    pub fn find(root: &Path, given: Option<&Path>, profile: Profile) -> Result<Self> {
         let file = match given {
             Some(file) => std::path::absolute(file)?,
-            None => build_server(root)?,
+            None => build_server(root, profile)?,
         };
         if !file.is_file() {
             bail!("{}: no such binary", file.display());
@@ -44,11 +64,12 @@ impl Program {
     }
 }
 
-/// Builds the server with profile `dist`, and returns its path.
-pub fn build_server(root: &Path) -> Result<PathBuf> {
-    let build = ["build", "--locked", "--profile", "dist", "--bin", "facteur"];
+/// Builds the server, and returns its path.
+pub fn build_server(root: &Path, profile: Profile) -> Result<PathBuf> {
+    let name = profile.name();
+    let build = ["build", "--locked", "--profile", name, "--bin", "facteur"];
     run::run(root, "cargo", &build)?;
-    Ok(run::target(root).join("dist").join("facteur"))
+    Ok(run::target(root).join(name).join("facteur"))
 }
 
 fn workspace_version(root: &Path) -> Result<String> {
