@@ -70,8 +70,10 @@ impl FeatureLevel {
     pub const REMEDIES: Self = Self::EMAIL_EDITS;
     /// The same level: several standbys of a group, which replace its voters at once in a switchover.
     pub const STANDBY_SETS: Self = Self::EMAIL_EDITS;
+    /// The level of version 0.4.0. It stays open for new entries until that version is released.
+    pub const PLACEMENT: Self = Self(14);
     /// The highest level that this version supports.
-    pub const NEWEST: Self = Self::EMAIL_EDITS;
+    pub const NEWEST: Self = Self::PLACEMENT;
 }
 
 /// The nodes, groups and slots of a cluster.
