@@ -16,9 +16,9 @@ use crate::flags::{FlagBits, Keyword, NamedFlags, SystemFlag};
 use crate::forwarding::VacationState;
 use crate::ids::{MailboxId, ModSeq, Uid};
 use crate::mailbox::SpecialUse;
+use crate::message::StoredBlob;
 use crate::message::{EmailId, ThreadId};
 use crate::name::MailboxName;
-use crate::ports::StoredBlob;
 
 /// The keyword of `\Seen`.
 pub const SEEN: &str = "$seen";

@@ -1,8 +1,44 @@
-//! Message metadata.
+//! Message metadata, and references to message content.
+
+use std::fmt;
+
+use bytes::Bytes;
 
 use crate::flags::{FlagBits, NamedFlags};
 use crate::ids::{BlobId, ModSeq, Uid};
 use crate::time::{InternalDate, Timestamp};
+
+/// Content that is durable on a quorum of the group's replicas and that a command may reference.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StoredBlob {
+    /// The blob id.
+    pub blob: BlobId,
+    /// The exact size, in bytes.
+    pub size: u32,
+}
+
+/// The content of a delivery to one account.
+#[derive(Clone, PartialEq, Eq)]
+pub enum DeliveryContent {
+    /// A blob stored in the account's group.
+    Stored(StoredBlob),
+    /// Inline content, at most 64 KiB.
+    Inline(Bytes),
+}
+
+impl fmt::Debug for DeliveryContent {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stored(stored) => stored.fmt(formatter),
+            // Never print message content.
+            Self::Inline(bytes) => write!(formatter, "{} bytes", bytes.len()),
+        }
+    }
+}
+
+/// Identifies a message across the attempts of an MTA and the team addresses that it passes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MessageKey(pub [u8; 16]);
 
 /// The mutable metadata of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -14,8 +14,7 @@ use bytes::Bytes;
 use crate::address::{Address, domain_of};
 use crate::fallback::Fallback;
 use crate::ids::{AccountId, BlobId};
-use crate::ports::DeliveryContent;
-use crate::ports::MessageKey;
+use crate::message::{DeliveryContent, MessageKey};
 use crate::script::TrackingKey;
 use crate::time::Timestamp;
 

@@ -1,21 +1,21 @@
 //! The ports: the traits that protocol roles call. A storage node implements them in process, and the gRPC client of
-//! the `cluster` crate implements them over the network. Callers cannot tell the two apart.
+//! the `rpc` crate implements them over the network. Callers cannot tell the two apart.
 
 pub mod admin;
 pub mod backup;
 pub mod content;
 mod declare;
 mod delivery;
-mod emails;
+pub mod emails;
 pub mod export;
 mod external_credential;
 pub mod forwarding;
 pub mod import;
-mod mail;
-mod node;
+pub mod mail;
+pub mod node;
 pub mod offload;
 pub mod script_admin;
-mod scripts;
+pub mod scripts;
 mod session;
 pub mod support;
 pub mod tenants;

@@ -1,38 +1,31 @@
 //! A storage node with canned responses.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
-use mailstore::account::Credentials;
-use mailstore::address::{Address, AddressRecord};
-use mailstore::backend::BackendServer;
-use mailstore::command::{Command, MailboxCommand, Subject};
-use mailstore::event::Event;
-use mailstore::ids::{AccountId, BlobId, GroupId, MailboxId, ModSeq, RequestId, SessionId};
-use mailstore::name::MailboxName;
-use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
-use mailstore::ports::{
-    Acceptance, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope, DeliveryOutcome,
-    LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus, SaslExchange,
-    Scripts, SecretChange, SecretOwner, SessionInfo, SessionNotice, StoredBlob, TextIndexStatus,
-};
-use mailstore::query::{
-    AccountInfo, ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef,
-    MailboxTree, MessageParts, Quota,
-};
-use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use mailstore::address::Address;
+use mailstore::command::MailboxCommand;
+use mailstore::ids::{AccountId, BlobId, GroupId, RequestId, SessionId};
+use mailstore::ports::{BlobUpload, SessionInfo, StoredBlob};
+use mailstore::query::{ContentChunk, ContentRange};
 use mailstore::time::Timestamp;
-use mailstore::transfer::{TransferNumber, TransferState};
-use mailstore::{Rejection, Reply, StoreError, UidSet};
+use mailstore::{Rejection, StoreError};
 use parking_lot::Mutex;
 
 type Answer<T> = Result<T, StoreError>;
 
 const DOWN: StoreError = StoreError::Unavailable(mailstore::Outage::Unreachable);
+
+/// The body of each call that has no canned response.
+macro_rules! down {
+    ($node:ident, $port:ident::$name:ident($($argument:ident),*)) => {{
+        $(let _ = &$argument;)*
+        Err(DOWN)
+    }};
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FakeRole {
@@ -113,114 +106,73 @@ impl FakeNode {
     }
 }
 
-#[async_trait]
-impl NodeAdmin for FakeNode {
-    async fn propose(&self, _: Subject, request: Option<RequestId>, command: Command) -> Answer<Reply> {
-        self.as_leader(())?;
-        self.requests.lock().push(request);
-        if let Some((epoch, group)) = *self.moved.lock() {
-            let group = Some(group);
-            return Err(StoreError::WrongGroup { epoch, group });
+mailstore::node_admin_calls!(
+    #[others(down)]
+    impl NodeAdmin for FakeNode {
+        async fn propose(&self, _: Subject, request: Option<RequestId>, command: Command) -> Answer<Reply> {
+            self.as_leader(())?;
+            self.requests.lock().push(request);
+            if let Some((epoch, group)) = *self.moved.lock() {
+                let group = Some(group);
+                return Err(StoreError::WrongGroup { epoch, group });
+            }
+            if !self.lost_one.swap(true, Ordering::SeqCst) {
+                return Err(StoreError::OutcomeUnknown);
+            }
+            Ok(match command {
+                Command::Mailbox(MailboxCommand::Create { .. }) => Reply::Created {
+                    mailbox: MailboxId(7),
+                },
+                _ => Reply::Done,
+            })
         }
-        if !self.lost_one.swap(true, Ordering::SeqCst) {
-            return Err(StoreError::OutcomeUnknown);
+
+        async fn accounts(&self, _: GroupId) -> Answer<BoxStream<Answer<AccountInfo>>> {
+            self.as_leader(futures::stream::empty().boxed())
         }
-        Ok(match command {
-            Command::Mailbox(MailboxCommand::Create { .. }) => Reply::Created {
-                mailbox: MailboxId(7),
-            },
-            _ => Reply::Done,
-        })
+
+        async fn sessions(&self, _: Option<AccountId>) -> Answer<Vec<SessionInfo>> {
+            self.if_up(|| self.sessions.lock().clone())
+        }
+
+        async fn kick(&self, _: AccountId, _: Option<SessionId>) -> Answer<u64> {
+            self.if_up(|| std::mem::take(&mut *self.sessions.lock()).len() as u64)
+        }
+
+        async fn rebuild_text_index(&self, _: GroupId) -> Answer<bool> {
+            self.if_up(|| true)
+        }
     }
+);
 
-    async fn derive_credentials(&self, _: SecretOwner, _: SecretChange) -> Answer<Credentials> {
-        Err(DOWN)
-    }
+mailstore::user_script_calls!(
+    #[others(down)]
+    impl Scripts for FakeNode {}
+);
 
-    async fn account(&self, _: AccountId) -> Answer<AccountInfo> {
-        Err(DOWN)
-    }
+mailstore::email_calls!(
+    #[others(down)]
+    impl Emails for FakeNode {}
+);
 
-    async fn account_tree(&self, _: AccountId) -> Answer<MailboxTree> {
-        Err(DOWN)
-    }
+mailstore::node_script_calls!(
+    #[others(down)]
+    impl NodeScriptAdmin for FakeNode {}
+);
 
-    async fn transfer_state(&self, _: AccountId, _: TransferNumber) -> Answer<Option<TransferState>> {
-        Err(DOWN)
-    }
+mailstore::node_tenant_calls!(
+    #[others(down)]
+    impl NodeTenants for FakeNode {}
+);
+mailstore::node_support_calls!(
+    #[others(down)]
+    impl NodeSupport for FakeNode {}
+);
 
-    async fn copy_content_from_group(&self, _: AccountId, _: BlobId, _: GroupId) -> Answer<()> {
-        Err(DOWN)
-    }
-
-    async fn accounts(&self, _: GroupId) -> Answer<BoxStream<Answer<AccountInfo>>> {
-        self.as_leader(futures::stream::empty().boxed())
-    }
-
-    async fn sessions(&self, _: Option<AccountId>) -> Answer<Vec<SessionInfo>> {
-        self.if_up(|| self.sessions.lock().clone())
-    }
-
-    async fn kick(&self, _: AccountId, _: Option<SessionId>) -> Answer<u64> {
-        self.if_up(|| std::mem::take(&mut *self.sessions.lock()).len() as u64)
-    }
-
-    async fn searched_accounts(&self, _: GroupId) -> Answer<Vec<AccountId>> {
-        Err(DOWN)
-    }
-
-    async fn text_index_status(&self, _: Option<GroupId>) -> Answer<Vec<TextIndexStatus>> {
-        Err(DOWN)
-    }
-
-    async fn offload_groups(
-        &self,
-        _: OffloadTask,
-        _: Vec<GroupId>,
-    ) -> Answer<BoxStream<Answer<OffloadProgress>>> {
-        Err(DOWN)
-    }
-
-    async fn bucket_access(&self, _: bool) -> Answer<BucketAccess> {
-        Err(DOWN)
-    }
-
-    async fn rebuild_text_index(&self, _: GroupId) -> Answer<bool> {
-        self.if_up(|| true)
-    }
-
-    async fn node_status(&self) -> Answer<NodeStatus> {
-        Err(DOWN)
-    }
-}
-
-impl Scripts for FakeNode {}
-
-impl mailstore::ports::Emails for FakeNode {}
-
-impl NodeScriptAdmin for FakeNode {}
-
-impl mailstore::ports::NodeTenants for FakeNode {}
-impl mailstore::ports::NodeSupport for FakeNode {}
-
-#[async_trait]
-impl NodeLogin for FakeNode {
-    async fn address_record(&self, _: &Address) -> Answer<Option<AddressRecord>> {
-        Err(DOWN)
-    }
-
-    async fn begin_login_at(&self, _: Option<AccountId>, _: LoginRequest) -> Answer<Box<dyn SaslExchange>> {
-        Err(DOWN)
-    }
-
-    async fn notices(&self, _: &Caller) -> Answer<BoxStream<SessionNotice>> {
-        Err(DOWN)
-    }
-
-    async fn end_session(&self, _: &Caller) -> Answer<()> {
-        Err(DOWN)
-    }
-}
+mailstore::node_login_calls!(
+    #[others(down)]
+    impl NodeLogin for FakeNode {}
+);
 
 /// Duration of each step of an upload.
 pub(super) const STEP: Duration = Duration::from_secs(1);
@@ -244,109 +196,45 @@ impl BlobUpload for FakeUpload {
     }
 }
 
-#[async_trait]
-impl NodeDelivery for FakeNode {
-    async fn check_delivery(&self, _: AccountId, _: u64) -> Answer<Acceptance> {
-        Err(DOWN)
+mailstore::node_delivery_calls!(
+    #[others(down)]
+    impl NodeDelivery for FakeNode {
+        async fn upload_to_group(
+            &self,
+            _: GroupId,
+            _: u64,
+            _: Option<AccountId>,
+        ) -> Answer<Box<dyn BlobUpload>> {
+            tokio::time::sleep(STEP).await;
+            self.as_leader(Box::new(FakeUpload))
+        }
     }
+);
 
-    async fn delivery_backend(&self, _: AccountId) -> Answer<Option<BackendServer>> {
-        Err(DOWN)
-    }
+mailstore::mail_calls!(
+    #[others(down)]
+    impl Mail for FakeNode {
+        async fn quota(&self, _: &Caller) -> Answer<Quota> {
+            self.as_leader(())?;
+            Err(Rejection::NoSuchAccount.into())
+        }
 
-    async fn sender_logins(&self, _: AccountId) -> Answer<Vec<Address>> {
-        Err(DOWN)
+        async fn content_by_ticket(
+            &self,
+            _: &Caller,
+            _: MailboxId,
+            _: ContentTicket,
+            ranges: Vec<ContentRange>,
+        ) -> Answer<BoxStream<Answer<ContentChunk>>> {
+            self.if_up(|| ())?;
+            let (delay, chunks) = self.content.lock().clone();
+            let asked = self.asked.lock().0 + 1;
+            *self.asked.lock() = (asked, ranges);
+            tokio::time::sleep(delay).await;
+            let chunks = chunks.ok_or(StoreError::ContentUnavailable)?;
+            let chunks = chunks.into_iter().map(Ok);
+            // A stream that ends early counts as failed.
+            Ok(futures::stream::iter(chunks).boxed())
+        }
     }
-
-    async fn upload_to_group(&self, _: GroupId, _: u64, _: Option<AccountId>) -> Answer<Box<dyn BlobUpload>> {
-        tokio::time::sleep(STEP).await;
-        self.as_leader(Box::new(FakeUpload))
-    }
-
-    async fn deliver(
-        &self,
-        _: AccountId,
-        _: Option<&str>,
-        _: DeliveryContent,
-        _: &DeliveryEnvelope,
-    ) -> Answer<DeliveryOutcome> {
-        Err(DOWN)
-    }
-}
-
-#[async_trait]
-impl Mail for FakeNode {
-    async fn submit(&self, _: &Caller, _: RequestId, _: Command) -> Answer<Reply> {
-        Err(DOWN)
-    }
-
-    async fn mailbox_tree(&self, _: &Caller) -> Answer<Arc<MailboxTree>> {
-        Err(DOWN)
-    }
-
-    async fn quota(&self, _: &Caller) -> Answer<Quota> {
-        self.as_leader(())?;
-        Err(Rejection::NoSuchAccount.into())
-    }
-
-    async fn changes(&self, _: &Caller, _: &MailboxRef, _: ModSeq) -> Answer<MailboxChanges> {
-        Err(DOWN)
-    }
-
-    async fn messages(
-        &self,
-        _: &Caller,
-        _: MailboxId,
-        _: UidSet,
-        _: MessageParts,
-    ) -> Answer<BoxStream<Answer<Vec<FetchedMessage>>>> {
-        Err(DOWN)
-    }
-
-    async fn content(
-        &self,
-        _: &Caller,
-        _: MailboxId,
-        _: Vec<ContentRange>,
-    ) -> Answer<BoxStream<Answer<ContentChunk>>> {
-        Err(DOWN)
-    }
-
-    async fn content_by_ticket(
-        &self,
-        _: &Caller,
-        _: MailboxId,
-        _: ContentTicket,
-        ranges: Vec<ContentRange>,
-    ) -> Answer<BoxStream<Answer<ContentChunk>>> {
-        self.if_up(|| ())?;
-        let (delay, chunks) = self.content.lock().clone();
-        let asked = self.asked.lock().0 + 1;
-        *self.asked.lock() = (asked, ranges);
-        tokio::time::sleep(delay).await;
-        let chunks = chunks.ok_or(StoreError::ContentUnavailable)?;
-        let chunks = chunks.into_iter().map(Ok);
-        // A stream that ends early counts as failed.
-        Ok(futures::stream::iter(chunks).boxed())
-    }
-
-    async fn search(&self, _: &Caller, _: MailboxId, _: SearchProgram) -> Answer<SearchResult> {
-        Err(DOWN)
-    }
-
-    async fn threads(&self, _: &Caller, _: MailboxId, _: ThreadProgram) -> Answer<Vec<ThreadMember>> {
-        Err(DOWN)
-    }
-
-    async fn check_append(&self, _: &Caller, _: &MailboxName, _: u64, _: Option<u64>) -> Answer<()> {
-        Err(DOWN)
-    }
-
-    async fn upload(&self, _: &Caller, _: u64) -> Answer<Box<dyn BlobUpload>> {
-        Err(DOWN)
-    }
-
-    async fn watch(&self, _: &Caller, _: Option<MailboxId>) -> Answer<BoxStream<Event>> {
-        Err(DOWN)
-    }
-}
+);

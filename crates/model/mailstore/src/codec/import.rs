@@ -2,7 +2,6 @@
 
 use super::field::{all, each, required, uid};
 use super::proto;
-use super::script::script_name;
 use super::table::messages;
 use crate::error::DecodeError;
 use crate::flags::NamedFlags;
@@ -60,6 +59,7 @@ messages! {
         name, special_use, subscribed, uid_validity, uid_next, highest_modseq,
     };
     ImportedMessage => ImportedMessage { message as Required, uid, saved, uidl as Optional };
+    Script => ImportedScript { name, content };
     ImportReply => Imported {
         mailbox, uid_validity, preserves_uids => keeps_numbers, uid_next, imported as Required,
         keywords_dropped,
@@ -102,26 +102,6 @@ impl TryFrom<proto::Uidl> for Uidl {
         Ok(match uidl.place {
             Some(place) => named.at(place),
             None => named,
-        })
-    }
-}
-
-impl From<&Script> for proto::ImportedScript {
-    fn from(script: &Script) -> Self {
-        Self {
-            name: script.name.as_str().to_owned(),
-            content: script.content.clone(),
-        }
-    }
-}
-
-impl TryFrom<proto::ImportedScript> for Script {
-    type Error = DecodeError;
-
-    fn try_from(script: proto::ImportedScript) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: script_name(&script.name)?,
-            content: script.content,
         })
     }
 }

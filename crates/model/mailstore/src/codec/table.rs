@@ -14,6 +14,7 @@ use crate::mailbox::SpecialUse;
 use crate::message::{EmailId, ThreadId};
 use crate::name::MailboxName;
 use crate::outgoing::OutgoingNumber;
+use crate::script::ScriptName;
 use crate::slots::MoveId;
 use crate::time::Timestamp;
 use crate::transfer::TransferNumber;
@@ -103,6 +104,7 @@ scalars! {
     ThreadId => Bytes, |id| bytes_of(&id.0), |wire| field::thread_id(&wire);
     Address => String, |address| address.as_str().to_owned(), |wire| field::address(&wire);
     MailboxName => String, |name| name.as_str().to_owned(), |wire| field::name(&wire);
+    ScriptName => String, |name| name.as_str().to_owned(), |wire| super::script::script_name(&wire);
     SpecialUse => u32, |uses| uses.0.into(), |wire| field::special_use(wire);
     Uid => u32, |uid| uid.get(), |wire| field::uid(wire);
     UidValidity => u32, |validity| validity.get(), |wire| field::uid_validity(wire);

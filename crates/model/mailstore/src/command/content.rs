@@ -12,10 +12,10 @@ use crate::ids::BlobId;
 use crate::imapsieve_event::ImapSieveCommand;
 use crate::import::ImportCommand;
 use crate::import::tracked::{ImportStep, TrackedImport};
+use crate::message::DeliveryContent;
 use crate::message::NewMessage;
 use crate::offload::PackCommand;
 use crate::outgoing::{OutgoingCommand, OutgoingMail};
-use crate::ports::DeliveryContent;
 use crate::transfer::TransferCommand;
 
 impl Command {

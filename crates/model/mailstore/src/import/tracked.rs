@@ -12,14 +12,28 @@
 use std::collections::BTreeMap;
 
 use super::{ImportedMailbox, ImportedMessage};
+use crate::address::Address;
 use crate::annotation::EntryName;
 use crate::error::DecodeError;
 use crate::flags::NamedFlags;
 use crate::ids::{MailboxId, ModSeq, Uid, UidValidity};
 use crate::name::MailboxName;
-use crate::ports::ImportedGrant;
+use crate::rights::Rights;
 use crate::uid_set::UidSet;
 use crate::undelete::SelfServicePolicy;
+
+/// An ACL entry (RFC 4314).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ImportedGrant {
+    /// The mailbox.
+    pub mailbox: MailboxName,
+    /// The grantee's login address in this cluster; `None` for `anyone`.
+    pub to: Option<Address>,
+    /// The rights granted.
+    pub rights: Rights,
+    /// The negative rights, which override any grant.
+    pub denied: Rights,
+}
 
 /// Identifies an account of another server, or its files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::error::StoreError;
-use crate::ids::BlobId;
+pub use crate::message::StoredBlob;
 
 /// Maximum size of one upload chunk, in bytes.
 pub const UPLOAD_CHUNK_BYTES_MAX: usize = crate::chunks::CHUNK_BYTES;
@@ -22,15 +22,6 @@ pub const INLINE_TOTAL_BYTES_MAX: u64 = 1024 * 1024;
 /// Content of unknown size is buffered up to this many bytes before an upload starts. Most messages are complete by
 /// then, which avoids reserving space for a large one.
 pub const UPLOAD_BUFFER_BYTES_MAX: usize = 256 * 1024;
-
-/// Content that is durable on a quorum of the group's replicas and that a command may reference.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct StoredBlob {
-    /// The blob id.
-    pub blob: BlobId,
-    /// The exact size, in bytes.
-    pub size: u32,
-}
 
 /// An upload in progress.
 #[async_trait]

@@ -1,18 +1,18 @@
 //! The delivery port: mail that arrives from an MTA.
 
-use std::fmt;
 use std::net::IpAddr;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::{BoxStream, StoredBlob};
+use super::BoxStream;
 use crate::address::Address;
 use crate::backend::BackendServer;
 use crate::domain::DomainName;
 use crate::envelope_address::EnvelopeAddress;
 use crate::error::{Rejection, StoreError};
 use crate::ids::AccountId;
+pub use crate::message::{DeliveryContent, MessageKey};
 use crate::support::SendingVerdict;
 
 /// A recipient that mail can be delivered to.
@@ -59,10 +59,6 @@ pub struct DeliveryEnvelope {
     pub overlap: Overlap,
 }
 
-/// Identifies a message across the attempts of an MTA and the team addresses that it passes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MessageKey(pub [u8; 16]);
-
 /// Whether copies of a message may reach an account in several transactions. It stores one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Overlap {
@@ -73,25 +69,6 @@ pub enum Overlap {
     BesideTeam,
     /// A team address or a forward passes the message on.
     FromTeam(MessageKey),
-}
-
-/// The content of a delivery to one account.
-#[derive(Clone, PartialEq, Eq)]
-pub enum DeliveryContent {
-    /// A blob stored in the account's group.
-    Stored(StoredBlob),
-    /// Inline content, at most 64 KiB.
-    Inline(Bytes),
-}
-
-impl fmt::Debug for DeliveryContent {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Stored(stored) => stored.fmt(formatter),
-            // Never print message content.
-            Self::Inline(bytes) => write!(formatter, "{} bytes", bytes.len()),
-        }
-    }
 }
 
 /// The outcome of a delivery to one recipient.

@@ -7,17 +7,15 @@ use bytes::Bytes;
 pub use super::AccountSelector;
 use super::content::INLINE_TOTAL_BYTES_MAX;
 use super::declare::port;
-use crate::address::Address;
 use crate::annotation::EntryName;
 pub use crate::error::StoreError;
 pub use crate::flags::NamedFlags;
 pub use crate::ids::{MailboxId, Uid};
 use crate::import::Uidl;
-pub use crate::import::tracked::{ImportStatus, TrackedImport};
+pub use crate::import::tracked::{ImportStatus, ImportedGrant, TrackedImport};
 pub use crate::import::{ImportReply, ImportedMailbox};
 use crate::limits::IMPORT_MESSAGES_MAX;
 use crate::name::MailboxName;
-use crate::rights::Rights;
 use crate::script::ScriptName;
 use crate::time::{InternalDate, Timestamp};
 pub use crate::uid_set::UidSet;
@@ -88,19 +86,6 @@ pub struct ImportedAnnotation {
     pub entry: EntryName,
     /// The value.
     pub value: Bytes,
-}
-
-/// An ACL entry (RFC 4314).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ImportedGrant {
-    /// The mailbox.
-    pub mailbox: MailboxName,
-    /// The grantee's login address in this cluster; `None` for `anyone`.
-    pub to: Option<Address>,
-    /// The rights granted.
-    pub rights: Rights,
-    /// The negative rights, which override any grant.
-    pub denied: Rights,
 }
 
 port! {

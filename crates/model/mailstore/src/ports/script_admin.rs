@@ -1,17 +1,14 @@
 //! Administration of users' Sieve scripts and of the outgoing queue.
 
-use async_trait::async_trait;
 pub use bytes::Bytes;
 
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
 pub use crate::error::StoreError;
-use crate::ids::{AccountId, GroupId};
-use crate::name::MailboxName;
+pub use crate::ids::{AccountId, GroupId};
+pub use crate::name::MailboxName;
 pub use crate::outgoing::{OutgoingNumber, QueueFilter, QueueRemoval, QueuedMail};
 pub use crate::script::{Script, ScriptList, ScriptName};
-
-const NO_SCRIPTS: StoreError = StoreError::unavailable("this storage implementation does not support Sieve");
 
 /// An error in a script, worded for its author.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,75 +88,55 @@ pub enum QueueScope {
     Account(AccountId),
 }
 
-/// Script and queue administration at one node, for the groups that it leads. Called only by administrators and other
-/// storage nodes.
-#[async_trait]
-pub trait NodeScriptAdmin: Send + Sync {
-    /// Returns the scripts of an account.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
-    async fn scripts_of(&self, account: AccountId) -> Result<ScriptList, StoreError> {
-        let _ = account;
-        Err(NO_SCRIPTS)
-    }
+port! {
+    pub macro node_script_calls in script_admin;
 
-    /// Returns the content of a script.
-    ///
-    /// # Errors
-    /// [`Rejection::NoSuchScript`](crate::Rejection::NoSuchScript), or if the node is unavailable.
-    async fn script_of(&self, account: AccountId, name: &ScriptName) -> Result<Bytes, StoreError> {
-        let (_, _) = (account, name);
-        Err(NO_SCRIPTS)
-    }
+    /// Script and queue administration at one node, for the groups that it leads. Called only by administrators and other
+    /// storage nodes.
+    pub trait NodeScriptAdmin: Send + Sync {
+        /// Returns the scripts of an account.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn scripts_of(&self, account: AccountId) -> Result<ScriptList, StoreError>;
 
-    /// Validates a user script and returns its diagnostics.
-    ///
-    /// # Errors
-    /// If the node cannot validate it.
-    async fn script_diagnostics(&self, content: Bytes) -> Result<Vec<ScriptDiagnostic>, StoreError> {
-        let _ = content;
-        Err(NO_SCRIPTS)
-    }
+        /// Returns the content of a script.
+        ///
+        /// # Errors
+        /// [`Rejection::NoSuchScript`](crate::Rejection::NoSuchScript), or if the node is unavailable.
+        async fn script_of(&self, account: AccountId, name: &ScriptName) -> Result<Bytes, StoreError>;
 
-    /// Lists queued outgoing mail.
-    ///
-    /// # Errors
-    /// If the node is unavailable. The stream may also end with an error.
-    async fn queued_mail(
-        &self,
-        scope: QueueScope,
-        filter: QueueFilter,
-    ) -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError> {
-        let (_, _) = (scope, filter);
-        Err(NO_SCRIPTS)
-    }
+        /// Validates a user script and returns its diagnostics.
+        ///
+        /// # Errors
+        /// If the node cannot validate it.
+        async fn script_diagnostics(&self, content: Bytes) -> Result<Vec<ScriptDiagnostic>, StoreError>;
 
-    /// Removes mail from the queue, which counts as a permanent failure. Idempotent.
-    ///
-    /// # Errors
-    /// When the node cannot commit it.
-    async fn remove_mail(
-        &self,
-        account: AccountId,
-        number: OutgoingNumber,
-        removal: QueueRemoval,
-    ) -> Result<(), StoreError> {
-        let (_, _, _) = (account, number, removal);
-        Err(NO_SCRIPTS)
-    }
+        /// Lists queued outgoing mail.
+        ///
+        /// # Errors
+        /// If the node is unavailable. The stream may also end with an error.
+        async fn queued_mail(
+            &self,
+            scope: QueueScope,
+            filter: QueueFilter,
+        ) -> Result<BoxStream<Result<QueuedMail, StoreError>>, StoreError>;
 
-    /// Returns whether a mailbox of `owner` exists and scripts of `user` may file messages into it.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
-    async fn may_file_into(
-        &self,
-        owner: AccountId,
-        user: AccountId,
-        mailbox: &MailboxName,
-    ) -> Result<bool, StoreError> {
-        let (_, _, _) = (owner, user, mailbox);
-        Err(NO_SCRIPTS)
+        /// Removes mail from the queue, which counts as a permanent failure. Idempotent.
+        ///
+        /// # Errors
+        /// When the node cannot commit it.
+        async fn remove_mail(
+            &self,
+            account: AccountId,
+            number: OutgoingNumber,
+            removal: QueueRemoval,
+        ) -> Result<(), StoreError>;
+
+        /// Returns whether a mailbox of `owner` exists and scripts of `user` may file messages into it.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn may_file_into(&self, owner: AccountId, user: AccountId, mailbox: &MailboxName) -> Result<bool, StoreError>;
     }
 }

@@ -1,22 +1,18 @@
 //! The ports of the [tools of a help desk](crate::support).
 
-use std::net::IpAddr;
+pub use std::net::IpAddr;
 
-use async_trait::async_trait;
-
-use super::AccountPage;
+pub use super::AccountPage;
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream, SecretChange};
-use crate::command::Command;
-use crate::domain::DomainName;
+pub use crate::command::Command;
+pub use crate::domain::DomainName;
 pub use crate::error::StoreError;
-use crate::ids::{AccountId, RequestId};
-use crate::reply::{Reply, Restored};
-use crate::support::{Attribution, SendingVerdict};
+pub use crate::ids::{AccountId, RequestId};
+pub use crate::reply::{Reply, Restored};
+pub use crate::support::{Attribution, SendingVerdict};
 pub use crate::support::{History, HistoryQuery, Inventory, RemovalRequest, RemovalStep};
-use crate::undelete::DeletedQuery;
-
-const UNSUPPORTED: StoreError = StoreError::unavailable("this storage implementation has no support tools");
+pub use crate::undelete::DeletedQuery;
 
 /// The accounts that a call walks.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -75,90 +71,79 @@ port! {
     }
 }
 
-/// The same at the leader of an account's group.
-#[async_trait]
-pub trait NodeSupport: Send + Sync {
-    /// Like [`propose`](super::NodeAdmin::propose), on behalf of somebody.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn propose_as(
-        &self,
-        _account: AccountId,
-        _id: RequestId,
-        _command: Command,
-        _by: &Attribution,
-    ) -> Result<Reply, StoreError> {
-        Err(UNSUPPORTED)
-    }
+port! {
+    pub macro node_support_calls in support;
 
-    /// Like [`restore_deleted`](super::NodeAdmin::restore_deleted), on behalf of somebody.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn restore_deleted_as(
-        &self,
-        _account: AccountId,
-        _id: RequestId,
-        _query: &DeletedQuery,
-        _by: &Attribution,
-    ) -> Result<Restored, StoreError> {
-        Err(UNSUPPORTED)
-    }
+    /// The same at the leader of an account's group.
+    pub trait NodeSupport: Send + Sync {
+        /// Like [`propose`](super::NodeAdmin::propose), on behalf of somebody.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn propose_as(
+            &self,
+            account: AccountId,
+            id: RequestId,
+            command: Command,
+            by: &Attribution,
+        ) -> Result<Reply, StoreError>;
 
-    /// Returns the whole inventory.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn inventory(&self, _account: AccountId) -> Result<Inventory, StoreError> {
-        Err(UNSUPPORTED)
-    }
+        /// Like [`restore_deleted`](super::NodeAdmin::restore_deleted), on behalf of somebody.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn restore_deleted_as(
+            &self,
+            account: AccountId,
+            id: RequestId,
+            query: &DeletedQuery,
+            by: &Attribution,
+        ) -> Result<Restored, StoreError>;
 
-    /// Returns a page of the history, with nothing hidden. Other users are named by their IDs.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn history(&self, _account: AccountId, _query: &HistoryQuery) -> Result<History, StoreError> {
-        Err(UNSUPPORTED)
-    }
+        /// Returns the whole inventory.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn inventory(&self, account: AccountId) -> Result<Inventory, StoreError>;
 
-    /// Counts or removes the selected messages. Idempotent.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn remove_selected(
-        &self,
-        _account: AccountId,
-        _removal: &RemovalRequest,
-        _by: &Attribution,
-    ) -> Result<RemovalStep, StoreError> {
-        Err(UNSUPPORTED)
-    }
+        /// Returns a page of the history, with nothing hidden. Other users are named by their IDs.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn history(&self, account: AccountId, query: &HistoryQuery) -> Result<History, StoreError>;
 
-    /// Restores the messages of a removal.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn undo_removal(
-        &self,
-        _account: AccountId,
-        _id: RequestId,
-        _removal: String,
-        _by: &Attribution,
-    ) -> Result<RemovalStep, StoreError> {
-        Err(UNSUPPORTED)
-    }
+        /// Counts or removes the selected messages. Idempotent.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn remove_selected(
+            &self,
+            account: AccountId,
+            removal: &RemovalRequest,
+            by: &Attribution,
+        ) -> Result<RemovalStep, StoreError>;
 
-    /// See [`admit_sender`](super::MtaDirectory::admit_sender). A user of a backend may have no account.
-    ///
-    /// # Errors
-    /// A rejection, or if the node is unavailable.
-    async fn admit_sending(
-        &self,
-        _account: AccountId,
-        _client: IpAddr,
-        _recipients: u32,
-    ) -> Result<SendingVerdict, StoreError> {
-        Err(UNSUPPORTED)
+        /// Restores the messages of a removal.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn undo_removal(
+            &self,
+            account: AccountId,
+            id: RequestId,
+            removal: String,
+            by: &Attribution,
+        ) -> Result<RemovalStep, StoreError>;
+
+        /// See [`admit_sender`](super::MtaDirectory::admit_sender). A user of a backend may have no account.
+        ///
+        /// # Errors
+        /// A rejection, or if the node is unavailable.
+        async fn admit_sending(
+            &self,
+            account: AccountId,
+            client: IpAddr,
+            recipients: u32,
+        ) -> Result<SendingVerdict, StoreError>;
     }
 }

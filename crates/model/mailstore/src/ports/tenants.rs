@@ -1,23 +1,18 @@
 //! Administration of domains and of mailbox rights.
 
-use async_trait::async_trait;
-
 use super::declare::port;
 pub use super::{AccountSelector, BoxStream};
 pub use crate::address::Address;
-use crate::border::SourceValues;
+pub use crate::border::SourceValues;
 pub use crate::domain::{Domain, DomainChange, DomainName, DomainSettings};
-use crate::domain::{DomainLookup, Member};
+pub use crate::domain::{DomainLookup, Member};
 pub use crate::error::StoreError;
-use crate::ids::{AccountId, GroupId};
+pub use crate::ids::{AccountId, GroupId};
 pub use crate::links::HeldAddress;
-use crate::links::{Link, LinkKey, LinkKind};
-use crate::name::MailboxName;
+pub use crate::links::{Link, LinkKey, LinkKind};
+pub use crate::name::MailboxName;
 pub use crate::query::AccountInfo;
-use crate::rights::Rights;
-
-const NO_TENANTS: StoreError =
-    StoreError::unavailable("this storage implementation does not support domains");
+pub use crate::rights::Rights;
 
 /// A part of the accounts of a domain, which are ordered by id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -135,81 +130,58 @@ port! {
     }
 }
 
-/// Domains and mailbox rights at one node, for the groups that it leads.
-#[async_trait]
-pub trait NodeTenants: Send + Sync {
-    /// Looks up a domain. Unlike the other calls, this one is open to every role.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
-    async fn domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
-        let _ = name;
-        Ok(DomainLookup::default())
-    }
+port! {
+    pub macro node_tenant_calls in tenants;
 
-    /// Lists the domains of a group.
-    ///
-    /// # Errors
-    /// If the node is unavailable, or not every node supports domains.
-    async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
-        let _ = group;
-        Err(NO_TENANTS)
-    }
+    /// Domains and mailbox rights at one node, for the groups that it leads.
+    pub trait NodeTenants: Send + Sync {
+        /// Looks up a domain. Unlike the other calls, this one is open to every role.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError>;
 
-    /// Returns up to `limit` entries of a domain's index, from the account `first` on.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
-    async fn domain_members(
-        &self,
-        name: &DomainName,
-        first: AccountId,
-        limit: u32,
-    ) -> Result<Vec<Member>, StoreError> {
-        let (_, _, _) = (name, first, limit);
-        Err(NO_TENANTS)
-    }
+        /// Lists the domains of a group.
+        ///
+        /// # Errors
+        /// If the node is unavailable, or not every node supports domains.
+        async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError>;
 
-    /// Returns up to `limit` of a domain's links of one kind.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
-    async fn domain_links(
-        &self,
-        name: &DomainName,
-        kind: LinkKind,
-        after: Option<LinkKey>,
-        limit: u32,
-    ) -> Result<Vec<Link>, StoreError> {
-        let (_, _, _, _) = (name, kind, after, limit);
-        Err(NO_TENANTS)
-    }
+        /// Returns up to `limit` entries of a domain's index, from the account `first` on.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn domain_members(&self, name: &DomainName, first: AccountId, limit: u32) -> Result<Vec<Member>, StoreError>;
 
-    /// Lists the ACL entries of an account's mailboxes.
-    ///
-    /// # Errors
-    /// If the node, or the group of a grantee, is unavailable.
-    async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
-        let _ = account;
-        Err(NO_TENANTS)
-    }
+        /// Returns up to `limit` of a domain's links of one kind.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn domain_links(
+            &self,
+            name: &DomainName,
+            kind: LinkKind,
+            after: Option<LinkKey>,
+            limit: u32,
+        ) -> Result<Vec<Link>, StoreError>;
 
-    /// Returns the accounts of a group that name a domain without being its members: by an alias, by a grant, or as removed accounts.
-    /// It reads the whole group.
-    ///
-    /// # Errors
-    /// If the node is unavailable.
-    async fn accounts_naming(&self, group: GroupId, name: &DomainName) -> Result<Vec<AccountId>, StoreError> {
-        let (_, _) = (group, name);
-        Err(NO_TENANTS)
-    }
+        /// Lists the ACL entries of an account's mailboxes.
+        ///
+        /// # Errors
+        /// If the node, or the group of a grantee, is unavailable.
+        async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError>;
 
-    /// Returns what an identity source determines for an account.
-    ///
-    /// # Errors
-    /// If the node or the source is unavailable.
-    async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
-        let _ = account;
-        Err(NO_TENANTS)
+        /// Returns the accounts of a group that name a domain without being its members: by an alias, by a grant, or as removed accounts.
+        /// It reads the whole group.
+        ///
+        /// # Errors
+        /// If the node is unavailable.
+        async fn accounts_naming(&self, group: GroupId, name: &DomainName) -> Result<Vec<AccountId>, StoreError>;
+
+        /// Returns what an identity source determines for an account.
+        ///
+        /// # Errors
+        /// If the node or the source is unavailable.
+        async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError>;
     }
 }

@@ -8,32 +8,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use mailstore::account::Credentials;
-use mailstore::address::{Address, AddressRecord, AddressState};
-use mailstore::annotation::{Annotation, AnnotationQuery};
-use mailstore::backend::BackendServer;
-use mailstore::command::{Command, Subject};
-use mailstore::event::Event;
-use mailstore::filter::{FilterProgram, FilterResult};
-use mailstore::name::MailboxName;
-use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
+use mailstore::StoreError;
+use mailstore::address::AddressState;
 use mailstore::ports::{
-    Acceptance, Authentication, BlobUpload, BoxStream, Caller, DeliveryContent, DeliveryEnvelope,
-    DeliveryOutcome, LoginRequest, Mail, NodeAdmin, NodeDelivery, NodeLogin, NodeScriptAdmin, NodeStatus,
-    SaslExchange, SaslOutcome, Scripts, SecretChange, SecretOwner, SessionInfo, SessionNotice, StorageNode,
-    StoredBlob, TextIndexStatus,
-};
-use mailstore::query::{
-    AccountInfo, ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef,
-    MailboxSummary, MailboxTree, MessageParts, Quota,
-};
-use mailstore::rights::AccountAccess;
-use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
-use mailstore::time::Timestamp;
-use mailstore::transfer::{TransferNumber, TransferState};
-use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
-use mailstore::{
-    AccountId, BlobId, GroupId, MailboxId, ModSeq, Reply, RequestId, SessionId, StoreError, UidSet,
+    Authentication, BlobUpload, BoxStream, SaslExchange, SaslOutcome, StorageNode, StoredBlob,
 };
 use parking_lot::Mutex;
 use router::{Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
@@ -329,159 +307,97 @@ impl Replica {
     }
 }
 
-#[async_trait]
-impl Mail for Replica {
-    async fn submit(&self, caller: &Caller, request: RequestId, command: Command) -> StoreResult<Reply> {
-        self.call(self.store().submit(caller, request, command)).await
-    }
-
-    async fn mailbox_tree(&self, caller: &Caller) -> StoreResult<Arc<MailboxTree>> {
-        self.call(self.store().mailbox_tree(caller)).await
-    }
-
-    async fn quota(&self, caller: &Caller) -> StoreResult<Quota> {
-        self.call(self.store().quota(caller)).await
-    }
-
-    async fn mailbox_summary(
-        &self,
-        caller: &Caller,
-        mailbox: &MailboxRef,
-    ) -> StoreResult<Option<MailboxSummary>> {
-        self.call(self.store().mailbox_summary(caller, mailbox)).await
-    }
-
-    async fn annotations(&self, caller: &Caller, query: &AnnotationQuery) -> StoreResult<Vec<Annotation>> {
-        self.call(self.store().annotations(caller, query)).await
-    }
-
-    async fn access(&self, caller: &Caller, mailbox: Option<&MailboxName>) -> StoreResult<AccountAccess> {
-        self.call(self.store().access(caller, mailbox)).await
-    }
-
-    async fn changes(
-        &self,
-        caller: &Caller,
-        mailbox: &MailboxRef,
-        since: ModSeq,
-    ) -> StoreResult<MailboxChanges> {
-        self.call(self.store().changes(caller, mailbox, since)).await
-    }
-
-    async fn messages(
-        &self,
-        caller: &Caller,
-        mailbox: MailboxId,
-        uids: UidSet,
-        parts: MessageParts,
-    ) -> StoreResult<BoxStream<StoreResult<Vec<FetchedMessage>>>> {
-        self.replicas.state.lock().signed = tokio::time::Instant::now();
-        self.stream(self.store().messages(caller, mailbox, uids, parts))
-            .await
-    }
-
-    async fn content(
-        &self,
-        caller: &Caller,
-        mailbox: MailboxId,
-        ranges: Vec<ContentRange>,
-    ) -> StoreResult<BoxStream<StoreResult<ContentChunk>>> {
-        self.stream(self.store().content(caller, mailbox, ranges)).await
-    }
-
-    /// Any reachable node serves it.
-    async fn content_by_ticket(
-        &self,
-        caller: &Caller,
-        mailbox: MailboxId,
-        ticket: ContentTicket,
-        ranges: Vec<ContentRange>,
-    ) -> StoreResult<BoxStream<StoreResult<ContentChunk>>> {
-        self.is_reached()?;
-        if self.replicas.state.lock().signed.elapsed() > TICKET_LIFETIME {
-            return Err(StoreError::Unauthorized);
-        }
-        let node = self.clone();
-        let chunks = self
-            .store()
-            .content_by_ticket(caller, mailbox, ticket, ranges)
-            .await?;
-        let chunks = chunks.map(move |chunk| {
-            if let Some(loss) = node.replicas.pass() {
-                node.replicas.lose(node.index, loss);
-            }
-            node.is_reached().and(chunk)
-        });
-        Ok(self.replicas.counted(chunks.boxed()))
-    }
-
-    async fn sign_urlauth(&self, caller: &Caller, link: &UrlAuth) -> StoreResult<Bytes> {
-        self.call(self.store().sign_urlauth(caller, link)).await
-    }
-
-    async fn resolve_urlauth(
-        &self,
-        caller: &Caller,
-        link: &UrlAuth,
-        token: &Bytes,
-    ) -> StoreResult<Option<UrlAuthMessage>> {
-        self.replicas.state.lock().signed = tokio::time::Instant::now();
-        self.call(self.store().resolve_urlauth(caller, link, token)).await
-    }
-
-    async fn search(
-        &self,
-        caller: &Caller,
-        mailbox: MailboxId,
-        program: SearchProgram,
-    ) -> StoreResult<SearchResult> {
-        self.call(self.store().search(caller, mailbox, program)).await
-    }
-
-    async fn threads(
-        &self,
-        caller: &Caller,
-        mailbox: MailboxId,
-        program: ThreadProgram,
-    ) -> StoreResult<Vec<ThreadMember>> {
-        self.call(self.store().threads(caller, mailbox, program)).await
-    }
-
-    async fn filter(
-        &self,
-        caller: &Caller,
-        request: RequestId,
-        program: FilterProgram,
-    ) -> StoreResult<FilterResult> {
-        self.call(self.store().filter(caller, request, program)).await
-    }
-
-    async fn check_append(
-        &self,
-        caller: &Caller,
-        mailbox: &MailboxName,
-        size: u64,
-        charged_bytes: Option<u64>,
-    ) -> StoreResult<()> {
-        self.call(self.store().check_append(caller, mailbox, size, charged_bytes))
-            .await
-    }
-
-    /// As over gRPC, a non-leader is detected only when bytes arrive.
-    async fn upload(&self, caller: &Caller, size: u64) -> StoreResult<Box<dyn BlobUpload>> {
-        self.replicas.state.lock().upload_token = caller.token.clone();
-        let upload = self.store().upload(caller, size).await?;
-        Ok(Box::new(Upload {
-            upload,
-            node: self.clone(),
-            _open: Arc::clone(&self.replicas.state.lock().open),
-        }))
-    }
-
-    async fn watch(&self, caller: &Caller, mailbox: Option<MailboxId>) -> StoreResult<BoxStream<Event>> {
-        self.until_broken(self.store().watch(caller, mailbox)).await
-    }
+/// Passes a call to the store, if this replica leads.
+macro_rules! at_leader {
+    ($replica:ident, $port:ident::$name:ident $arguments:tt) => {
+        $replica.call($replica.store().$name $arguments).await
+    };
 }
+
+/// Refuses a call that IMAP does not make.
+macro_rules! not_here {
+    ($replica:ident, $port:ident::$name:ident($($argument:ident),*)) => {{
+        $(let _ = &$argument;)*
+        Err(NOT_HERE)
+    }};
+}
+
+mailstore::mail_calls!(
+    #[others(at_leader)]
+    impl Mail for Replica {
+        async fn messages(
+            &self,
+            caller: &Caller,
+            mailbox: MailboxId,
+            uids: UidSet,
+            parts: MessageParts,
+        ) -> StoreResult<BoxStream<StoreResult<Vec<FetchedMessage>>>> {
+            self.replicas.state.lock().signed = tokio::time::Instant::now();
+            self.stream(self.store().messages(caller, mailbox, uids, parts))
+                .await
+        }
+
+        async fn content(
+            &self,
+            caller: &Caller,
+            mailbox: MailboxId,
+            ranges: Vec<ContentRange>,
+        ) -> StoreResult<BoxStream<StoreResult<ContentChunk>>> {
+            self.stream(self.store().content(caller, mailbox, ranges)).await
+        }
+
+        /// Any reachable node serves it.
+        async fn content_by_ticket(
+            &self,
+            caller: &Caller,
+            mailbox: MailboxId,
+            ticket: ContentTicket,
+            ranges: Vec<ContentRange>,
+        ) -> StoreResult<BoxStream<StoreResult<ContentChunk>>> {
+            self.is_reached()?;
+            if self.replicas.state.lock().signed.elapsed() > TICKET_LIFETIME {
+                return Err(StoreError::Unauthorized);
+            }
+            let node = self.clone();
+            let chunks = self
+                .store()
+                .content_by_ticket(caller, mailbox, ticket, ranges)
+                .await?;
+            let chunks = chunks.map(move |chunk| {
+                if let Some(loss) = node.replicas.pass() {
+                    node.replicas.lose(node.index, loss);
+                }
+                node.is_reached().and(chunk)
+            });
+            Ok(self.replicas.counted(chunks.boxed()))
+        }
+
+        async fn resolve_urlauth(
+            &self,
+            caller: &Caller,
+            link: &UrlAuth,
+            token: &Bytes,
+        ) -> StoreResult<Option<UrlAuthMessage>> {
+            self.replicas.state.lock().signed = tokio::time::Instant::now();
+            self.call(self.store().resolve_urlauth(caller, link, token)).await
+        }
+
+        /// As over gRPC, a non-leader is detected only when bytes arrive.
+        async fn upload(&self, caller: &Caller, size: u64) -> StoreResult<Box<dyn BlobUpload>> {
+            self.replicas.state.lock().upload_token = caller.token.clone();
+            let upload = self.store().upload(caller, size).await?;
+            Ok(Box::new(Upload {
+                upload,
+                node: self.clone(),
+                _open: Arc::clone(&self.replicas.state.lock().open),
+            }))
+        }
+
+        async fn watch(&self, caller: &Caller, mailbox: Option<MailboxId>) -> StoreResult<BoxStream<Event>> {
+            self.until_broken(self.store().watch(caller, mailbox)).await
+        }
+    }
+);
 
 struct Upload {
     upload: Box<dyn BlobUpload>,
@@ -501,50 +417,79 @@ impl BlobUpload for Upload {
     }
 }
 
-impl Scripts for Replica {}
+mailstore::user_script_calls!(
+    #[others(at_leader)]
+    impl Scripts for Replica {}
+);
 
-impl mailstore::ports::Emails for Replica {}
+mailstore::email_calls!(
+    #[others(not_here)]
+    impl Emails for Replica {}
+);
 
-impl NodeScriptAdmin for Replica {}
+mailstore::node_script_calls!(
+    #[others(not_here)]
+    impl NodeScriptAdmin for Replica {}
+);
 
-impl mailstore::ports::NodeTenants for Replica {}
-impl mailstore::ports::NodeSupport for Replica {}
-
-#[async_trait]
-impl NodeLogin for Replica {
-    async fn address_record(&self, address: &Address) -> StoreResult<Option<AddressRecord>> {
-        let record = |account| AddressRecord {
-            address: address.clone(),
-            account,
-            state: AddressState::Active,
-        };
-        let account = self.store().account_of(address);
-        self.call(async { Ok(account.map(record)) }).await
+mailstore::node_tenant_calls!(
+    #[others(not_here)]
+    impl NodeTenants for Replica {
+        async fn domain(&self, _: &DomainName) -> StoreResult<DomainLookup> {
+            Ok(DomainLookup::default())
+        }
     }
+);
+mailstore::node_support_calls!(
+    #[others(not_here)]
+    impl NodeSupport for Replica {}
+);
 
-    async fn begin_login_at(
-        &self,
-        _: Option<AccountId>,
-        request: LoginRequest,
-    ) -> StoreResult<Box<dyn SaslExchange>> {
-        let exchange = self.call(self.store().begin_login(request)).await?;
-        let node = self.clone();
-        Ok(Box::new(Exchange { exchange, node }))
-    }
+mailstore::node_login_calls!(
+    #[others(not_here)]
+    impl NodeLogin for Replica {
+        async fn address_record(&self, address: &Address) -> StoreResult<Option<AddressRecord>> {
+            let record = |account| AddressRecord {
+                address: address.clone(),
+                account,
+                state: AddressState::Active,
+            };
+            let account = self.store().account_of(address);
+            self.call(async { Ok(account.map(record)) }).await
+        }
 
-    async fn notices(&self, caller: &Caller) -> StoreResult<BoxStream<SessionNotice>> {
-        let broken = self.check()?;
-        let notices = self.store().session_notices(caller).await?;
-        let broken = async move { broken.cancelled().await };
-        Ok(notices.take_until(Box::pin(broken)).boxed())
-    }
+        async fn begin_login_at(
+            &self,
+            _: Option<AccountId>,
+            request: LoginRequest,
+        ) -> StoreResult<Box<dyn SaslExchange>> {
+            let exchange = self.call(self.store().begin_login(request)).await?;
+            let node = self.clone();
+            Ok(Box::new(Exchange { exchange, node }))
+        }
 
-    async fn end_session(&self, caller: &Caller) -> StoreResult<()> {
-        self.check()?;
-        self.store().logout(caller).await;
-        Ok(())
+        async fn notices(&self, caller: &Caller) -> StoreResult<BoxStream<SessionNotice>> {
+            let broken = self.check()?;
+            let notices = self.store().session_notices(caller).await?;
+            let broken = async move { broken.cancelled().await };
+            Ok(notices.take_until(Box::pin(broken)).boxed())
+        }
+
+        async fn end_session(&self, caller: &Caller) -> StoreResult<()> {
+            self.check()?;
+            self.store().logout(caller).await;
+            Ok(())
+        }
+
+        async fn resume_login(
+            &self,
+            account: AccountId,
+            request: LoginRequest,
+        ) -> StoreResult<Box<dyn SaslExchange>> {
+            self.begin_login_at(Some(account), request).await
+        }
     }
-}
+);
 
 struct Exchange {
     exchange: Box<dyn SaslExchange>,
@@ -559,103 +504,12 @@ impl SaslExchange for Exchange {
     }
 }
 
-#[async_trait]
-impl NodeDelivery for Replica {
-    async fn check_delivery(&self, _: AccountId, _: u64) -> StoreResult<Acceptance> {
-        Err(NOT_HERE)
-    }
+mailstore::node_delivery_calls!(
+    #[others(not_here)]
+    impl NodeDelivery for Replica {}
+);
 
-    async fn delivery_backend(&self, _: AccountId) -> StoreResult<Option<BackendServer>> {
-        Err(NOT_HERE)
-    }
-
-    async fn sender_logins(&self, _: AccountId) -> StoreResult<Vec<Address>> {
-        Err(NOT_HERE)
-    }
-
-    async fn upload_to_group(
-        &self,
-        _: GroupId,
-        _: u64,
-        _: Option<AccountId>,
-    ) -> StoreResult<Box<dyn BlobUpload>> {
-        Err(NOT_HERE)
-    }
-
-    async fn deliver(
-        &self,
-        _: AccountId,
-        _: Option<&str>,
-        _: DeliveryContent,
-        _: &DeliveryEnvelope,
-    ) -> StoreResult<DeliveryOutcome> {
-        Err(NOT_HERE)
-    }
-}
-
-#[async_trait]
-impl NodeAdmin for Replica {
-    async fn propose(&self, _: Subject, _: Option<RequestId>, _: Command) -> StoreResult<Reply> {
-        Err(NOT_HERE)
-    }
-
-    async fn derive_credentials(&self, _: SecretOwner, _: SecretChange) -> StoreResult<Credentials> {
-        Err(NOT_HERE)
-    }
-
-    async fn account(&self, _: AccountId) -> StoreResult<AccountInfo> {
-        Err(NOT_HERE)
-    }
-
-    async fn account_tree(&self, _: AccountId) -> StoreResult<MailboxTree> {
-        Err(NOT_HERE)
-    }
-
-    async fn transfer_state(&self, _: AccountId, _: TransferNumber) -> StoreResult<Option<TransferState>> {
-        Err(NOT_HERE)
-    }
-
-    async fn copy_content_from_group(&self, _: AccountId, _: BlobId, _: GroupId) -> StoreResult<()> {
-        Err(NOT_HERE)
-    }
-
-    async fn accounts(&self, _: GroupId) -> StoreResult<BoxStream<StoreResult<AccountInfo>>> {
-        Err(NOT_HERE)
-    }
-
-    async fn sessions(&self, _: Option<AccountId>) -> StoreResult<Vec<SessionInfo>> {
-        Err(NOT_HERE)
-    }
-
-    async fn kick(&self, _: AccountId, _: Option<SessionId>) -> StoreResult<u64> {
-        Err(NOT_HERE)
-    }
-
-    async fn searched_accounts(&self, _: GroupId) -> StoreResult<Vec<AccountId>> {
-        Err(NOT_HERE)
-    }
-
-    async fn text_index_status(&self, _: Option<GroupId>) -> StoreResult<Vec<TextIndexStatus>> {
-        Err(NOT_HERE)
-    }
-
-    async fn offload_groups(
-        &self,
-        _: OffloadTask,
-        _: Vec<GroupId>,
-    ) -> StoreResult<BoxStream<StoreResult<OffloadProgress>>> {
-        Err(NOT_HERE)
-    }
-
-    async fn bucket_access(&self, _: bool) -> StoreResult<BucketAccess> {
-        Err(NOT_HERE)
-    }
-
-    async fn rebuild_text_index(&self, _: GroupId) -> StoreResult<bool> {
-        Err(NOT_HERE)
-    }
-
-    async fn node_status(&self) -> StoreResult<NodeStatus> {
-        Err(NOT_HERE)
-    }
-}
+mailstore::node_admin_calls!(
+    #[others(not_here)]
+    impl NodeAdmin for Replica {}
+);

@@ -15,7 +15,7 @@ use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::mailbox::Mailbox;
 use mailstore::name::MailboxName;
-use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail};
+use mailstore::ports::{BlobUpload, BoxStream, Caller, Mail, store_content};
 use mailstore::query::{
     ContentChunk, ContentRange, ContentTicket, FetchedMessage, MailboxChanges, MailboxRef, MailboxSummary,
     MailboxTree, MessageParts, Quota,
@@ -23,6 +23,7 @@ use mailstore::query::{
 use mailstore::rights::AccountAccess;
 use mailstore::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
 use mailstore::small_read::{FoundMessages, SmallRead, SmallResponse};
+use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{AccessKey, AccessKeyChange, UrlAuth, UrlAuthAudience, UrlAuthMessage};
 use mailstore::virtual_mailbox::{RefreshKind, RefreshOptions};
 use mailstore::{BlobId, MailboxId, ModSeq, Rejection, Reply, RequestId, StoreError, UidSet};
@@ -130,6 +131,30 @@ impl Mail for MemoryStore {
             return Err(StoreError::OutcomeUnknown);
         }
         reply
+    }
+
+    async fn submit_with_content(
+        &self,
+        caller: &Caller,
+        request: RequestId,
+        command: Command,
+        contents: Vec<Bytes>,
+    ) -> Result<Reply, StoreError> {
+        for content in contents {
+            store_content(self.upload(caller, content.len() as u64).await?, content).await?;
+        }
+        self.submit(caller, request, command).await
+    }
+
+    async fn transferred(
+        &self,
+        _: &Caller,
+        _: MailboxId,
+        _: TransferNumber,
+    ) -> Result<Option<TransferState>, StoreError> {
+        Err(StoreError::unavailable(
+            "the in-memory store has no transfers between accounts",
+        ))
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
