@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use account_store::{AccountStore, tables};
 use futures::future::BoxFuture;
-use mailstore::script::{ScriptFailure, ScriptName, TrackingKey};
+use mailstore::script::{ScriptFailure, ScriptList, ScriptName, TrackingKey};
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use opentelemetry::metrics::{Counter, Meter};
 use tokio_util::sync::CancellationToken;
 
 use crate::owner_notices::{OwnerNotice, OwnerNotifier};
-use crate::sieve_filter::WITHHELD;
 use crate::work_queue::WorkQueue;
 
 /// Maximum number of failures waiting to be reported. One that does not fit is reported when the script fails again.
@@ -85,19 +84,16 @@ impl ScriptFailures {
                 return Ok(None);
             }
             // The script may have been replaced in the meantime.
-            let failure = read::scripts(rows)?.failures.remove(&name);
-            failure
-                .map(|failure| Ok((failure, tables::account(rows)?.address)))
+            text(&name, &read::scripts(rows)?)
+                .map(|text| Ok((text, tables::account(rows)?.address)))
                 .transpose()
         });
-        let Some((failure, address)) = unreported.await? else {
+        let Some((text, address)) = unreported.await? else {
             return Ok(());
         };
         let subject = format!("Your mail filter \"{script}\" failed");
         let notice = OwnerNotice {
-            bytes: self
-                .notifier
-                .compose_notice(&address, (&subject, &text(script, &failure))),
+            bytes: self.notifier.compose_notice(&address, (&subject, &text)),
             about,
             pause: NOTICE_INTERVAL,
         };
@@ -105,18 +101,50 @@ impl ScriptFailures {
     }
 }
 
-fn text(script: &ScriptName, failure: &ScriptFailure) -> String {
-    let ScriptFailure { line, cause, .. } = failure;
-    if cause == WITHHELD {
-        return format!(
+/// Returns the body of the notice, if the script has failed.
+fn text(script: &ScriptName, scripts: &ScriptList) -> Option<String> {
+    let ScriptFailure { line, cause, .. } = scripts.failures.get(script)?;
+    if scripts.withheld.contains(script) {
+        return Some(format!(
             "The mail filter \"{script}\" is switched off, because somebody else may have written or changed it. Your other \
              filters still run.\n\nDelete it if it is not yours. Otherwise, check where it sends your mail, and save it again to \
              switch it on. This notice is sent at most once a day."
-        );
+        ));
     }
-    format!(
+    Some(format!(
         "The mail filter \"{script}\" failed at line {line}:\n\n{cause}\n\nThe unfiltered message is in \
          your INBOX. Further messages will go there too until the filter is fixed. This notice is sent at \
          most once a day."
-    )
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use mailstore::time::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn notice_tells_a_withheld_script_from_a_faulty_one() {
+        let name = ScriptName::parse("rules").expect("a name");
+        let mut scripts = ScriptList::default();
+        assert_eq!(text(&name, &scripts), None);
+        let failure = ScriptFailure {
+            time: Timestamp(0),
+            line: 3,
+            cause: "Any cause.".to_owned(),
+        };
+        scripts.failures.insert(name.clone(), failure);
+        assert!(
+            text(&name, &scripts)
+                .expect("a notice")
+                .contains("failed at line 3:\n\nAny cause.")
+        );
+        scripts.withheld.insert(name.clone());
+        assert!(
+            text(&name, &scripts)
+                .expect("a notice")
+                .contains("is switched off")
+        );
+    }
 }

@@ -71,7 +71,7 @@ const RERUNS_MAX: usize = 4;
 /// The failure of a script that did not run because of the CPU budget.
 const OUT_OF_TIME: &str = "The script was skipped: it has used too much CPU time in the last hour.";
 /// The failure of a script that is [withheld](mailstore::script::ScriptList::withheld).
-pub(crate) const WITHHELD: &str = "The script was skipped: somebody else may have written it.";
+const WITHHELD: &str = "The script was skipped: somebody else may have written it.";
 
 /// Options and limits of Sieve scripts.
 #[derive(Clone, Debug)]
@@ -298,8 +298,12 @@ impl SieveFilter {
         scripts: &[NamedScript],
         failed: &mut Option<FailedScript>,
     ) -> Result<BTreeMap<String, Arc<Script>>, StoreError> {
-        let mut seen = BTreeSet::new();
         let mut included = BTreeMap::new();
+        if scripts.iter().all(|named| named.script.includes().is_empty()) {
+            return Ok(included);
+        }
+        let withheld = owner.query(|rows| Ok(read::scripts(rows)?.withheld)).await?;
+        let mut seen = BTreeSet::new();
         let mut open: Vec<Arc<Script>> = scripts.iter().map(|named| Arc::clone(&named.script)).collect();
         while let Some(script) = open.pop() {
             for (location, name) in script.includes() {
@@ -311,16 +315,10 @@ impl SieveFilter {
                     return Ok(included);
                 }
                 let key = stored.clone();
-                let found = owner.query(move |rows| {
-                    Ok((
-                        read::script(rows, &key)?,
-                        read::scripts(rows)?.withheld.contains(&key),
-                    ))
-                });
-                let (Some(mut content), is_withheld) = found.await? else {
+                let Some(mut content) = owner.query(move |rows| Ok(read::script(rows, &key)?)).await? else {
                     continue;
                 };
-                if is_withheld {
+                if withheld.contains(&stored) {
                     record_for_owner(owner, failed, (stored.clone(), 1, WITHHELD));
                     // A missing script would fail the one that includes it.
                     content.clear();
