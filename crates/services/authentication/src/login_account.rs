@@ -5,7 +5,6 @@ use mailstore::StoreError;
 use mailstore::account::Account;
 use mailstore::login::{AppPassword, AppPasswordNumber, LoginRule, LoginRules, Protocols};
 use mailstore::ports::LoginRequest;
-use mailstore::time::Timestamp;
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 
@@ -13,8 +12,6 @@ use mailstore_engine::rows::ReadRows;
 pub(crate) struct LoginAccount {
     pub(crate) account: Account,
     pub(crate) rules: LoginRules,
-    /// When `account secure` last ran.
-    pub(crate) secured: Option<Timestamp>,
     pub(crate) app_passwords: Vec<AppPassword>,
 }
 
@@ -22,7 +19,6 @@ impl LoginAccount {
     pub(crate) fn read(rows: &dyn ReadRows) -> Result<Self, StoreError> {
         Ok(Self {
             account: tables::account(rows)?,
-            secured: read::safeguards(rows)?.secured,
             rules: read::login_rules(rows).map_err(StoreError::from)?,
             app_passwords: read::app_passwords(rows).map_err(StoreError::from)?,
         })

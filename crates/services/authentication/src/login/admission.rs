@@ -13,6 +13,7 @@ use mailstore::ports::{
     AccessTokenFault, Login, LoginFailure, LoginRequest, SaslExchange, SaslOutcome, SessionInfo,
 };
 use mailstore::{AccountId, SessionId, StoreError};
+use mailstore_engine::read;
 use replicas::random;
 use sasl::{Mechanism, PassClaims};
 use topology::FeatureLevel;
@@ -58,7 +59,7 @@ impl PendingLogin<'_> {
     ///
     /// # Errors
     /// [`StoreError::Unavailable`] during the account's cutover, and for a master user just after cluster bootstrap.
-    pub(super) fn enter(
+    pub(super) async fn enter(
         self,
         found: &LoginAccount,
         additional: Option<Bytes>,
@@ -73,11 +74,7 @@ impl PendingLogin<'_> {
         {
             return Ok(SaslOutcome::Failure(LoginFailure::Forbidden(rule)));
         }
-        let is_revoked = self
-            .claims
-            .authenticated
-            .is_some_and(|time| Some(time) <= found.secured);
-        if is_revoked && !self.claims.is_entitled {
+        if !self.claims.is_entitled && self.predates_securing(account.id).await? {
             return Ok(SaslOutcome::Failure(LoginFailure::AccessToken(
                 AccessTokenFault::Inactive,
             )));
@@ -104,6 +101,16 @@ impl PendingLogin<'_> {
             backend,
         };
         Ok(member.register(self.authenticator, self.request, additional))
+    }
+
+    /// Returns whether the login uses an access token from before the last `account secure`. Other logins read nothing.
+    async fn predates_securing(&self, account: AccountId) -> Result<bool, StoreError> {
+        let Some(authenticated) = self.claims.authenticated else {
+            return Ok(false);
+        };
+        let store = &self.authenticator.store;
+        let secured = store.read_account(account, |rows| Ok(read::safeguards(rows)?.secured));
+        Ok(Some(authenticated) <= secured.await?)
     }
 
     /// Hands a master user off to the requested account. Refuses all other users.
@@ -234,7 +241,7 @@ impl SaslExchange for HandedOffLogin {
             claims: self.claims.clone(),
             app_password: None,
         };
-        let outcome = entry.enter(&found, None)?;
+        let outcome = entry.enter(&found, None).await?;
         if self.claims.acts_for.is_none() && matches!(outcome, SaslOutcome::Success { .. }) {
             let own = Claimant::new(found.account.address, &self.request);
             self.authenticator.guard.succeeded(&own);

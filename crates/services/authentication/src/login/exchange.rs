@@ -298,7 +298,7 @@ impl LoginExchange {
             app_password,
         };
         let outcome = match &own {
-            Some(own) => entry.enter(own, additional)?,
+            Some(own) => entry.enter(own, additional).await?,
             None => entry.hand_off(additional),
         };
         if outcome == SaslOutcome::Failure(LoginFailure::Credentials) {
