@@ -84,6 +84,8 @@ pub(crate) struct BackupAgent {
     /// The rank with which this node has found a copy of its cluster at the destination.
     pub(crate) yielded: Mutex<Option<Writer>>,
     pub(crate) destination_state: Mutex<DestinationState>,
+    /// Notified whenever that state is set.
+    pub(crate) state_changed: tokio::sync::Notify,
     /// Names accounts whose restore is unfinished.
     pub(crate) restore_problem: Mutex<Option<String>>,
     /// Identifies the cluster and this node, and reaches the other nodes.
@@ -165,6 +167,7 @@ impl BackupAgent {
             has_consulted: AtomicBool::new(false),
             yielded: Mutex::default(),
             destination_state: Mutex::default(),
+            state_changed: tokio::sync::Notify::new(),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),
             catch_ups: Bulkhead::new(1),

@@ -236,6 +236,7 @@ impl BackupAgent {
 
     pub(crate) fn set_state(&self, state: DestinationState) {
         let before = std::mem::replace(&mut *self.destination_state.lock(), state.clone());
+        self.state_changed.notify_waiters();
         if discriminant(&before) != discriminant(&state) {
             let destination = &self.options.destination.location;
             if matches!(state, DestinationState::Asking) {

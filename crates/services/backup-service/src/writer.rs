@@ -21,17 +21,21 @@ impl NodeBackups {
             .replication()
             .known_topology()
             .is_some_and(|known| known.backup.has_yielded)
-            || self.agent().is_ok_and(|agent| {
-                let is_unattached = agent.attached.lock().is_none();
-                let is_finding_out = match *agent.destination_state.lock() {
-                    DestinationState::Asking => true,
-                    DestinationState::Unchecked => agent.has_consulted.load(Ordering::Relaxed),
-                    DestinationState::Working
-                    | DestinationState::Failed(_)
-                    | DestinationState::Split { .. } => false,
-                };
-                agent.has_yielded() || (is_unattached && is_finding_out)
-            })
+            || self
+                .agent()
+                .is_ok_and(|agent| agent.has_yielded() || agent.is_finding_out())
+    }
+
+    /// Waits until this node has found out whether a copy of the cluster uses the backup.
+    pub async fn await_copy_check(&self) {
+        let Ok(agent) = self.agent() else { return };
+        loop {
+            let changed = agent.state_changed.notified();
+            if !agent.is_finding_out() {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Returns whether this node writes to the backup, which therefore knows of its last takeover.
@@ -72,6 +76,18 @@ impl BackupAgent {
 
     pub(crate) fn has_yielded(&self) -> bool {
         self.state(|state| state.has_yielded) || *self.yielded.lock() == Some(self.writer())
+    }
+
+    fn is_finding_out(&self) -> bool {
+        let is_unattached = self.attached.lock().is_none();
+        is_unattached
+            && match *self.destination_state.lock() {
+                DestinationState::Asking => true,
+                DestinationState::Unchecked => self.has_consulted.load(Ordering::Relaxed),
+                DestinationState::Working | DestinationState::Failed(_) | DestinationState::Split { .. } => {
+                    false
+                }
+            }
     }
 
     /// Returns the step that tells the other nodes, and the next start, that this node has yielded.

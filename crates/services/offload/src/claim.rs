@@ -16,6 +16,8 @@ use crate::offloader::{Offloader, Owner};
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How many of them an operator's command waits for the claim.
 const AWAITED_POLLS: u32 = 4;
+/// How long a task waits for the backup to find out whether this cluster is a copy.
+const COPY_CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pause after a failed renewal.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 /// A claim is current for this many intervals. Two clusters that have both stopped renewing it would not notice each other.
@@ -142,10 +144,8 @@ impl Offloader {
     /// # Errors
     /// Also if the bucket fails.
     pub async fn check_claim(&self) -> Result<(), OffloadError> {
-        if self.backup.may_be_copy() {
-            // Just after a start, the backup is still finding that out.
-            self.pause().await;
-        }
+        // Without an answer in time, the next check refuses.
+        let _ = tokio::time::timeout(COPY_CHECK_TIMEOUT, self.backup.await_copy_check()).await;
         if self.backup.may_be_copy() {
             return Err(OffloadError::Paused(
                 "a copy of this cluster may use the backup and the bucket".to_owned(),

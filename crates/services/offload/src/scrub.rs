@@ -27,6 +27,9 @@ pub trait SavedBodies: Send + Sync + 'static {
     /// Returns whether another cluster with this one's ID uses the backup, or may. The bucket is then that cluster's too.
     fn may_be_copy(&self) -> bool;
 
+    /// Waits while the backup is still finding that out, as it does after a start.
+    fn await_copy_check(&self) -> BoxFuture<'_, ()>;
+
     /// Saves all that a group which this node leads has applied. Fails with a clause that says why it has no working backup.
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>>;
 

@@ -263,6 +263,10 @@ impl SavedBodies for Saved {
         self.0.may_be_copy()
     }
 
+    fn await_copy_check(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.await_copy_check())
+    }
+
     fn catch_up(&self, group: GroupId) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(self.0.catch_up(group))
     }
