@@ -46,6 +46,7 @@ pub use losses::{Finding, Losses};
 pub use mail_log::MailEvent;
 pub use offloaded::{ColdTier, Fetched};
 pub use options::{StoreOptions, UndeleteOptions};
+pub use propose::Proposal;
 pub use sessions::{Entitlement, SessionLimits, SessionRegistry, SessionShare};
 pub use store::{AccountStore, RouterGuard, StoreParts};
 pub use tokens::Tokens;

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use topology::FeatureLevel;
 
 use crate::pack_map::Place;
+use crate::propose::Proposal;
 use crate::store::AccountStore;
 use read_ahead::{Flight, ReadAhead};
 use requests::{REQUEST_TIME, ReadFailure, Requests};
@@ -157,7 +158,7 @@ impl AccountStore {
         // Earlier acknowledgements prove nothing for a body that the replicas were free to remove.
         self.ensure_replicated(group, &entry.subject, uploaded).await?;
         let command = Command::Account(AccountCommand::Pack(PackCommand::Return(blobs)));
-        self.propose_with(Subject::Account(account), None, command, inline_blobs)
+        self.propose(Proposal::with_content(account, command, inline_blobs))
             .await
             .map(drop)
     }

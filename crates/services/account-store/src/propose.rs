@@ -25,105 +25,105 @@ use crate::feature_level;
 use crate::revocation::revokes;
 use crate::store::AccountStore;
 
-impl AccountStore {
-    /// Commits a command, stamped with this node's time.
-    ///
-    /// # Errors
-    /// [`StoreError::NoSpace`] if the command would add data and the disk is nearly full.
-    pub async fn propose_for(
-        &self,
-        subject: Subject,
-        request: Option<RequestId>,
-        command: Command,
-    ) -> Result<Reply, StoreError> {
-        self.propose_with(subject, request, command, Vec::new()).await
-    }
+/// A command to commit, and its circumstances.
+#[derive(Debug)]
+pub struct Proposal {
+    /// What the command changes.
+    pub subject: Subject,
+    /// The command.
+    pub command: Command,
+    /// The ID by which a retry gets the first reply and changes nothing.
+    pub request: Option<RequestId>,
+    /// The content that travels in the entry.
+    pub inline_blobs: Vec<InlineBlob>,
+    /// Whether a user or the server has caused it.
+    pub origin: Origin,
+    /// The changes of the account that reject it with [`Rejection::DecisionConflict`].
+    pub guard: Guard,
+    /// Whom the history names as its cause.
+    pub by: Attribution,
+}
 
-    /// Like [`propose_for`](Self::propose_for), for a command that carries some of its content inline.
-    ///
-    /// # Errors
-    /// Those of [`propose_for`](Self::propose_for).
-    pub fn propose_with(
-        &self,
-        subject: Subject,
-        request: Option<RequestId>,
-        command: Command,
-        inline_blobs: Vec<InlineBlob>,
-    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
-        self.propose_as((subject, Attribution::default()), request, command, inline_blobs)
-    }
-
-    /// Like [`propose_with`](Self::propose_with), on behalf of an administrator or a delivery.
-    ///
-    /// # Errors
-    /// Those of [`propose_for`](Self::propose_for).
-    pub fn propose_as(
-        &self,
-        (subject, by): (Subject, Attribution),
-        request: Option<RequestId>,
-        command: Command,
-        inline_blobs: Vec<InlineBlob>,
-    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
+impl Proposal {
+    /// Returns an unconditional proposal of the server.
+    #[must_use]
+    pub fn new(subject: Subject, command: Command) -> Self {
         let origin = match command.without_context() {
             Command::Transfer(TransferCommand::Receive { payload, .. }) if payload.sender.is_some() => {
                 Origin::User
             }
             _ => Origin::System,
         };
-        self.propose(
-            (subject, origin, Guard::default(), by),
-            request,
+        Self {
+            subject,
             command,
-            inline_blobs,
-        )
+            request: None,
+            inline_blobs: Vec::new(),
+            origin,
+            guard: Guard::default(),
+            by: Attribution::default(),
+        }
     }
 
-    /// Like [`propose_with`](Self::propose_with), for a command that a user has caused.
+    /// Like [`new`](Self::new), for a command on an account that carries some of its content inline.
+    #[must_use]
+    pub fn with_content(account: AccountId, command: Command, inline_blobs: Vec<InlineBlob>) -> Self {
+        Self {
+            inline_blobs,
+            ..Self::new(Subject::Account(account), command)
+        }
+    }
+}
+
+impl AccountStore {
+    /// Commits a command of the server that has no inline content.
     ///
     /// # Errors
-    /// Those of [`propose_for`](Self::propose_for).
-    pub fn propose_for_user(
+    /// Those of [`propose`](Self::propose).
+    pub fn propose_for(
         &self,
-        (account, by): (AccountId, Attribution),
+        subject: Subject,
         request: Option<RequestId>,
         command: Command,
-        inline_blobs: Vec<InlineBlob>,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
-        self.propose(
-            (Subject::Account(account), Origin::User, Guard::default(), by),
+        self.propose(Proposal {
             request,
-            command,
-            inline_blobs,
-        )
+            ..Proposal::new(subject, command)
+        })
     }
 
-    /// Like [`propose_for_user`](Self::propose_for_user), unless the account has changed in a way that the guard excludes.
+    /// Returns the proposal of a session's command.
     ///
     /// # Errors
-    /// [`Rejection::DecisionConflict`] if it has, and those of [`propose_for`](Self::propose_for).
-    pub async fn propose_if(
+    /// If the caller's token is invalid.
+    pub fn proposal_of(
         &self,
         caller: &Caller,
         request: RequestId,
         command: Command,
-        guard: Guard,
-    ) -> Result<Reply, StoreError> {
-        let cause = (
-            Subject::Account(caller.owner),
-            Origin::User,
-            guard,
-            self.attribution_of(caller)?,
-        );
-        self.propose(cause, Some(request), command, Vec::new()).await
+    ) -> Result<Proposal, StoreError> {
+        Ok(Proposal {
+            request: Some(request),
+            origin: Origin::User,
+            by: self.attribution_of(caller)?,
+            ..Proposal::new(Subject::Account(caller.owner), command)
+        })
     }
 
-    fn propose(
-        &self,
-        (subject, origin, guard, by): (Subject, Origin, Guard, Attribution),
-        request: Option<RequestId>,
-        command: Command,
-        inline_blobs: Vec<InlineBlob>,
-    ) -> BoxFuture<'_, Result<Reply, StoreError>> {
+    /// Commits a command, stamped with this node's time.
+    ///
+    /// # Errors
+    /// Its rejection, or [`StoreError::NoSpace`] if it would add data and the disk is nearly full.
+    pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Reply, StoreError>> {
+        let Proposal {
+            subject,
+            command,
+            request,
+            inline_blobs,
+            origin,
+            guard,
+            by,
+        } = proposal;
         Box::pin(async move {
             feature_level::check(&command, self.feature_level())?;
             feature_level::check_guard(&guard, self.feature_level())?;

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use account_store::{AccountStore, MailEvent, tables};
+use account_store::{AccountStore, MailEvent, Proposal, tables};
 use mailstore::account::AccountState;
-use mailstore::command::{Command, DeliveredCopy, InlineBlob, MessageCommand, NewDelivery, Subject};
+use mailstore::command::{Command, DeliveredCopy, InlineBlob, MessageCommand, NewDelivery};
 use mailstore::fallback::{Fallback, FallbackCopy};
 use mailstore::name::MailboxName;
 use mailstore::script::TrackingRecord;
@@ -125,7 +125,7 @@ impl Fallbacks {
         let command = Command::Message(MessageCommand::Deliver(delivery));
         let committed = self
             .store
-            .propose_with(Subject::Account(account), None, command, inline_blobs);
+            .propose(Proposal::with_content(account, command, inline_blobs));
         committed.await?;
         log_committed(&self.store, account, events).await;
         Ok(())

@@ -10,14 +10,14 @@ mod target_rules;
 
 use std::sync::Arc;
 
-use account_store::MailEvent;
 use account_store::{AccountStore, tables};
+use account_store::{MailEvent, Proposal};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::account::Account;
 use mailstore::backend::BackendServer;
 use mailstore::border::AccountMarks;
-use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery, Subject};
+use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery};
 use mailstore::fallback::FallbackCopy;
 use mailstore::forwarding::Forward;
 use mailstore::ids::RequestId;
@@ -300,9 +300,12 @@ impl Inbound {
             let inline_blobs = inline_blobs.filter(|inline_blob| named.contains(&inline_blob.blob));
             let inline_blobs = inline_blobs.cloned().collect();
             let by = attribution(incoming, &events, credentials_version);
-            let cause = (Subject::Account(incoming.account), by);
             let command = Command::Message(command_of(delivery, self.store.feature_level()));
-            let committed = self.store.propose_as(cause, Some(request), command, inline_blobs);
+            let committed = self.store.propose(Proposal {
+                request: Some(request),
+                by,
+                ..Proposal::with_content(incoming.account, command, inline_blobs)
+            });
             match committed.await {
                 Err(StoreError::Rejected(Rejection::DecisionConflict)) => {}
                 Err(error) => return Err(error),

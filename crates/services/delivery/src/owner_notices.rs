@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use account_store::AccountStore;
+use account_store::{AccountStore, Proposal};
 use bytes::Bytes;
 use jiff::tz::TimeZone;
 use mailstore::address::{Address, with_ascii_domain};
-use mailstore::command::{Command, MessageCommand, NewDelivery, Subject};
+use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::message::EmailId;
 use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::time::Timestamp;
@@ -62,7 +62,7 @@ impl OwnerNotifier {
         let command = Command::Message(MessageCommand::Deliver(delivery));
         let proposed = self
             .store
-            .propose_with(Subject::Account(account), None, command, inline_blobs);
+            .propose(Proposal::with_content(account, command, inline_blobs));
         match proposed.await {
             Ok(_) => Ok(true),
             Err(StoreError::Rejected(Rejection::DecisionConflict)) => Ok(false),

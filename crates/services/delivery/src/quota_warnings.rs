@@ -6,9 +6,9 @@
 
 use std::sync::OnceLock;
 
-use account_store::{AccountStore, tables};
+use account_store::{AccountStore, Proposal, tables};
 use futures::future::BoxFuture;
-use mailstore::command::{Command, MessageCommand, NewDelivery, Subject};
+use mailstore::command::{Command, MessageCommand, NewDelivery};
 use mailstore::message::EmailId;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
@@ -113,7 +113,7 @@ impl QuotaWarner {
         };
         let command = Command::Message(MessageCommand::Deliver(delivery));
         self.store
-            .propose_with(Subject::Account(account), None, command, inline_blobs)
+            .propose(Proposal::with_content(account, command, inline_blobs))
             .await?;
         if let Some(counter) = self.counter.get() {
             counter.add(1, &[]);

@@ -4,9 +4,9 @@
 
 use std::ops::Range;
 
-use account_store::GroupContent;
+use account_store::{GroupContent, Proposal};
 use bytes::Bytes;
-use mailstore::command::{AccountCommand, Command, InlineBlob, Subject};
+use mailstore::command::{AccountCommand, Command, InlineBlob};
 use mailstore::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
 use mailstore::ports::store_content;
 use mailstore::{BlobId, GroupId, Rejection, StoreError};
@@ -160,7 +160,7 @@ impl Offloader {
         };
         let command = Command::Account(AccountCommand::Pack(PackCommand::Commit(Box::new(commit))));
         self.store
-            .propose_with(Subject::Account(account), None, command, inline_blobs)
+            .propose(Proposal::with_content(account, command, inline_blobs))
             .await?;
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Administration of the groups that this node leads.
 
-use account_store::{AccountStore, tables};
+use account_store::{AccountStore, Proposal, tables};
 use async_trait::async_trait;
 use backup_service::BackupService;
 use bytes::Bytes;
@@ -58,9 +58,12 @@ impl NodeAdmin for Node {
     ) -> Result<Reply, StoreError> {
         let group = self.store.group_of_subject(&subject);
         let inline_blobs = self.store.stage_contents(group, contents).await?;
-        self.store
-            .propose_with(subject, Some(request), Command::Import(command), inline_blobs)
-            .await
+        let proposal = Proposal {
+            request: Some(request),
+            inline_blobs,
+            ..Proposal::new(subject, Command::Import(command))
+        };
+        self.store.propose(proposal).await
     }
 
     async fn status_of_imports(

@@ -1,6 +1,6 @@
 //! The `Emails` port.
 
-use account_store::{Right, tables};
+use account_store::{Proposal, Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
@@ -158,7 +158,7 @@ impl Emails for Node {
         self.delivery.inbound.check_forwarding(&change).await?;
         let command = Command::Account(AccountCommand::Forwarding(change));
         self.store
-            .propose_if(caller, own(caller, request)?, command, Guard::default())
+            .propose(self.store.proposal_of(caller, own(caller, request)?, command)?)
             .await
             .map(drop)
     }
@@ -199,12 +199,11 @@ impl Emails for Node {
             ..NewDelivery::default()
         };
         self.store
-            .propose_if(
+            .propose(self.store.proposal_of(
                 caller,
                 request,
                 Command::Message(MessageCommand::Deliver(delivery)),
-                Guard::default(),
-            )
+            )?)
             .await?;
         Ok(None)
     }
@@ -263,9 +262,10 @@ impl Node {
             located,
             ..EditCommand::default()
         }));
-        let proposed = self
-            .store
-            .propose_if(caller, request, command, Guard::at(edit.modseq));
+        let proposed = self.store.propose(Proposal {
+            guard: Guard::at(edit.modseq),
+            ..self.store.proposal_of(caller, request, command)?
+        });
         let Reply::Edited(edited) = proposed.await? else {
             return Err(StoreError::Internal(
                 "the ID of an edit is that of another request".to_owned(),

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 
-use account_store::{Right, tables};
+use account_store::{Proposal, Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
@@ -79,14 +79,11 @@ impl Mail for Node {
             .store
             .stage_contents(self.store.group_of(caller.owner), contents)
             .await?;
-        self.store
-            .propose_for_user(
-                (caller.owner, self.store.attribution_of(caller)?),
-                Some(request),
-                command,
-                inline_blobs,
-            )
-            .await
+        let proposal = Proposal {
+            inline_blobs,
+            ..self.store.proposal_of(caller, request, command)?
+        };
+        self.store.propose(proposal).await
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
@@ -361,7 +358,10 @@ impl Node {
             .imapsieve
             .with_event_context((caller.owner, caller.actor), command)
             .await?;
-        let proposed = self.store.propose_if(caller, request, command, guard);
+        let proposed = self.store.propose(Proposal {
+            guard,
+            ..self.store.proposal_of(caller, request, command)?
+        });
         let reply = proposed.await?;
         if matches!(reply, Reply::Stored(_)) {
             self.store.sessions().record_store(caller);

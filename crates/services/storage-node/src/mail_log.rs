@@ -1,6 +1,6 @@
 //! Mail log events for admin commands.
 
-use account_store::MailEvent;
+use account_store::{MailEvent, Proposal};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, Subject};
 use mailstore::query::MailboxRef;
 use mailstore::support::Attribution;
@@ -20,11 +20,14 @@ impl Node {
         command: Command,
         by: Attribution,
     ) -> Result<Reply, StoreError> {
-        let (&Subject::Account(account), Some(mut event)) = (&subject, describe(&command)) else {
-            return self
-                .store
-                .propose_as((subject, by), request, command, Vec::new())
-                .await;
+        let proposal = Proposal {
+            request,
+            by,
+            ..Proposal::new(subject, command)
+        };
+        let (&Subject::Account(account), Some(mut event)) = (&proposal.subject, describe(&proposal.command))
+        else {
+            return self.store.propose(proposal).await;
         };
         if let Some(name) = event.mailbox.clone() {
             let found = self.store.read_account(account, move |rows| {
@@ -32,11 +35,8 @@ impl Node {
             });
             event.mailbox_id = found.await.ok().flatten().map(|mailbox| mailbox.id);
         }
-        let is_purge = matches!(command, Command::Undelete(_));
-        let reply = self
-            .store
-            .propose_as((subject, by), request, command, Vec::new())
-            .await?;
+        let is_purge = matches!(proposal.command, Command::Undelete(_));
+        let reply = self.store.propose(proposal).await?;
         if let Reply::TransferBegun(begun) = &reply {
             event.uids = Some(begun.uids.clone());
             event.transfer = Some(begun.number.0);

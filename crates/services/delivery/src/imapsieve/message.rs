@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use account_store::MailEvent;
+use account_store::{MailEvent, Proposal};
 use mailstore::command::{Command, InlineBlob, NewDelivery};
 use mailstore::fallback::FallbackCopy;
 use mailstore::flags::FlagBits;
@@ -150,11 +150,13 @@ impl ImapSieve {
             let by = attribution(&incoming, &events, version);
             let command = Command::ImapSieveEvent(ImapSieveCommand::ScriptDecision(Box::new(outcome)));
             let request = script_target.reason.request();
-            match self
-                .store
-                .propose_for_user((incoming.account, by), request, command, made)
-                .await
-            {
+            let proposal = Proposal {
+                request,
+                origin: mailstore::policy::Origin::User,
+                by,
+                ..Proposal::with_content(incoming.account, command, made)
+            };
+            match self.store.propose(proposal).await {
                 Ok(_) => {
                     log_committed(&self.store, incoming.account, events).await;
                     return Ok((Outcome::Done, spent));

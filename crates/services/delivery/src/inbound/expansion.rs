@@ -3,10 +3,11 @@
 //! The targets are looked up before the scripts run, and the copies are added to their decision. The site's scripts can thus keep
 //! spam from being passed on.
 
+use account_store::Proposal;
 use accounts::{FoundTarget, Reach};
 use futures::{StreamExt, stream};
 use mailstore::account::{Account, AccountState};
-use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery, Subject};
+use mailstore::command::{Command, InlineBlob, MessageCommand, NewDelivery};
 use mailstore::forwarding::Forward;
 use mailstore::limits::OUTGOING_MAX;
 use mailstore::outgoing::{Expansion, OutgoingMail, OutgoingRecipient};
@@ -226,12 +227,11 @@ impl Inbound {
             );
             let command = Command::Message(MessageCommand::Deliver(delivery));
             self.store
-                .propose_with(
-                    Subject::Account(incoming.account),
-                    None,
+                .propose(Proposal::with_content(
+                    incoming.account,
                     command,
                     inline_blobs.to_vec(),
-                )
+                ))
                 .await?;
             log_committed(&self.store, incoming.account, events).await;
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use account_store::{MailEvent, tables};
+use account_store::{MailEvent, Proposal, tables};
 use mailstore::command::{Command, MessageCommand, Subject};
 use mailstore::flags::{FlagBits, FlagOperation};
 use mailstore::mailbox::Mailbox;
@@ -178,12 +178,10 @@ impl<'a> Remover<'a> {
     async fn commit(&self, command: Command) -> Result<Reply, StoreError> {
         self.node
             .store
-            .propose_as(
-                (Subject::Account(self.account), self.by.clone()),
-                None,
-                command,
-                Vec::new(),
-            )
+            .propose(Proposal {
+                by: self.by.clone(),
+                ..Proposal::new(Subject::Account(self.account), command)
+            })
             .await
     }
 }
