@@ -7,7 +7,8 @@ data only) and `expected.json`. `tests/released/f63cc04.tar.xz` holds the same i
 `tests/released/302eee72.tar.xz` holds the same in format 5, with a team address, a forward, a vacation reply, and a
 mailbox that is offloaded to `bucket`. `tests/released/302eee72-sled.tar.xz` is like the first, in format 5: it has
 sled's tables and no encryption, so its bodies are packed chunks. `tests/released/0d12d52b.tar.xz` is version 0.2.0.
-It is like `302eee72.tar.xz`, in format 6, with a JMAP index and a signature.
+It is like `302eee72.tar.xz`, in format 6, with a JMAP index and a signature. `tests/released/489e196d.tar.xz` is
+version 0.3.0, in format 7. It adds a secured account with a sending limit, a history and a removal that can be undone.
 """
 
 import base64
@@ -33,10 +34,15 @@ import pytest
 REPOSITORY = Path(__file__).resolve().parents[2]
 ANNA = "anna@example.org"
 PASSWORDS = {"anna@example.org": "correct horse 1", "bjørn@example.org": "pass wørd", "old@example.org": "imported"}
+# The secured account. Its mail is not in `expected.json`: it uploaded three messages, and `ticket-1` removed UID 2.
+STOLEN = "stolen@example.org"
+STOLEN_PASSWORD = "mine again at last"
 STATUS = "(MESSAGES UIDNEXT UIDVALIDITY UNSEEN HIGHESTMODSEQ SIZE MAILBOXID)"
 START_TIME_MAX = 60
 # The releases that wrote backups, and their feature levels.
-LEVELS = {"ed42646": 6, "f63cc04": 7, "1a5e192b": 10, "302eee72": 11, "0d12d52b": 12}
+LEVELS = {"ed42646": 6, "f63cc04": 7, "1a5e192b": 10, "302eee72": 11, "0d12d52b": 12, "489e196d": 13}
+JMAP_RELEASES = [release for release, level in LEVELS.items() if level >= 12]
+SUPPORT_RELEASES = [release for release, level in LEVELS.items() if level >= 13]
 
 
 def free_port() -> int:
@@ -135,6 +141,8 @@ def check_mail(port: int, old: dict[str, Any], *, restored: bool = False) -> Non
         return re.sub(r"(UIDNEXT|HIGHESTMODSEQ|MAILBOXID) \S+", "", status) if restored else status
 
     for user in old["accounts"]:
+        if user == STOLEN:
+            continue
         client = login(port, user)
         assert sorted(line.decode() for line in client.list()[1]) == old[user]["tree"]
         assert sorted(line.decode() for line in client.lsub()[1]) == old[user]["subscribed"]
@@ -171,6 +179,31 @@ def check_forwarding(server: Server, expected: dict[str, Any]) -> None:
     for kind, shown in expected.get("forwarding", {}).items():
         added = {} if kind == "vacation" else {"pending": [], "inactive": []}
         assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown | added
+
+
+def stolen_inbox(server: Server) -> dict[str, str]:
+    """Returns the SHA-256 of each message in the secured account's INBOX, by UID."""
+    with login(server.port, STOLEN, STOLEN_PASSWORD) as client:
+        client.select("INBOX", readonly=True)
+        return {uid: message(client, uid)[-1] for uid in client.uid("SEARCH", "ALL")[1][0].decode().split()}
+
+
+def stolen_history(server: Server) -> list[dict[str, Any]]:
+    """Returns the secured account's history, newest first: the kinds in `expected.json`, and that of an undo."""
+    kinds = "uploaded,script,forward,secured,removed,restored"
+    return json.loads(server.run("account", "history", STOLEN, "--kind", kinds, "-o", "json"))["items"]
+
+
+def check_secured(server: Server, support: dict[str, Any], directory: Path) -> None:
+    """Checks the time of securing and the sending limit, and that no script can include the thief's."""
+    assert json.loads(server.run("account", "inventory", STOLEN, "-o", "json")) == support["inventory"]
+    script = directory / "own.sieve"
+    script.write_text('require "include";\ninclude "main";\n')
+    server.run("sieve", "put", STOLEN, "own", str(script))
+    server.run("sieve", "activate", STOLEN, "own")
+    with smtplib.LMTP("127.0.0.1", server.lmtp_port) as lmtp:
+        lmtp.sendmail("sender@example.net", STOLEN, "Subject: invoice\r\n\r\nText\r\n")
+    assert "The script was skipped" in server.run("sieve", "list", STOLEN)
 
 
 class JmapClient:
@@ -267,6 +300,8 @@ def site_settings(root: Path) -> dict[str, Any]:
     settings |= {"storage.engine": "fjall" if (root / "fjall").exists() else "sled"}
     if (root / "bucket").exists():
         settings |= {"offload.destination": root / "bucket"}
+    if (root / "support").exists():
+        settings |= {"history.retention": "3650d"}
     return settings
 
 
@@ -309,7 +344,7 @@ def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: t
         check_extras(server, expected["extras"])
 
 
-@pytest.mark.parametrize("release", ["0d12d52b"])
+@pytest.mark.parametrize("release", JMAP_RELEASES)
 def test_jmap_client_resumes_before_and_after_finalizing(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
     kept, state = expected["jmap"]
@@ -325,7 +360,7 @@ def test_jmap_client_resumes_before_and_after_finalizing(facteur: Path, site: tu
         check_jmap_edits(client, kept, state)
 
 
-@pytest.mark.parametrize("release", ["0d12d52b"])
+@pytest.mark.parametrize("release", JMAP_RELEASES)
 def test_jmap_edits_before_finalizing_continue_the_log(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
     kept, state = expected["jmap"]
@@ -337,7 +372,7 @@ def test_jmap_edits_before_finalizing_continue_the_log(facteur: Path, site: tupl
         assert client.changes(state) == changes
 
 
-@pytest.mark.parametrize("release", ["0d12d52b"])
+@pytest.mark.parametrize("release", JMAP_RELEASES)
 def test_jmap_client_starts_again_after_a_restore(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
     """A restore gives each copy of a message a new Email ID, and keeps all other IDs and the signature."""
 
@@ -359,6 +394,46 @@ def test_jmap_client_starts_again_after_a_restore(facteur: Path, site: tuple[Pat
         after = [copy for email in client.emails().values() for copy in copies(email, client.digest(email))]
         assert sorted(after) == sorted(before)
         assert client.call("Email/changes", sinceState=state, fails=True)["type"] == "cannotCalculateChanges"
+
+
+@pytest.mark.parametrize("release", SUPPORT_RELEASES)
+@pytest.mark.parametrize("finalized", [False, True])
+def test_secured_account_keeps_its_history_and_its_removal_can_be_undone(
+    facteur: Path, site: tuple[Path, dict[str, Any]], finalized: bool
+) -> None:
+    root, expected = site
+    support = expected["support"]
+    with Server(facteur, root / "data", site_settings(root)).running() as server:
+        if finalized:
+            assert "Raised the feature level" in server.run("cluster", "finalize-upgrade")
+        assert stolen_history(server) == support["history"]
+        before = stolen_inbox(server)
+        assert list(before) == ["1", "3"]
+        assert "Restored 1 message in 1 of " in server.run("mail", "undo", "ticket-1")
+        after = stolen_inbox(server)
+        assert after.pop("4") not in before.values()
+        assert after == before
+        newest, *earlier = stolen_history(server)
+        assert newest["kind"] == "restored"
+        assert earlier == support["history"]
+        check_secured(server, support, root)
+
+
+@pytest.mark.parametrize("release", SUPPORT_RELEASES)
+def test_account_stays_secured_after_a_restore(facteur: Path, site: tuple[Path, dict[str, Any]]) -> None:
+    """A restore brings back neither the history nor removed mail."""
+    root, expected = site
+    support = expected["support"]
+    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}"}
+    settings |= {"history.retention": "3650d", "undelete.retention": "3650d"}
+    with Server(facteur, root / "new", settings).running() as server:
+        server.run("restore", "--all", "--from", expected["cluster"])
+        assert [item for item in stolen_history(server) if item in support["history"]] == []
+        undo = subprocess.run([facteur, "mail", "undo", "ticket-1", *server.options], capture_output=True, text=True)
+        assert undo.returncode == 65 and "has no mail here" in undo.stderr, undo
+        assert list(stolen_inbox(server)) == ["1", "3"]
+        check_secured(server, support, root)
 
 
 @pytest.mark.parametrize("release", ["ed42646"])
