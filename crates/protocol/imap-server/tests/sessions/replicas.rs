@@ -13,6 +13,7 @@ use mailstore::address::AddressState;
 use mailstore::ports::{
     Authentication, BlobUpload, BoxStream, SaslExchange, SaslOutcome, StorageNode, StoredBlob,
 };
+use mailstore::time::Timestamp;
 use parking_lot::Mutex;
 use router::{Layout, RetryPolicy, Router, RouterOptions, SpoolOptions};
 use testkit::MemoryStore;
