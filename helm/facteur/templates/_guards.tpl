@@ -34,8 +34,13 @@
 {{- if and (gt $replicas 1) (not .Values.tls.clusterSecret) -}}
 {{- fail (printf "tls.clusterSecret: %d storage nodes need certificates: run %s, then add --set tls.clusterSecret=facteur-tls" $replicas (include "facteur.makeSecret" (list . "facteur-tls"))) -}}
 {{- end -}}
+{{- $hasIssuer := not (empty .Values.tls.clusterIssuer.name) -}}
+{{- if and (gt $last 500) (not $hasIssuer) -}}
+{{- fail (printf "%s: `facteur pki secret` issues certificates only up to node-500: lower it, or set tls.clusterIssuer" (gt $first 1 | ternary "site.firstNodeId" "storage.replicas")) -}}
+{{- end -}}
 {{- if gt $replicas (int .Values.tls.storageNodes) -}}
-{{- fail (printf "tls.storageNodes: only the certificates of %d storage nodes are mounted: set it to %d or more" (int .Values.tls.storageNodes) $replicas) -}}
+{{- $issue := $hasIssuer | ternary "" (printf "run %s, then " (include "facteur.extendSecret" .)) -}}
+{{- fail (printf "tls.storageNodes: only the certificates of %d storage nodes are mounted: %sadd --set tls.storageNodes=%s" (int .Values.tls.storageNodes) $issue (include "facteur.certificatesWanted" .)) -}}
 {{- end -}}
 {{- end -}}
 
@@ -258,15 +263,32 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Pods would wait silently for a missing Secret. Every namespace has this ConfigMap, so its absence means that
-     `lookup` is unavailable. A parent chart may create the Secret itself. */}}
+{{/* Every namespace has this ConfigMap, so its absence means that `lookup` is unavailable. */}}
+{{- define "facteur.canLookUp" -}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt" }}true{{ end -}}
+{{- end -}}
+
+{{/* Pods would wait silently for a missing Secret. A parent chart may create the Secret itself. */}}
 {{- define "facteur.guards.secret" -}}
 {{- $name := .Values.tls.clusterSecret -}}
-{{- if and $name .Chart.IsRoot (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") -}}
+{{- if and $name .Chart.IsRoot (include "facteur.canLookUp" .) -}}
 {{- with lookup "v1" "Secret" .Release.Namespace $name -}}
-{{- include "facteur.guards.siteCertificates" (list $ .) -}}
+{{- include "facteur.guards.nodeCertificates" (list $ .) -}}
 {{- else -}}
 {{- fail (printf "tls.clusterSecret: Secret %s not found in namespace %s: run %s" $name .Release.Namespace (include "facteur.makeSecret" (list . $name))) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* By default, the Secret has only the certificates of nodes 1 to 9. Arguments: root context, installed Secret. */}}
+{{- define "facteur.guards.nodeCertificates" -}}
+{{- $root := index . 0 -}}
+{{- $files := (index . 1).data | default dict -}}
+{{- if not $root.Values.tls.clusterIssuer.name -}}
+{{- range include "facteur.nodeIds" (list $root $root.Values.storage.replicas) | fromJsonArray -}}
+{{- if not (hasKey $files (printf "storage-node-%s.pem" .)) -}}
+{{- fail (printf "tls.clusterSecret: Secret %s has no certificate for node-%s: run %s" $root.Values.tls.clusterSecret . (include "facteur.extendSecret" $root)) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

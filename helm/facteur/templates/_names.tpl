@@ -59,16 +59,35 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- else if $given -}}{{ $given }}{{- else -}}{{ eq (int .Values.storage.replicas) 1 | ternary 1 3 }}{{- end -}}
 {{- end -}}
 
-{{/* The command that creates the cluster Secret. A release that joins a cluster needs the existing CA, and `--renew` creates
-     no other. Arguments: root context, Secret name. */}}
+{{/* The command that creates the cluster Secret. A release that joins a cluster needs the existing CA. Arguments: root context,
+     Secret name. */}}
 {{- define "facteur.makeSecret" -}}
-{{- $root := index . 0 -}}
-{{- $joining := "" -}}
-{{- if ($root.Values.site).seeds -}}
-{{- $joining = printf " --renew --storage-nodes %d" (add (include "facteur.firstNodeId" $root) $root.Values.tls.storageNodes -1 | min 99) -}}
+{{- include "facteur.secretCommand" (append . ((index . 0).Values.site).seeds) -}}
 {{- end -}}
-`facteur pki secret --directory facteur-pki{{ $joining }} --name {{ index . 1 }}{{ with $root.Values.hostName }} --host-name {{ . }}{{ end }} | kubectl apply -n {{ $root.Release.Namespace }} -f -`
-{{- if $joining }} with the directory of the cluster's CA{{ end -}}
+
+{{/* The command that adds the certificates of further nodes to the cluster Secret. */}}
+{{- define "facteur.extendSecret" -}}
+{{- include "facteur.secretCommand" (list . .Values.tls.clusterSecret true) -}}
+{{- end -}}
+
+{{/* Arguments: root context, Secret name, whether the CA exists. `--renew` creates no other CA. Without `--server-side`, kubectl
+     copies the Secret into an annotation of at most 256 KiB, which about 200 nodes fill. */}}
+{{- define "facteur.secretCommand" -}}
+{{- $root := index . 0 -}}
+{{- $hasCa := index . 2 -}}
+{{- $last := add (include "facteur.firstNodeId" $root) (include "facteur.certificatesWanted" $root) -1 | min 500 -}}
+`facteur pki secret --directory facteur-pki{{ if $hasCa }} --renew{{ end }}
+{{- if or $hasCa (gt $last 9) }} --storage-nodes {{ $last }}{{ end }} --name {{ index . 1 }}
+{{- with $root.Values.hostName }} --host-name {{ . }}{{ end }} | kubectl apply
+{{- if gt $last 150 }} --server-side{{ end }} -n {{ $root.Release.Namespace }} -f -`
+{{- if $hasCa }} with the directory of the cluster's CA{{ end -}}
+{{- end -}}
+
+{{/* `tls.storageNodes`, or the value to raise it to. That leaves room to grow, because each change restarts the pods. */}}
+{{- define "facteur.certificatesWanted" -}}
+{{- $replicas := int .Values.storage.replicas -}}
+{{- $mounted := int .Values.tls.storageNodes -}}
+{{- gt $replicas $mounted | ternary (mul 2 $replicas | min 500 | max $replicas) $mounted -}}
 {{- end -}}
 
 {{/* The ServiceAccount of the storage nodes; empty for the default. `helm upgrade --reuse-values` may lack the value. */}}

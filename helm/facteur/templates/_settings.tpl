@@ -136,27 +136,51 @@ offload:
 {{- define "facteur.defaults.storage" -}}
 cluster:
   rebalance: true
+  {{- with include "facteur.groupBytesMax" . }}
+  group_bytes_max: {{ quote . }}
+  {{- end }}
   {{- if include "facteur.replacesLostVolume" . }}
   replace_lost_volume: true
   {{- end }}
 {{ include "facteur.defaults.single" . }}
 {{- end -}}
 
-{{/*
-Unless `settings` say otherwise, a new installation has it, and an existing one keeps what it has. While its volumes are expanded, it
-has pods but no StatefulSet.
-*/}}
+{{/* The environment of the installed storage pods, as a JSON object; empty if there are none. While its volumes are expanded, a
+     release has pods but no StatefulSet. */}}
+{{- define "facteur.installedVariables" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "facteur.storageName" .) -}}
+{{- $variables := dict -}}
+{{- with dig "spec" "template" (lookup "v1" "Pod" .Release.Namespace (include "facteur.firstPod" .)) $set -}}
+{{- range (first .spec.containers).env }}{{ $_ := set $variables .name .value }}{{ end -}}
+{{- end -}}
+{{- toJson $variables -}}
+{{- end -}}
+
+{{/* Unless `settings` say otherwise, a new installation has it, and an existing one keeps what it has. */}}
 {{- define "facteur.replacesLostVolume" -}}
-{{- $name := include "facteur.storageName" . -}}
-{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $pod := dig "spec" "template" (lookup "v1" "Pod" .Release.Namespace (include "facteur.firstPod" .)) $set -}}
-{{- if $pod -}}
-{{- range (first $pod.spec.containers).env -}}
-{{- if and (eq .name "FACTEUR_CLUSTER__REPLACE_LOST_VOLUME") (eq (toString .value) "true") }}true{{ end -}}
+{{- $installed := include "facteur.installedVariables" . | fromJson -}}
+{{- if or (not $installed) (eq (toString $installed.FACTEUR_CLUSTER__REPLACE_LOST_VOLUME) "true") }}true{{ end -}}
 {{- end -}}
+
+{{/* The default of `cluster.group_bytes_max`; empty for none. Versions before 0.4 do not know the setting. */}}
+{{- define "facteur.groupBytesMax" -}}
+{{- if not (regexMatch `^v?0\.[1-3]\.` (toString .Values.image.tag)) -}}
+{{- with include "facteur.installedVariables" . | fromJson -}}
+{{- get . "FACTEUR_CLUSTER__GROUP_BYTES_MAX" -}}
 {{- else -}}
-true
+{{- if include "facteur.foundsCluster" . }}500GiB{{ end -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Whether a release without pods certainly starts a new cluster. Splits cannot be undone, so they stay off in case of doubt. */}}
+{{- define "facteur.foundsCluster" -}}
+{{- $isNew := and (include "facteur.canLookUp" .) (not (.Values.site).seeds) -}}
+{{- range include "facteur.nodeIds" (list . .Values.storage.replicas) | fromJsonArray -}}
+{{- $claim := printf "data-%s-%s" (include "facteur.storageName" $) . -}}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}{{ $isNew = false }}{{ end -}}
+{{- end -}}
+{{- if $isNew }}true{{ end -}}
 {{- end -}}
 
 {{- define "facteur.settings.single" -}}

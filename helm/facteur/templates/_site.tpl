@@ -60,9 +60,6 @@ $(POD_NAME).{{ include "facteur.nodesService" . }}{{ if (.Values.site).name }}.{
 {{- if and (gt $first 1) .Values.storage.initialNodes -}}
 {{- fail "storage.initialNodes: the nodes of this release join an existing cluster: remove it" -}}
 {{- end -}}
-{{- if and (gt $first 1) (gt (include "facteur.lastNodeId" . | int) 99) (not .Values.tls.clusterIssuer.name) -}}
-{{- fail "site.firstNodeId: `facteur pki secret` issues certificates only up to node-99: choose a lower ID, or set tls.clusterIssuer" -}}
-{{- end -}}
 {{- range $site.seeds }}{{ include "facteur.guards.address" (list "site.seeds" .) }}{{ end -}}
 {{- with $template := $site.advertise -}}
 {{- if and (gt (int $.Values.storage.replicas) 1) (not (contains "{id}" .)) -}}
@@ -101,19 +98,5 @@ $(POD_NAME).{{ include "facteur.nodesService" . }}{{ if (.Values.site).name }}.{
 {{- $first := dig "ordinals" "start" 1 $spec | int -}}
 {{- if ne $first (include "facteur.firstNodeId" $root | int) -}}
 {{- fail (printf "site.firstNodeId: the release's nodes start at %d, which cannot be changed: add --set site.firstNodeId=%d" $first $first) -}}
-{{- end -}}
-{{- end -}}
-
-{{/* By default, the Secret has only the certificates of nodes 1 to 9. Arguments: root context, installed Secret. */}}
-{{- define "facteur.guards.siteCertificates" -}}
-{{- $root := index . 0 -}}
-{{- $files := (index . 1).data | default dict -}}
-{{- $name := $root.Values.tls.clusterSecret -}}
-{{- if and (ne (include "facteur.firstNodeId" $root) "1") (not $root.Values.tls.clusterIssuer.name) -}}
-{{- range include "facteur.nodeIds" (list $root $root.Values.storage.replicas) | fromJsonArray -}}
-{{- if not (hasKey $files (printf "storage-node-%s.pem" .)) -}}
-{{- fail (printf "tls.clusterSecret: Secret %s has no certificate for node-%s: run %s" $name . (include "facteur.makeSecret" (list $root $name))) -}}
-{{- end -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}

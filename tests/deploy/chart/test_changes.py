@@ -12,12 +12,26 @@ import helm_python
 import pytest
 import yaml
 
-from .rendering import CHART, CLUSTER, NAMESPACE, RELEASE, SECOND_SITE, SINGLE, Object, Values, merged, render
+from .rendering import (
+    CHART,
+    CLUSTER,
+    NAMESPACE,
+    RELEASE,
+    SECOND_SITE,
+    SINGLE,
+    Object,
+    Values,
+    merged,
+    render,
+    variables,
+)
 
 GREW: Values = merged(CLUSTER, {"storage": {"initialNodes": 1}})
 SECURED: Values = {"tls": {"clusterSecret": "facteur-tls"}}
 NAMED: Values = merged(CLUSTER, {"site": {"name": "lyon"}})
 FOUR_IN_SECOND_SITE: Values = merged(SECOND_SITE, {"storage": {"replicas": 4}})
+STATEFUL_SET = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/mail-facteur-storage"
+LIMIT = "FACTEUR_CLUSTER__GROUP_BYTES_MAX"
 
 
 def replicas(count: int, **storage: object) -> Values:
@@ -45,7 +59,7 @@ class Kubernetes(ThreadingHTTPServer):
             made = manifests.one("StatefulSet")
             claim = {"kind": "PersistentVolumeClaim", "apiVersion": "v1", **made["spec"]["volumeClaimTemplates"][0]}
             apps = f"/apis/apps/v1/namespaces/{NAMESPACE}"
-            self.objects[f"{apps}/statefulsets/mail-facteur-storage"] = made
+            self.objects[STATEFUL_SET] = made
             for proxies in manifests.of_kind("Deployment"):
                 self.objects[f"{apps}/deployments/mail-facteur-proxy"] = proxies
             self.objects[f"{core}/configmaps/mail-facteur-stopped"] = manifests.one("ConfigMap", "-stopped")
@@ -248,3 +262,82 @@ def test_enabling_autoscaler_keeps_proxy_count(kubernetes: Kubernetes) -> None:
     kubernetes.install(merged(CLUSTER, {"proxy": {"replicas": 6}}))
     rendered = upgrade(kubernetes, merged(CLUSTER, {"proxy": {"autoscaling": {"enabled": True}}}))
     assert yaml.safe_load(rendered["facteur/templates/proxy.yaml"])["spec"]["replicas"] == 6
+
+
+def limited(size: str | int) -> Values:
+    """Values for a cluster whose groups split above this size."""
+    return merged(CLUSTER, {"settings": {"cluster": {"group_bytes_max": size}}})
+
+
+def deploy(kubernetes: Kubernetes, values: Values) -> dict[str, str]:
+    """Installs or upgrades the StatefulSet; returns the variables of its pods."""
+    made = yaml.safe_load(upgrade(kubernetes, values)["facteur/templates/storage.yaml"])
+    kubernetes.objects[STATEFUL_SET] = made
+    return variables(made["spec"]["template"]["spec"])
+
+
+def test_new_cluster_balances_and_keeps_splitting(kubernetes: Kubernetes) -> None:
+    kubernetes.install(None)
+    installed = deploy(kubernetes, CLUSTER)
+    assert (installed[LIMIT], installed["FACTEUR_CLUSTER__REBALANCE"]) == ("500GiB", "true")
+    assert deploy(kubernetes, replicas(5)) == installed
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "limit"),
+    [
+        pytest.param(CLUSTER, replicas(5), None, id="upgraded"),
+        pytest.param(SINGLE, SECURED, None, id="converted"),
+        pytest.param(None, SECOND_SITE, None, id="joins a cluster"),
+        pytest.param(CLUSTER, limited("1TiB"), "1TiB", id="asked"),
+        pytest.param(None, limited(0), "0", id="declined"),
+        pytest.param(limited("1TiB"), limited(0), "0", id="switched off"),
+        pytest.param(limited("1TiB"), CLUSTER, "1TiB", id="stays on without its values"),
+        pytest.param(limited(0), CLUSTER, "0", id="stays off without its values"),
+        pytest.param(limited("1TiB"), CLUSTER | {"image": {"tag": "0.3.0"}}, None, id="rolled back"),
+        pytest.param(None, CLUSTER | {"image": {"tag": "0.3.0"}}, None, id="new with an old image"),
+    ],
+)
+def test_splits_never_begin_unasked(
+    kubernetes: Kubernetes, before: Values | None, after: Values, limit: str | None
+) -> None:
+    kubernetes.install(before)
+    assert deploy(kubernetes, after).get(LIMIT) == limit
+
+
+def test_reinstalled_cluster_does_not_begin_to_split(kubernetes: Kubernetes) -> None:
+    kubernetes.install(CLUSTER)
+    kubernetes.uninstall()
+    assert LIMIT not in deploy(kubernetes, CLUSTER)
+
+
+def test_rendering_alone_enables_no_splits() -> None:
+    """Argo CD renders an upgrade exactly like an installation."""
+    assert LIMIT not in str(render(CLUSTER).objects)
+
+
+@pytest.mark.parametrize("before", [None, CLUSTER], ids=["new", "upgraded"])
+def test_volume_expansion_keeps_the_settings(kubernetes: Kubernetes, before: Values | None) -> None:
+    kubernetes.install(before)
+    installed = deploy(kubernetes, CLUSTER)
+    orphan = {"kind": "Pod", "apiVersion": "v1", **kubernetes.objects.pop(STATEFUL_SET)["spec"]["template"]}
+    kubernetes.objects[f"/api/v1/namespaces/{NAMESPACE}/pods/mail-facteur-storage-1"] = orphan
+    assert deploy(kubernetes, replicas(3, size="1Ti")) == installed
+
+
+@pytest.mark.parametrize(
+    ("count", "tls", "fix"),
+    [
+        (10, {}, "--renew --storage-nodes 20 .* kubectl apply -n post .* add --set tls.storageNodes=20"),
+        (10, {"clusterIssuer": {"name": "ca"}}, "are mounted: add --set tls.storageNodes=20"),
+        (120, {"storageNodes": 120}, "no certificate for node-20: run .* --renew --storage-nodes 120 "),
+        (300, {}, "--storage-nodes 500 .* kubectl apply --server-side "),
+        (501, {}, "storage.replicas: .* only up to node-500"),
+    ],
+)
+def test_scaling_beyond_the_certificates_names_the_command(
+    kubernetes: Kubernetes, count: int, tls: Values, fix: str
+) -> None:
+    kubernetes.install(CLUSTER)
+    with pytest.raises(helm_python.HelmError, match=fix):
+        upgrade(kubernetes, merged(replicas(count), {"tls": tls}))

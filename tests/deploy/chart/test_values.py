@@ -42,7 +42,7 @@ UNSAFE: list[tuple[Values, str]] = [
     ),
     (merged(CLUSTER, {"storage": {"stopped": [4]}}), "storage.stopped: there is no pod mail-facteur-storage-4"),
     ({"storage": {"salvageClaim": "a", "extraVolumes": [{"name": "salvage"}]}}, "the chart uses the name salvage"),
-    (merged(CLUSTER, {"storage": {"replicas": 10}}), "set it to 10 or more"),
+    (merged(CLUSTER, {"storage": {"replicas": 10}}), "--set tls.storageNodes=20"),
     ({"tls": {"clusterIssuer": {"name": "ca"}}}, "under the key cluster.secret"),
     ({"tls": {"mailIssuer": {"name": "le"}, "mailSecret": "a"}}, "set only one of them"),
     ({"tls": {"mailIssuer": {"name": "le"}}}, "set hostName"),
