@@ -1002,6 +1002,32 @@ tests:
           - labels: ALERTS{alertname="UnderReplicated", alertstate="firing", severity="warning", job="stuck"}
             value: 1
 
+  - name: UnderReplicated ignores a move that advances, but not a repair
+    interval: 1m
+    input_series:
+      - series: facteur_blobs_missing{job="moving", instance="s4"}
+        values: 9000-100x40
+      - series: facteur_layout_changes{job="moving", instance="s1"}
+        values: 1x40
+      - series: facteur_blobs_missing{job="stuck", instance="s4"}
+        values: 9000x40
+      - series: facteur_layout_changes{job="stuck", instance="s1"}
+        values: 1x40
+      - series: facteur_blobs_missing{job="repair", instance="s4"}
+        values: 9000-100x40
+      - series: facteur_layout_changes{job="repair", instance="s1"}
+        values: 1x40
+      - series: facteur_groups_quorum_at_risk{job="repair", instance="s2"}
+        values: 1x40
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="UnderReplicated", alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - labels: '{job="stuck"}'
+            value: 1
+          - labels: '{job="repair"}'
+            value: 1
+
   - name: VotersShareZone fires whichever node leads group 0, and resolves after the repair
     interval: 1m
     input_series:
@@ -1019,6 +1045,24 @@ tests:
             value: 1
       - expr: ALERTS{alertname="VotersShareZone"}
         eval_time: 70m
+
+  - name: SplitStalled fires whichever node leads group 0, and resolves with the next batch
+    interval: 1m
+    input_series:
+      - series: facteur_split_stall_seconds{job="facteur", instance="s1"}
+        values: 21000+60x14 0x25
+      - series: facteur_split_stall_seconds{job="facteur", instance="s2"}
+        values: 0x14 21900+60x14 0+60x10
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="SplitStalled", alertstate="firing"})
+        eval_time: 15m
+      - expr: count by (job) (ALERTS{alertname="SplitStalled", alertstate="firing"})
+        eval_time: 23m
+        exp_samples:
+          - labels: '{job="facteur"}'
+            value: 1
+      - expr: count by (job) (ALERTS{alertname="SplitStalled", alertstate="firing"})
+        eval_time: 35m
 
   - name: ReplicaDiverged fires at once, and resolves when the node has been replaced
     interval: 1m
@@ -1067,6 +1111,24 @@ tests:
       - expr: ALERTS{alertname="ElectionStorm", alertstate="firing"}
         eval_time: 30m
 
+  - name: ElectionStorm allows for the transfers of moves
+    interval: 1m
+    input_series:
+      - series: facteur_leader_changes_total{job="moving", instance="s1"}
+        values: 0+3x25
+      - series: facteur_layout_changes{job="moving", instance="s1"}
+        values: 3x25
+      - series: facteur_leader_changes_total{job="storm", instance="s1"}
+        values: 0+9x25
+      - series: facteur_layout_changes{job="storm", instance="s1"}
+        values: 3x25
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="ElectionStorm", alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - labels: '{job="storm"}'
+            value: 1
+
   - name: FollowerLag identifies the lagging peer, and resolves
     interval: 1m
     input_series:
@@ -1108,6 +1170,39 @@ tests:
             value: 1
       - expr: ALERTS{alertname="DiskFillsIn4h"}
         eval_time: 4h30m
+
+  - name: DiskFillsIn4h ignores moves until the disk is nearly full
+    interval: 1m
+    input_series:
+      - series: facteur_disk_bytes{job="moving", instance="s4", kind="free"}
+        values: 650-10x55 100x14
+      - series: facteur_disk_bytes{job="moving", instance="s4", kind="reserve"}
+        values: 50x70
+      - series: facteur_disk_capacity_bytes{job="moving", instance="s4"}
+        values: 1000x70
+      - series: facteur_layout_changes{job="moving", instance="s1"}
+        values: 1x70
+      - series: facteur_disk_bytes{job="resting", instance="s4", kind="free"}
+        values: 650-10x55 100x14
+      - series: facteur_disk_bytes{job="resting", instance="s4", kind="reserve"}
+        values: 50x70
+      - series: facteur_disk_capacity_bytes{job="resting", instance="s4"}
+        values: 1000x70
+      - series: facteur_layout_changes{job="resting", instance="s1"}
+        values: 0x70
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="DiskFillsIn4h", alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - labels: '{job="resting"}'
+            value: 1
+      - expr: count by (job) (ALERTS{alertname="DiskFillsIn4h", alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - labels: '{job="moving"}'
+            value: 1
+          - labels: '{job="resting"}'
+            value: 1
 
   - name: DiskFillsIn4h keeps firing while a disk is full
     interval: 1m

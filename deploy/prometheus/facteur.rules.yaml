@@ -486,10 +486,17 @@ groups:
             A storage node of {{ $labels.job }} is unreachable from its peers. Service is unaffected, but another
             failure will make accounts unavailable.
           runbook_url: docs/runbooks/QuorumAtRisk.md
+      # A replica that is moving lacks bodies too, but is an additional copy. Its node is excluded while it makes progress.
       - alert: UnderReplicated
         expr: >-
           sum by (namespace, job) (facteur_groups_missing_voters) > 0
-          or sum by (namespace, job) (facteur_blobs_missing) > 0
+          or sum by (namespace, job) (
+            facteur_blobs_missing unless (
+              resets(facteur_blobs_missing[10m]) > 0
+              and on (namespace, job) facteur_layout_changes > 0
+              unless on (namespace, job) facteur_groups_quorum_at_risk > 0
+            )
+          ) > 0
         for: 30m
         labels:
           severity: warning
@@ -510,6 +517,17 @@ groups:
             {{ $value }} groups of {{ $labels.job }} have several voters in one zone although another zone could take
             one. An outage of that zone can cost them their quorum.
           runbook_url: docs/runbooks/VotersShareZone.md
+      - alert: SplitStalled
+        expr: max by (namespace, job) (facteur_split_stall_seconds) > 6 * 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A split has not advanced for {{ $value | humanizeDuration }}"
+          description: >-
+            A group of {{ $labels.job }} is being split, but no batch of its accounts completes. Mail is served, but the
+            disks are not balanced until the split ends.
+          runbook_url: docs/runbooks/SplitStalled.md
       - alert: ReplicaDiverged
         expr: >-
           facteur_groups_diverged > 0
@@ -522,8 +540,12 @@ groups:
             {{ $value }} replicas on {{ $labels.instance }} differ from their leaders, as after a node has run from an
             older copy of its data. They may hold acknowledged mail that the other nodes lack.
           runbook_url: docs/runbooks/ReplicaDiverged.md
+      # Each move in progress accounts for up to one leadership transfer a minute.
       - alert: ElectionStorm
-        expr: sum by (namespace, job) (increase(facteur_leader_changes_total[5m])) > 5
+        expr: >-
+          sum by (namespace, job) (increase(facteur_leader_changes_total[5m])) > 5
+          unless sum by (namespace, job) (increase(facteur_leader_changes_total[5m]))
+          <= 5 + 5 * max by (namespace, job) (max_over_time(facteur_layout_changes[5m]))
         for: 15m
         labels:
           severity: warning
@@ -589,10 +611,16 @@ groups:
 
   - name: facteur-disks
     rules:
+      # The forecast assumes that a move never ends. Balancing stops at 85% of the capacity, so after moves the alert waits for 90%.
       - alert: DiskFillsIn4h
         expr: >-
           predict_linear(facteur_disk_bytes{kind="free"}[1h], 4 * 3600)
           < ignoring (kind) facteur_disk_bytes{kind="reserve"}
+          unless on (namespace, job, instance) (
+            facteur_disk_bytes{kind="free"} - ignoring (kind) facteur_disk_bytes{kind="reserve"}
+            > 0.1 * facteur_disk_capacity_bytes
+            and on (namespace, job) max_over_time(facteur_layout_changes[1h]) > 0
+          )
           unless on (namespace, job, instance) instance:facteur_process:silent
         for: 15m
         labels:

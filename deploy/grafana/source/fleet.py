@@ -25,6 +25,7 @@ ALERTS = (
     "QuorumAtRisk",
     "UnderReplicated",
     "VotersShareZone",
+    "SplitStalled",
     "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",

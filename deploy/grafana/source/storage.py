@@ -81,18 +81,52 @@ SAFETY = Row(
             "Missing message bodies",
             "Bodies that each node has yet to fetch, for new replicas and for voters that were down or slow.",
             (each("facteur_blobs_missing"),),
-        ),
-        Panel(
-            "Layout changes in progress",
-            "Replica and slot moves caused by `facteur layout apply`, `group move-slots` or the loss of a node.",
-            (Query("max(facteur_layout_changes{$where})", "changes"),),
+            width=12,
         ),
         Panel(
             "Corrupt message bodies",
             "Found by the scrub since the process started. They are repaired from other replicas.",
             (each("facteur_blobs_damaged_total"),),
             limits=(1, 2),
+            width=12,
             runbooks=("ScrubCorruption",),
+        ),
+    ),
+)
+
+PLACEMENT = Row(
+    "Placement",
+    (
+        Panel(
+            "Used share of each disk",
+            "The part of each node's capacity that its replicas use. Balancing brings the lines together, as far as "
+            "zones allow, and relieves a node above 90%. After a split, a line falls only with the sweep.",
+            (
+                Query(
+                    f"sum by ({PROCESS}) (facteur_disk_replicas_bytes{{$where}})"
+                    f" / sum by ({PROCESS}) (facteur_disk_capacity_bytes{{$where}})",
+                    PROCESS_LEGEND,
+                ),
+            ),
+            unit=Unit.SHARE,
+            limits=(0.85, 0.9),
+        ),
+        Panel(
+            "Moves and splits",
+            "Replica moves, slot moves and splits in progress; `facteur layout plan` gives their reasons. `paused` is "
+            "1 from `facteur layout pause` until `layout resume`.",
+            (
+                Query("max(facteur_layout_changes{$cluster})", "moves"),
+                Query("max(facteur_splits{$cluster})", "splits"),
+                Query("max(facteur_layout_paused{$cluster})", "paused"),
+            ),
+        ),
+        Panel(
+            "Time since a split advanced",
+            "The longest among the splits in progress. Each batch resets it. SplitStalled fires above six hours.",
+            (Query("max(facteur_split_stall_seconds{$cluster})", "slowest split"),),
+            unit=Unit.SECONDS,
+            runbooks=("SplitStalled",),
         ),
     ),
 )
@@ -207,7 +241,8 @@ DISKS = Row(
         ),
         Panel(
             "Free space forecast (4 h)",
-            "Free space above the reserve, extrapolated from the last hour. DiskFillsIn4h fires below zero.",
+            "Free space above the reserve, extrapolated from the last hour. DiskFillsIn4h fires below zero, unless "
+            "replicas or slots have moved in that hour and a tenth of the capacity is still free.",
             (
                 Query(
                     'sum by (instance, pod) (predict_linear(facteur_disk_bytes{$where, kind="free"}[1h], 4 * 3600))'
@@ -427,5 +462,5 @@ DASHBOARD = Dashboard(
     "storage",
     "Storage and Raft",
     "Raft leadership, replication, disks, backups and offloading of the storage nodes.",
-    (GROUPS, SAFETY, SITES, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING),
+    (GROUPS, SAFETY, PLACEMENT, SITES, SPEED, SEARCHES, DISKS, USER_SOURCES, ACCOUNTS, BACKUPS, OFFLOADING),
 )

@@ -17,6 +17,7 @@ ALERTS = {
     "QuorumAtRisk",
     "UnderReplicated",
     "VotersShareZone",
+    "SplitStalled",
     "ReplicaDiverged",
     "ElectionStorm",
     "FollowerLag",
