@@ -55,6 +55,7 @@ const USAGE: &str = "usage: cargo xtask <task>
                     --replicas: move replicas between nodes; --slots: also move slots between groups;
                     --operators: also add, drain, decommission and replace nodes; --offload: with a faulty bucket;
                     --queues: with a team address and a faulty webhook receiver; --jmap: with JMAP clients;
+                    --splits: with groups that split at a tiny size;
                     --script NAME: scripted faults instead of random ones; --mutation NAME: inject a defect
   outage            fill a cluster with 100,000 messages per node (--messages N), kill all nodes, and report the
                     time until it serves again
