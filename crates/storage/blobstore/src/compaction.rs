@@ -20,6 +20,10 @@ use crate::{BlobReader, BlobStore, Error, Result, SegmentId};
 
 /// Maximum bytes copied per step, capped at half a segment.
 const STEP_BYTES: u64 = 4 * 1024 * 1024;
+/// A disk is filling while less than this percentage of the space for blobs is free.
+const FILLING_FREE_PERCENT: u128 = 15;
+/// On a filling disk, segments are compacted below this percentage of live bytes.
+const FILLING_LIVE_PERCENT: u64 = 95;
 
 /// What a compaction step did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +68,27 @@ impl BlobStore {
     /// # Errors
     /// [`Error::NoSpace`] and disk errors. A missing segment file poisons the store.
     pub fn compaction_step(&self) -> Result<CompactionStep> {
-        self.step(None)
+        self.check_segments()?;
+        self.step(self.shared.options.compact_below_percent.into(), None)
+    }
+
+    /// Performs a step that also compacts segments with little garbage, but only while the disk is filling. Groups share segments,
+    /// so the bodies of a replica that has left are a small part of each. The caller should pace these steps, which may copy
+    /// nineteen bytes to free one.
+    ///
+    /// # Errors
+    /// [`Error::NoSpace`] and disk errors.
+    pub fn filling_step(&self) -> Result<CompactionStep> {
+        let spare = u128::from(
+            self.shared
+                .disk
+                .free_bytes()?
+                .saturating_sub(self.reserve_bytes()),
+        );
+        if spare * 100 >= (spare + u128::from(self.usage().bytes)) * FILLING_FREE_PERCENT {
+            return Ok(CompactionStep::Idle);
+        }
+        self.step(FILLING_LIVE_PERCENT, None)
     }
 
     /// Seals the active segment unless it is empty, and returns the id before that of the active segment.
@@ -91,11 +115,13 @@ impl BlobStore {
     /// # Errors
     /// As [`BlobStore::compaction_step`].
     pub fn rewrite_step(&self, upto: SegmentId) -> Result<CompactionStep> {
-        self.step(Some(upto))
+        self.check_segments()?;
+        self.step(self.shared.options.compact_below_percent.into(), Some(upto))
     }
 
-    fn step(&self, replaced_upto: Option<SegmentId>) -> Result<CompactionStep> {
-        let mut backlog = self.shared.compacting.lock();
+    /// Poisons the store if a segment file is missing. That is checked between segments, because it lists the directory.
+    fn check_segments(&self) -> Result<()> {
+        let backlog = self.shared.compacting.lock();
         self.shared.engine.lock().check_poison()?;
         if backlog.keys.is_empty()
             && let Some(path) = self.shared.segments.find_deleted()?
@@ -107,7 +133,13 @@ impl BlobStore {
                 .lock()
                 .poison_on_error(Err(disk::Error::NotFound { path }));
         }
-        for segment in self.candidates(replaced_upto) {
+        Ok(())
+    }
+
+    fn step(&self, below_percent: u64, replaced_upto: Option<SegmentId>) -> Result<CompactionStep> {
+        let mut backlog = self.shared.compacting.lock();
+        self.shared.engine.lock().check_poison()?;
+        for segment in self.candidates(below_percent, replaced_upto) {
             // Remove an empty segment without reading it, since it may be unreadable.
             if self.shared.remove_segment(segment)? {
                 return Ok(CompactionStep::Removed(segment));
@@ -130,9 +162,8 @@ impl BlobStore {
     }
 
     /// Returns the sealed segments worth compacting, the emptiest first.
-    fn candidates(&self, replaced_upto: Option<SegmentId>) -> Vec<SegmentId> {
+    fn candidates(&self, percent: u64, replaced_upto: Option<SegmentId>) -> Vec<SegmentId> {
         let (index, segments) = (self.shared.index.read(), self.shared.segments.lock());
-        let percent = u64::from(self.shared.options.compact_below_percent);
         let newest = segments.on_disk().next_back();
         let mut candidates: Vec<_> = segments
             .uses

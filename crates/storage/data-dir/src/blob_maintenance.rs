@@ -15,6 +15,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Interval between blob compaction passes.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
+/// Interval between checks whether the disk is filling.
+const FILLING_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before the first scrub, so that it does not compete with startup.
 const SCRUB_DELAY: Duration = Duration::from_secs(10 * 60);
 /// Bytes read per scrub step.
@@ -23,20 +25,38 @@ const SCRUB_STEP_BYTES: u64 = 1024 * 1024;
 const SCRUB_SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Compacts segments that are mostly garbage, until `stop`. Each pass also indexes one segment that an earlier version
-/// left without an index.
+/// left without an index. Between the passes, a filling disk is compacted more thoroughly, at a limited rate.
 ///
 /// # Errors
 ///
 /// Fails if the blob store is poisoned; what is durable is then unknown until a restart. Other errors are retried.
-pub fn compact_blobs(blobs: BlobStore, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {
+pub fn compact_blobs(
+    blobs: BlobStore,
+    bytes_per_second_max: u64,
+    stop: CancellationToken,
+) -> BoxFuture<'static, Result<(), Failure>> {
     Box::pin(async move {
         let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
+        let mut pause = FILLING_INTERVAL;
         loop {
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
+                () = tokio::time::sleep(pause) => {
+                    pause = match run_step(&blobs, BlobStore::filling_step).await? {
+                        Some(CompactionStep::Copied(bytes)) => pause_after(bytes, bytes_per_second_max),
+                        Some(CompactionStep::Removed(_)) => Duration::ZERO,
+                        Some(CompactionStep::Idle) => FILLING_INTERVAL,
+                        None => COMPACTION_INTERVAL / 2,
+                    };
+                    continue;
+                }
                 _ = ticks.tick() => {}
             }
-            while compaction_step(&blobs).await? && !stop.is_cancelled() {}
+            let has_more = |step| step != CompactionStep::Idle && !stop.is_cancelled();
+            while run_step(&blobs, BlobStore::compaction_step)
+                .await?
+                .is_some_and(has_more)
+            {}
             let indexed = blobs.clone();
             let indexed = tokio::task::spawn_blocking(move || indexed.index_step()).await;
             if let Err(error) = indexed.or_exit(Exit::TemporaryFailure, "blob indexing")? {
@@ -49,17 +69,19 @@ pub fn compact_blobs(blobs: BlobStore, stop: CancellationToken) -> BoxFuture<'st
     })
 }
 
-/// Runs one step and returns whether there is more to do.
-async fn compaction_step(blobs: &BlobStore) -> Result<bool, Failure> {
+/// Runs one step. Returns `None` after an error that a later step may not meet.
+async fn run_step(
+    blobs: &BlobStore,
+    step: fn(&BlobStore) -> Result<CompactionStep, BlobError>,
+) -> Result<Option<CompactionStep>, Failure> {
     let blobs = blobs.clone();
-    let step = tokio::task::spawn_blocking(move || blobs.compaction_step()).await;
+    let step = tokio::task::spawn_blocking(move || step(&blobs)).await;
     match step.or_exit(Exit::TemporaryFailure, "compaction")? {
-        Ok(CompactionStep::Idle) => Ok(false),
-        Ok(CompactionStep::Copied(_) | CompactionStep::Removed(_)) => Ok(true),
+        Ok(step) => Ok(Some(step)),
         Err(error @ BlobError::Poisoned { .. }) => Err(error).or_exit(Exit::Io, "blobs"),
         Err(error) => {
             tracing::warn!(error = with_causes(&error), "failed to compact blobs; will retry");
-            Ok(false)
+            Ok(None)
         }
     }
 }
@@ -220,6 +242,55 @@ mod tests {
 
     use super::*;
     use crate::disk_path;
+
+    /// Eight groups share the segments, so each stays seven eighths live when one leaves.
+    #[tokio::test(start_paused = true)]
+    async fn departed_group_frees_its_space_only_on_a_filling_disk() {
+        for (count, size) in [(4_000, 300), (160, 20_000), (24, 300_000)] {
+            let disk = SimDisk::new(7);
+            let options = BlobStoreOptions {
+                segment_bytes: 1 << 20,
+                reserve_bytes: 4 << 20,
+                ..BlobStoreOptions::default()
+            };
+            let opened = Engine::open(Arc::new(disk.clone()), disk_path("blobs"), options);
+            let blobs = BlobStore::inline(opened.expect("opened").0);
+            let compact = async || {
+                let compaction = compact_blobs(blobs.clone(), 1 << 20, CancellationToken::new());
+                assert!(
+                    tokio::time::timeout(COMPACTION_INTERVAL * 2, compaction)
+                        .await
+                        .is_err()
+                );
+                blobs.usage()
+            };
+            let mut noise = blake3::Hasher::new().finalize_xof();
+            let mut body = vec![0; size];
+            for number in 0..count {
+                noise.fill(&mut body);
+                blobs
+                    .put(GroupId(number % 8), &body, UnixSeconds(1))
+                    .expect("stored");
+            }
+            blobs
+                .sweep(GroupId(0), &|_| false, UnixSeconds(2))
+                .expect("swept");
+            blobs.seal().expect("sealed");
+            let roomy = compact().await;
+            // The disk stays below its reserve, so compaction has to end by itself.
+            disk.set_capacity_bytes(roomy.bytes + (3 << 20));
+            let filling = compact().await;
+            assert!(
+                filling.live_bytes * 100 >= filling.bytes * 94,
+                "{size}: {filling:?}"
+            );
+            assert!(
+                size < 4096 || filling.bytes * 100 < roomy.bytes * 92,
+                "{size}: {roomy:?}, {filling:?}"
+            );
+            assert_eq!(blobs.filling_step().expect("a step"), CompactionStep::Idle);
+        }
+    }
 
     #[test]
     fn pauses_enforce_the_rate_limit() {

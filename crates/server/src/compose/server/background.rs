@@ -89,7 +89,8 @@ impl Server {
         tasks.spawn(maintenance::repair_replicas(replicas, stop.clone()));
         tasks.spawn(maintenance::watch_content(content.clone(), stop.clone()));
         tasks.spawn(maintenance::watch_scripts(scripts, stop.clone()));
-        tasks.spawn(blob_maintenance::compact_blobs(blobs.clone(), stop.clone()));
+        let rate = options::storage::repair_rate(&self.context.settings).get();
+        tasks.spawn(blob_maintenance::compact_blobs(blobs.clone(), rate, stop.clone()));
         if let Some(encryption) = self.context.data.encryption().cloned() {
             let rotation = KeyRotation {
                 encryption,
