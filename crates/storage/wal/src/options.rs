@@ -18,6 +18,8 @@ pub struct WalOptions {
     pub queue_bytes_max: usize,
     /// Bytes of the newest entries kept in memory for each group.
     pub cache_bytes_per_group: usize,
+    /// The same for all groups together. Each gets less if there are many.
+    pub cache_bytes_max: usize,
     /// Free bytes below which appends are rejected, to keep space for votes, truncation and purging.
     pub reserve_bytes: u64,
     /// Bytes of live entries that one compaction step may copy.
@@ -35,6 +37,7 @@ impl Default for WalOptions {
             queue_operations_max: 8192,
             queue_bytes_max: 64 * MIB,
             cache_bytes_per_group: MIB / 2,
+            cache_bytes_max: 8 * MIB,
             reserve_bytes: 256 * MIB as u64,
             compaction_step_bytes: MIB,
         }

@@ -90,11 +90,10 @@ impl Writer {
             return Err((error, jobs));
         }
         let newest: BTreeMap<GroupId, u64> = jobs.iter().map(|job| (job.group, job.ticket)).collect();
+        let part = shared.options.cache_bytes_max / shared.index.read().groups.len().max(1);
+        let cache_bytes = part.min(shared.options.cache_bytes_per_group);
         for (group, ticket) in newest {
-            shared
-                .view(group)
-                .lock()
-                .mark_durable(ticket, shared.options.cache_bytes_per_group);
+            shared.view(group).lock().mark_durable(ticket, cache_bytes);
         }
         jobs.into_iter().for_each(|job| (job.done)(Ok(())));
         Ok(())
