@@ -11,6 +11,9 @@ use mailstore::name::MailboxName;
 pub use moving::{AccessArguments, AccountsArguments, ExportArguments, ImportArguments};
 use settings::{Override, Role};
 
+/// Maximum number of storage nodes in one Kubernetes Secret, which holds 1 MiB.
+pub const SECRET_NODES_MAX: u64 = 500;
+
 /// A distributed mail server: IMAP, JMAP, POP3, LMTP and Sieve on Raft-replicated storage
 #[derive(Debug, Parser)]
 #[command(name = "facteur", version, about, max_term_width = 100)]
@@ -209,7 +212,7 @@ pub struct SecretArguments {
     #[arg(long, value_parser = node_name)]
     pub namespace: Option<tls::NodeName>,
     /// Number of storage nodes to issue certificates for, including future ones
-    #[arg(long, value_name = "COUNT", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=99))]
+    #[arg(long, value_name = "COUNT", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=SECRET_NODES_MAX))]
     pub storage_nodes: u64,
     /// Host name that clients connect to; repeatable
     #[arg(long, value_name = "NAME", value_parser = host_name)]

@@ -10,7 +10,7 @@ use host::output;
 use pki::cluster_keys::ClusterKeys;
 use tls::{LocalCa, NodeName, PeerIdentity};
 
-use crate::arguments::{CertificateSubject, PkiCommand, SettingsArguments};
+use crate::arguments::{CertificateSubject, PkiCommand, SECRET_NODES_MAX, SettingsArguments};
 use crate::commands;
 
 /// Creates or rotates the CA, or issues certificates.
@@ -50,7 +50,7 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
             if secret.renew {
                 secret.host_name.extend(authority.server_names());
                 let is_issued = |number: &u64| directory.join(format!("storage-node-{number}.pem")).exists();
-                secret.storage_nodes = (secret.storage_nodes..=99)
+                secret.storage_nodes = (secret.storage_nodes..=SECRET_NODES_MAX)
                     .rfind(is_issued)
                     .unwrap_or(secret.storage_nodes);
             }
